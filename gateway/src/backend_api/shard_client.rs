@@ -71,8 +71,8 @@ pub trait ShardClient: Send + Sync + 'static {
         submission: AttemptSubmission,
     ) -> BoxFuture<'_, Result<CommandResult, SubmitError>>;
 
-    /// Like [`ShardClient::submit_attempt`], for several attempts. Starts them in order, and returns one result for
-    /// each. An attempt that is unfinished at the deadline does not affect the others' results.
+    /// Like [`ShardClient::submit_attempt`], for several attempts. Starts those of each product in order, and
+    /// returns one result per attempt. One that is unfinished at the deadline does not affect the others' results.
     fn submit_attempts(
         &self,
         attempts: Vec<KeyedAttempt>,

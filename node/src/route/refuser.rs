@@ -173,7 +173,7 @@ impl Refuser {
             return (requests, Vec::new());
         }
         // If the leader declines, attempts must leave the short path and become requests before they are forwarded.
-        // That is about twice the work that it took to get here.
+        // Twice the time that it took to get here is an estimate for that.
         let detour = short_path_wait.map_or(Duration::ZERO, |wait| 2 * (wait + started_at.elapsed()));
         let round = RefusalRound {
             leader_term: leader,
