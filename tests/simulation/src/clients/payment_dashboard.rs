@@ -3,6 +3,8 @@
 
 use std::rc::Rc;
 
+use engine::MAX_STATE_MACHINE_VERSION;
+use engine::limits::DISPUTES_PER_ORDER_MAX;
 use simulator::{AuditedIntent, IntentStatus};
 
 use super::client::SimClient;
@@ -23,6 +25,12 @@ pub(super) async fn run(client: SimClient, payment_provider: Rc<SimPaymentProvid
             .or_else(|| choose_refund_or_dispute(&client, &account.intents));
         if let Some((path, form)) = action {
             payment_provider.post(Some(&account.account), &path, form).await;
+        }
+        if let Some(intent) = choose_for_many_disputes(&client, &account.intents) {
+            for _ in 0..=DISPUTES_PER_ORDER_MAX {
+                let (path, form) = open_dispute(&client.rng, intent);
+                payment_provider.post(Some(&account.account), &path, form).await;
+            }
         }
     }
 }
@@ -71,12 +79,31 @@ fn choose_refund_or_dispute(client: &SimClient, intents: &[AuditedIntent]) -> Op
         }
         // Dispute only payments that have an order. The cluster must refund a captured payment that has no
         // order, and a dispute would prevent that refund.
-        5..=6 if has_order(client, intent) => {
-            let path = format!("/_simulator/payment_intents/{}/dispute", intent.id);
-            Some((path, format!("inquiry={}", rng.percent_chance(30))))
-        }
+        5..=6 if has_order(client, intent) => Some(open_dispute(rng, intent)),
         _ => None,
     }
+}
+
+/// Rarely returns a payment that is to get more disputes than its order can record. Older rules drop the newest.
+fn choose_for_many_disputes<'a>(
+    client: &SimClient,
+    intents: &'a [AuditedIntent],
+) -> Option<&'a AuditedIntent> {
+    let checker = client.env.checker.borrow();
+    let is_upgraded = checker
+        .reference_shards()
+        .all(|(_, shard)| shard.state().state_machine_version() == MAX_STATE_MACHINE_VERSION);
+    if !is_upgraded || !client.rng.percent_chance(2) {
+        return None;
+    }
+    intents.iter().rfind(|intent| {
+        intent.status == IntentStatus::Succeeded && intent.disputes.is_empty() && has_order(client, intent)
+    })
+}
+
+fn open_dispute(rng: &SimRng, intent: &AuditedIntent) -> ProviderRequest {
+    let path = format!("/_simulator/payment_intents/{}/dispute", intent.id);
+    (path, format!("inquiry={}", rng.percent_chance(30)))
 }
 
 fn has_order(client: &SimClient, intent: &AuditedIntent) -> bool {

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use engine::access::AccessCommand;
+use engine::limits::DISPUTES_PER_ORDER_MAX;
 use engine::saga::ProviderResult;
 use engine::view::RefundStatus;
 use engine::{ApplyOutcome, Command, Event, EventPayload};
@@ -13,7 +14,8 @@ use crate::clients::HIDDEN_PRODUCT;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 40] = [
+const COMMON_COUNTERS: [&str; 41] = [
+    "eleventh disputes observed",
     "refusal rounds",
     "responses from nodes without a replica",
     "responses from gateways",
@@ -140,6 +142,11 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
             ProviderResult::TimedOut => "payments timed out",
             ProviderResult::Compensated => "payments compensated",
             ProviderResult::RefundReduced(..) => "refunds reduced",
+            ProviderResult::PaymentObserved(ref payment)
+                if payment.disputes.len() > DISPUTES_PER_ORDER_MAX =>
+            {
+                "eleventh disputes observed"
+            }
             _ => return None,
         },
         _ => return None,
