@@ -113,11 +113,9 @@ impl Refuser {
             match &last {
                 Some((last_product, is_candidate)) if last_product == product => *is_candidate,
                 _ => {
-                    last.insert((
-                        product.clone(),
-                        can_draft(self.product_cache.status_without_lanes(product)),
-                    ))
-                    .1
+                    let is_candidate = can_draft(self.product_cache.status_without_lanes(product));
+                    last = Some((product.clone(), is_candidate));
+                    is_candidate
                 }
             }
         };

@@ -38,7 +38,9 @@ impl<R> LeaderState<R> {
                 let window = index..outcomes.len().min(index + PREFETCH_LOOKUP_COUNT);
                 engine.prefetch_responses(&outcomes[window.clone()]);
                 let keys = proposals[window].iter().filter_map(|proposal| proposal.key_fingerprint.as_ref());
-                keys.for_each(|key| _ = black_box(self.inflight_keys.contains(&key.scope_hash)));
+                for key in keys {
+                    black_box(self.inflight_keys.contains(&key.scope_hash));
+                }
             }
             if !matches!(outcome, ApplyOutcome::Done(_)) {
                 if let ApplyOutcome::Refused(refusal) = outcome

@@ -91,7 +91,9 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     } else {
         crate::output::print_line(report::to_text(&result, &commands, &currency_by_intent));
     }
-    notes.iter().for_each(crate::output::print_note);
+    for note in &notes {
+        crate::output::print_note(note);
+    }
     if !is_paused && !result.without_order_by_product.is_empty() {
         crate::output::print_note(
             "the commands that correct stock and quotas are printed only after `restore --paused`, until the cluster \
