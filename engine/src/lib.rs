@@ -17,7 +17,7 @@ pub use primitives::codec;
 #[cfg(feature = "injected-bugs")]
 pub use primitives::injected_bugs;
 pub use shard::{
-    Availability, DrawSnapshot, LimitClaim, PREFETCH_LOOKUP_COUNT, RefusalCheck, Shard, UncommittedStockClaim,
+    AttemptCheck, Availability, DrawSnapshot, LimitClaim, PREFETCH_LOOKUP_COUNT, Shard, UncommittedStockClaim,
 };
 pub use snapshot::{PaymentAudit, PaymentTotals, ProductAudit, SnapshotLoader, StateSnapshot};
 pub use state::archive::ArchiveManifest;

@@ -6,6 +6,7 @@ mod admission;
 mod advance_time;
 mod apply;
 mod archive_reads;
+mod attempt_check;
 mod cancellation;
 mod commands;
 mod context;
@@ -18,7 +19,6 @@ mod prefetch;
 mod quotas;
 mod records;
 mod recovery;
-mod refusal_check;
 mod reports;
 mod responses;
 mod saga;
@@ -31,9 +31,9 @@ mod views;
 use std::collections::BTreeMap;
 
 pub use access::DrawSnapshot;
+pub use attempt_check::AttemptCheck;
 pub use commands::claims::{Availability, LimitClaim, UncommittedStockClaim};
 pub use prefetch::PREFETCH_LOOKUP_COUNT;
-pub use refusal_check::RefusalCheck;
 
 use crate::state::access_codes::AccessCodes;
 use crate::state::access_store::Access;

@@ -57,10 +57,12 @@ pub enum Bug {
     UnfencedShortPath,
     /// A leader sends the refusals of the short path without confirming its leadership.
     UnconfirmedShortPath,
+    /// Attempts that are checked together all get the result of the first.
+    SharedCheck,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 24] = [
+    pub const ALL: [Bug; 25] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -85,6 +87,7 @@ impl Bug {
         Bug::WinnerRefused,
         Bug::UnfencedShortPath,
         Bug::UnconfirmedShortPath,
+        Bug::SharedCheck,
     ];
 
     pub fn name(self) -> &'static str {
@@ -113,6 +116,7 @@ impl Bug {
             Bug::WinnerRefused => "winner-refused",
             Bug::UnfencedShortPath => "unfenced-short-path",
             Bug::UnconfirmedShortPath => "unconfirmed-short-path",
+            Bug::SharedCheck => "shared-check",
         }
     }
 

@@ -40,7 +40,8 @@ impl Shard {
             let commands = proposals.iter().map(|proposal| {
                 (&proposal.command, proposal.key_fingerprint.as_ref().map(|key| &key.scope_hash))
             });
-            let buyer_hashes = self.prefetch_commands(commands);
+            let buyer_hashes = self.prefetch(commands);
+            self.prefetch_inserts(proposals.iter().map(|proposal| &proposal.command));
             let execute = |(proposal, buyer_hash)| {
                 self.execute(proposal, buyer_hash, batch.state_machine_version, events.as_deref_mut())
             };

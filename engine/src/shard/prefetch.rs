@@ -23,13 +23,8 @@ pub(super) type BuyerHashes = [Option<u64>; PREFETCH_LOOKUP_COUNT];
 impl Shard {
     /// Prefetches the data for up to [`PREFETCH_LOOKUP_COUNT`] commands that are about to be validated: first the
     /// hash index buckets, then the records, then the data that the records refer to.
-    pub fn prefetch<'a>(&self, commands: impl Iterator<Item = (&'a Command, Option<&'a [u8; 16]>)> + Clone) {
-        self.prefetch_commands(commands);
-    }
-
-    /// Like [`Shard::prefetch`], but returns the buyer id hashes, so that applying the commands can reuse
-    /// them.
-    pub(super) fn prefetch_commands<'a>(
+    /// Returns the hashes of the buyers, for reuse.
+    pub fn prefetch<'a>(
         &self,
         commands: impl Iterator<Item = (&'a Command, Option<&'a [u8; 16]>)> + Clone,
     ) -> BuyerHashes {
@@ -48,12 +43,7 @@ impl Shard {
         // Each pass consists almost entirely of memory loads, so the CPU can overlap many cache misses.
         let present_buyer_hashes = buyer_hashes.iter().flatten().copied();
         self.buyers.prefetch(present_buyer_hashes.clone());
-        self.reservations.prefetch(
-            commands
-                .clone()
-                .filter_map(|command| created_reservation_id(command).or(referenced_reservation_id(command))),
-        );
-        self.orders.prefetch(commands.clone().filter_map(created_order_id));
+        self.reservations.prefetch(commands.clone().filter_map(referenced_reservation_id));
         self.idempotency.prefetch(scoped_key_hashes);
         self.codes
             .prefetch(commands.clone().filter_map(|command| command.reservation_attempt()?.reserve.code()));
@@ -65,6 +55,14 @@ impl Shard {
         buyer_slots.iter().for_each(|&buyer| self.buyers.prefetch_id_and_reservations(buyer));
         reservation_slots.iter().for_each(|&slot| self.prefetch_timer_and_buyer(slot));
         buyer_hashes
+    }
+
+    /// Prefetches the index buckets of the records that applying `commands` will add.
+    pub(super) fn prefetch_inserts<'a>(&self, commands: impl Iterator<Item = &'a Command> + Clone) {
+        if self.buyers.len() >= PREFETCH_BUYERS_MIN {
+            self.reservations.prefetch(commands.clone().filter_map(created_reservation_id));
+            self.orders.prefetch(commands.filter_map(created_order_id));
+        }
     }
 
     /// Prefetches the reservations needed to build the responses for up to [`PREFETCH_LOOKUP_COUNT`] outcomes.
@@ -103,10 +101,12 @@ impl Shard {
     }
 }
 
+#[inline]
 fn created_reservation_id(command: &Command) -> Option<ReservationId> {
     command.reservation_attempt().map(|attempt| attempt.reserve.reservation)
 }
 
+#[inline]
 fn created_order_id(command: &Command) -> Option<OrderId> {
     match command {
         Command::Reserve(reserve) if reserve.order_immediately => Some(reserve.order),
@@ -115,6 +115,7 @@ fn created_order_id(command: &Command) -> Option<OrderId> {
     }
 }
 
+#[inline]
 fn referenced_reservation_id(command: &Command) -> Option<ReservationId> {
     match command {
         Command::Cancel(cancel) => Some(cancel.reservation),

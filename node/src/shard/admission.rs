@@ -7,12 +7,11 @@
 
 use engine::access::AccessCommand;
 use engine::{
-    Command, IdempotencyFingerprint, PREFETCH_LOOKUP_COUNT, Proposal, Refusal, Shard, ShardResponse,
-    UnixMillis,
+    AttemptCheck, Command, IdempotencyFingerprint, PREFETCH_LOOKUP_COUNT, Proposal, Refusal, Shard,
+    ShardResponse, UnixMillis,
 };
-use smallvec::{SmallVec, smallvec};
+use smallvec::smallvec;
 
-use super::clock::ClockReading;
 use super::inflight_batches::{PendingProposal, ProposalMeta};
 use super::inflight_keys::{JoinResult, Waiter};
 use super::leader_state::LeaderState;
@@ -44,17 +43,18 @@ impl<R> LeaderState<R> {
         // its idempotency keys.
         self.is_leadership_confirmed = is_leadership_confirmed && !self.is_backing_off;
         self.queued_commands.reserve(request_count);
+        let now = self.now(ctx.clock_reading);
+        let mut check = AttemptCheck::new(engine);
         let mut remaining_requests = requests.into_iter();
         while !remaining_requests.as_slice().is_empty() {
             let window =
                 &remaining_requests.as_slice()[..remaining_requests.len().min(PREFETCH_LOOKUP_COUNT)];
-            // Check the term and deadline first, so that rejected requests skip the prefetch.
-            let validated: SmallVec<[Result<UnixMillis, NotExecutedReason>; PREFETCH_LOOKUP_COUNT]> =
-                window.iter().map(|(request, _)| self.validate(ctx.clock_reading, request)).collect();
-            prefetch(engine, window, &validated);
-            for (validated, (request, reply_to)) in validated.into_iter().zip(remaining_requests.by_ref()) {
-                match validated {
-                    Ok(now) => self.admit(engine, ctx, request, now, reply_to),
+            let commands = window.iter().filter_map(|(request, _)| keyed_command(request));
+            let mut buyer_hashes = engine.prefetch(commands).into_iter();
+            for (request, reply_to) in remaining_requests.by_ref().take(PREFETCH_LOOKUP_COUNT) {
+                let buyer_hash = keyed_command(&request).and_then(|_| buyer_hashes.next()?);
+                match self.validate(now, &request) {
+                    Ok(now) => self.admit(&mut check, ctx, request, buyer_hash, now, reply_to),
                     Err(reason) => ctx.reply(reply_to, LeaderReply::NotExecuted(reason)),
                 }
             }
@@ -70,10 +70,10 @@ impl<R> LeaderState<R> {
     /// Returns the current time on the leader's clock.
     fn validate(
         &self,
-        clock_reading: ClockReading,
+        now: Option<UnixMillis>,
         request: &LeaderRequest,
     ) -> Result<UnixMillis, NotExecutedReason> {
-        let now = self.now(clock_reading).filter(|_| request.leader_term == self.leader_term);
+        let now = now.filter(|_| request.leader_term == self.leader_term);
         let now = now.ok_or(NotExecutedReason::NotLeader)?;
         if request.not_after < now { Err(NotExecutedReason::Expired) } else { Ok(now) }
     }
@@ -81,12 +81,14 @@ impl<R> LeaderState<R> {
     /// Answers, refuses, queues or parks `request`.
     fn admit(
         &mut self,
-        engine: &Shard,
+        check: &mut AttemptCheck<'_>,
         ctx: &mut CoreContext<'_, R>,
         request: LeaderRequest,
+        buyer_hash: Option<u64>,
         now: UnixMillis,
         reply_to: R,
     ) {
+        let engine = check.shard();
         let waiter = Waiter { reply_to, deadline: request.not_after };
         match request.op {
             ShardOp::Query(query) => {
@@ -117,7 +119,7 @@ impl<R> LeaderState<R> {
                     waiter,
                 ) {
                     let proposal = Proposal { command, key_fingerprint, not_after: waiter.deadline };
-                    self.enqueue_or_park(engine, ctx, proposal, waiter, has_payment_slot);
+                    self.enqueue_or_park(check, ctx, proposal, buyer_hash, waiter, has_payment_slot);
                 }
             }
         }
@@ -171,12 +173,14 @@ impl<R> LeaderState<R> {
     /// accepts get a slot, and this function refuses only commands that the same state rejects.
     fn enqueue_or_park(
         &mut self,
-        engine: &Shard,
+        check: &mut AttemptCheck<'_>,
         ctx: &mut CoreContext<'_, R>,
         proposal: Proposal,
+        buyer_hash: Option<u64>,
         waiter: Waiter<R>,
         has_payment_slot: bool,
     ) {
+        let engine = check.shard();
         let Some(reservation_attempt) = proposal.command.reservation_attempt() else {
             if engine.is_target_missing(&proposal.command) {
                 return self.refuse(
@@ -203,7 +207,7 @@ impl<R> LeaderState<R> {
             return self.enqueue(pending, claim);
         };
         let product = &reservation_attempt.reserve.product;
-        match engine.check_reservation_attempt(reservation_attempt, proposal.key_fingerprint.is_some()) {
+        match check.check(reservation_attempt, proposal.key_fingerprint.is_some(), buyer_hash) {
             // Another lane serves this buyer and will decide the request, so do not record the idempotency
             // key as refused here.
             Err(refusal @ Refusal::WrongLane { .. }) => self.refuse(ctx, None, smallvec![waiter], &refusal),
@@ -303,6 +307,7 @@ impl<R> LeaderState<R> {
 
     /// Stores the waiter under the proposal's idempotency key, or in the proposal's metadata if it has no
     /// key.
+    #[inline(always)]
     fn register_waiter(
         &mut self,
         proposal: Proposal,
@@ -338,19 +343,9 @@ fn is_access_join(command: &Command) -> bool {
     matches!(command, Command::Access(list_command) if matches!(**list_command, AccessCommand::Join(..)))
 }
 
-/// Prefetches the state that the valid commands in `requests` will access.
-fn prefetch<R>(
-    engine: &Shard,
-    requests: &[(LeaderRequest, R)],
-    validated: &[Result<UnixMillis, NotExecutedReason>],
-) {
-    let commands = requests.iter().zip(validated).filter_map(|((request, _), validated)| {
-        match (&request.op, validated) {
-            (ShardOp::Command(command, key), Ok(_)) => {
-                Some((command, key.as_ref().map(|key| &key.scope_hash)))
-            }
-            _ => None,
-        }
-    });
-    engine.prefetch(commands);
+fn keyed_command(request: &LeaderRequest) -> Option<(&Command, Option<&[u8; 16]>)> {
+    match &request.op {
+        ShardOp::Command(command, key) => Some((command, key.as_ref().map(|key| &key.scope_hash))),
+        ShardOp::Query(_) => None,
+    }
 }

@@ -130,8 +130,10 @@ impl LogClock {
 
     pub fn now(&self, reading: ClockReading) -> UnixMillis {
         let elapsed_ms = reading.since_boot_ms.saturating_sub(self.anchored_at_boot_ms);
-        let slewed_ms = i128::from(elapsed_ms) * i128::from(1_000_000 + self.slew_ppm) / 1_000_000;
-        self.anchor_log_time.after(DurationMillis(u64::try_from(slewed_ms).unwrap_or(0)))
+        // The product fits for 500 years.
+        let slewed_ms =
+            elapsed_ms.saturating_mul(1_000_000_u64.saturating_add_signed(self.slew_ppm)) / 1_000_000;
+        self.anchor_log_time.after(DurationMillis(slewed_ms))
     }
 
     /// Returns the [`ClockReading::since_boot_ms`] at which the clock was created or last corrected.

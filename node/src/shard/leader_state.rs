@@ -213,6 +213,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Queues `pending` for the next batch, and sets aside the units in `claim` for it.
+    #[inline(always)]
     pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<UncommittedStockClaim>) {
         claim.iter().for_each(|claim| self.stock_claims.acquire(claim));
         pending.meta.claim = claim;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use engine::{ProductId, Refusal, RefusalCheck, Shard};
+use engine::{AttemptCheck, ProductId, Refusal, Shard};
 
 use super::clock::ClockReading;
 use super::leader_state::LeaderState;
@@ -50,8 +50,8 @@ pub fn draft_refusals(
 ) -> (Vec<DraftRefusal>, Vec<Option<usize>>) {
     let mut drafts = Vec::<DraftRefusal>::new();
     let mut index_by_product = BTreeMap::new();
-    let mut check = RefusalCheck::new(engine);
-    let draft_indexes = decide_each(engine, requests, |command, scope_hash| {
+    let mut check = AttemptCheck::new(engine);
+    let draft_indexes = decide_each(engine, requests, |command, scope_hash, buyer_hash| {
         let attempt = command.reservation_attempt().filter(|attempt| !attempt.reserve.is_cart())?;
         let product = &attempt.reserve.product;
         let index = (*index_by_product.entry(product).or_insert_with(|| {
@@ -60,7 +60,7 @@ pub fn draft_refusals(
             Some(drafts.len() - 1)
         }))?;
         let draft = &mut drafts[index];
-        if check.refusal(attempt, scope_hash)? != draft.refusal {
+        if check.refusal(attempt, scope_hash, buyer_hash)? != draft.refusal {
             return None;
         }
         draft.key_hashes.push(*scope_hash);

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use engine::{Command, KeyedAttempt, PREFETCH_LOOKUP_COUNT, Refusal, RefusalCheck, Shard};
+use engine::{AttemptCheck, Command, KeyedAttempt, PREFETCH_LOOKUP_COUNT, Refusal, Shard};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -50,18 +50,22 @@ impl<T: AsRef<LeaderRequest>> Refusable for T {
     }
 }
 
-/// Returns the result of `decide` for each request, and prefetches the state that it needs.
+/// Returns the result of `decide` for each request, and prefetches the state that it needs. Its last argument is
+/// the buyer's hash from [`Shard::prefetch`].
 pub(super) fn decide_each<'a, T>(
     engine: &Shard,
     requests: &'a [impl Refusable],
-    mut decide: impl FnMut(&'a Command, &[u8; 16]) -> Option<T>,
+    mut decide: impl FnMut(&'a Command, &[u8; 16], Option<u64>) -> Option<T>,
 ) -> Vec<Option<T>> {
     let commands: Vec<_> = requests.iter().flat_map(Refusable::keyed_commands).collect();
     let mut decisions = Vec::with_capacity(commands.len());
     for window in commands.chunks(PREFETCH_LOOKUP_COUNT) {
-        engine.prefetch(window.iter().flatten().map(|&(command, scope_hash)| (command, Some(scope_hash))));
-        decisions
-            .extend(window.iter().map(|it| it.and_then(|(command, scope_hash)| decide(command, scope_hash))));
+        let keyed = window.iter().flatten().map(|&(command, scope_hash)| (command, Some(scope_hash)));
+        let mut buyer_hashes = engine.prefetch(keyed).into_iter();
+        decisions.extend(window.iter().map(|&request| {
+            let (command, scope_hash) = request?;
+            decide(command, scope_hash, buyer_hashes.next().flatten())
+        }));
     }
     decisions
 }
@@ -76,15 +80,15 @@ impl<R> LeaderState<R> {
         requests: &[impl Refusable],
     ) -> Refusals {
         let Some(now) = self.now(reading).filter(|_| self.tracks_all_attempts()) else { return Vec::new() };
-        let mut check = RefusalCheck::new(engine);
-        decide_each(engine, requests, |command, scope_hash| {
+        let mut check = AttemptCheck::new(engine);
+        decide_each(engine, requests, |command, scope_hash, buyer_hash| {
             if command.required_state_machine_version() > engine.state_machine_version()
                 || self.inflight_keys.contains(scope_hash)
             {
                 return None;
             }
             let attempt = command.reservation_attempt()?;
-            let refusal = check.refusal(attempt, scope_hash)?;
+            let refusal = check.refusal(attempt, scope_hash, buyer_hash)?;
             if matches!(refusal, Refusal::WrongLane { .. })
                 || is_lane_short(engine, &attempt.reserve.product, &refusal)
             {

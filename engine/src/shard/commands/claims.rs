@@ -99,14 +99,26 @@ impl UncommittedStockClaim {
         group: Option<u32>,
         buyer_hash: u64,
     ) -> UncommittedStockClaim {
-        let mix_with_buyer = |hash: u64| hashing::hash_random_bits(buyer_hash ^ hash);
         let product_hash = hash_of(1, product);
         UncommittedStockClaim {
             units,
             product_hash,
-            product_buyer_hash: mix_with_buyer(product_hash),
-            group_buyer_hash: group.map(|group| mix_with_buyer(hash_of(2, group))),
+            product_buyer_hash: with_buyer(product_hash, buyer_hash),
+            group_buyer_hash: group.map(|group| with_buyer(hash_of(2, group), buyer_hash)),
             more: Box::default(),
         }
     }
+
+    /// Returns the same claim for another buyer. It must not be that of a cart, whose other lines name the buyer too.
+    pub(in crate::shard) fn for_buyer(&self, group: u32, buyer_hash: u64) -> UncommittedStockClaim {
+        UncommittedStockClaim {
+            product_buyer_hash: with_buyer(self.product_hash, buyer_hash),
+            group_buyer_hash: self.group_buyer_hash.map(|_| with_buyer(hash_of(2, group), buyer_hash)),
+            ..self.clone()
+        }
+    }
+}
+
+fn with_buyer(hash: u64, buyer_hash: u64) -> u64 {
+    hashing::hash_random_bits(buyer_hash ^ hash)
 }

@@ -16,7 +16,7 @@ use crate::types::{ConflictingStatus, ExtraChargeLine, InvalidField, PaymentMode
 /// The keyed hash of a buyer's id, and the index of the buyer's record if the shard already stores one.
 #[derive(Clone, Copy)]
 pub(in crate::shard) struct BuyerLookup {
-    pub(super) hash: u64,
+    pub(in crate::shard) hash: u64,
     pub(in crate::shard) slot: Option<StorageSlot>,
 }
 
