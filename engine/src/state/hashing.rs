@@ -1,17 +1,13 @@
 //! Hash functions for a shard's in-memory hash tables. Hashes of client input are keyed with a secret to
 //! prevent hash flooding.
 
-use std::hash::Hasher;
-
 use siphasher::sip::SipHasher13;
 
 use super::state_hash::folded_multiply;
 
 /// Hashes a client-controlled string, such as a buyer or product id.
 pub(crate) fn hash_text(secret: &[u8; 16], text: &str) -> u64 {
-    let mut hasher = SipHasher13::new_with_key(secret);
-    hasher.write(text.as_bytes());
-    hasher.finish()
+    SipHasher13::new_with_key(secret).hash(text.as_bytes())
 }
 
 /// Hashes the random bits of a server-generated id. Clients cannot choose them, so the hash needs no secret.

@@ -10,9 +10,9 @@ use bincode::error::DecodeError;
 
 /// In bincode's variable-length integers, these first bytes announce that a `u16`, a `u32` or a `u64`
 /// follows. A first byte below 251 is itself the value.
-const U16_TAG: u8 = 251;
+pub(super) const U16_TAG: u8 = 251;
 const U32_TAG: u8 = 252;
-const U64_TAG: u8 = 253;
+pub(super) const U64_TAG: u8 = 253;
 
 #[inline(always)]
 pub(crate) fn array<const LEN: usize>(decoder: &mut impl Decoder) -> Result<[u8; LEN], DecodeError> {

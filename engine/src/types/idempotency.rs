@@ -1,12 +1,10 @@
 //! Idempotency keys, stored as two keyed hashes: a hash of the key with its namespace, and a hash of the
 //! request.
 
-use std::hash::Hasher;
-
 use bincode::de::Decoder;
 use bincode::error::DecodeError;
 use bincode::{Decode, Encode};
-use siphasher::sip128::{Hasher128, SipHasher24};
+use siphasher::sip128::SipHasher24;
 use smol_str::SmolStr;
 
 use super::command::Command;
@@ -128,14 +126,19 @@ impl IdempotencyFingerprint {
 
 fn hash_request(hash_key: &[u8; 16], command: &Command) -> [u8; 16] {
     let mut bytes = Vec::with_capacity(256);
-    crate::codec::encode_into(&command.normalized_for_fingerprint(), &mut bytes);
+    if matches!(command, Command::Reserve(reserve) if reserve.extras.is_none()) {
+        // Only the ids after the tag need blanking, which is cheaper in the bytes than in a copy of the command.
+        crate::codec::encode_into(command, &mut bytes);
+        bytes[1..=size_of::<(ReservationId, OrderId)>()].fill(0);
+        debug_assert_eq!(bytes, crate::codec::encode(&command.normalized_for_fingerprint())[1..]);
+    } else {
+        crate::codec::encode_into(&command.normalized_for_fingerprint(), &mut bytes);
+    }
     keyed_hash(hash_key, &bytes)
 }
 
 pub(crate) fn keyed_hash(hash_key: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
-    let mut hasher = SipHasher24::new_with_key(hash_key);
-    hasher.write(bytes);
-    hasher.finish128().as_bytes()
+    SipHasher24::new_with_key(hash_key).hash(bytes).as_bytes()
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ impl FromStr for Currency {
 
 impl fmt::Display for Currency {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|&letter| write!(f, "{}", char::from(letter)))
+        f.write_str(str::from_utf8(&self.0).map_err(|_| fmt::Error)?)
     }
 }
 

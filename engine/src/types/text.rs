@@ -8,6 +8,7 @@ use std::str::FromStr;
 
 use bincode::de::read::Reader;
 use bincode::de::{Decode, Decoder};
+use bincode::enc::write::Writer;
 use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 use smol_str::SmolStr;
@@ -87,7 +88,7 @@ macro_rules! sensitive_string {
 
         impl Encode for $name {
             fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-                self.0.as_str().encode(encoder)
+                encode(encoder, &self.0)
             }
         }
 
@@ -108,6 +109,13 @@ fn is_valid(text: &str, length: &RangeInclusive<usize>, allowed: impl Fn(char) -
     } else {
         length.contains(&text.chars().count()) && text.chars().all(allowed)
     }
+}
+
+/// Like bincode's encoding, without a call for the length of a short string.
+fn encode<E: Encoder>(encoder: &mut E, text: &str) -> Result<(), EncodeError> {
+    let Ok(length @ ..super::decode::U16_TAG) = u8::try_from(text.len()) else { return text.encode(encoder) };
+    encoder.writer().write(&[length])?;
+    encoder.writer().write(text.as_bytes())
 }
 
 /// Decodes a string without allocating a `String`: validates the bytes in place and copies them once.

@@ -2,14 +2,29 @@
 //! timestamps in the Raft log, so that all replicas see the same time.
 
 use bincode::de::Decoder;
-use bincode::error::DecodeError;
+use bincode::enc::Encoder;
+use bincode::enc::write::Writer;
+use bincode::error::{DecodeError, EncodeError};
 use bincode::{Decode, Encode};
 
 use super::decode;
 
 /// An instant, in milliseconds since the Unix epoch.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UnixMillis(pub u64);
+
+/// The derived encoding, with one write for any real time.
+impl Encode for UnixMillis {
+    #[inline]
+    fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
+        if self.0 <= u64::from(u32::MAX) {
+            return self.0.encode(encoder);
+        }
+        let mut bytes = [decode::U64_TAG; 9];
+        bytes[1..].copy_from_slice(&self.0.to_le_bytes());
+        encoder.writer().write(&bytes)
+    }
+}
 
 impl<C> Decode<C> for UnixMillis {
     #[inline]
