@@ -183,13 +183,17 @@ impl HandlerContext {
         &self,
         shard: ShardId,
         attempts: Vec<KeyedAttempt>,
+        is_minimal: bool,
         deadline: Instant,
     ) -> Vec<Result<CommandResult, SubmitError>> {
         let count = attempts.len();
-        let results =
-            self.backend.shard_client.submit_attempts(attempts, self.attempt_submission(shard, deadline));
+        let submission = AttemptSubmission { is_minimal, ..self.attempt_submission(shard, deadline) };
+        let results = self.backend.shard_client.submit_attempts(attempts, submission);
         let results = with_deadline(deadline, results).await;
         let results = results.unwrap_or_else(|| vec![Err(SubmitError::OutcomeUnknown); count]);
+        if is_minimal {
+            return results;
+        }
         for result in &results {
             if let Ok(CommandResult::Done { response, .. }) = result {
                 self.load_stream_url_key(shard_of_response(response, shard)).await;
@@ -201,6 +205,7 @@ impl HandlerContext {
     fn attempt_submission(&self, shard: ShardId, deadline: Instant) -> AttemptSubmission {
         AttemptSubmission {
             shard,
+            is_minimal: false,
             date_us: request_date_us(),
             arrived_at: self.arrival_time(deadline),
             deadline,

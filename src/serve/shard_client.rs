@@ -31,9 +31,9 @@ pub(super) struct NodeShardClient {
 
 impl NodeShardClient {
     fn start_attempts(&self, submission: AttemptSubmission, count: usize) -> AttemptOptions {
-        let AttemptSubmission { shard, date_us, arrived_at, deadline } = submission;
+        let AttemptSubmission { shard, date_us, arrived_at, deadline, is_minimal } = submission;
         self.node.record_gateway_latency(shard, arrived_at.elapsed(), count);
-        AttemptOptions { shard, date_us: Some(date_us), deadline: deadline.into(), assign_ids }
+        AttemptOptions { shard, date_us: Some(date_us), deadline: deadline.into(), is_minimal, assign_ids }
     }
 }
 

@@ -7,7 +7,7 @@ use super::commands::erase_buyer;
 use crate::state::StorageSlot;
 use crate::state::saga::Saga;
 use crate::types::sign_in::SignInOutcome;
-use crate::types::view::{PaymentView, RefundStatus, RefundView, ReservationStatus};
+use crate::types::view::{Grant, PaymentView, RefundStatus, RefundView, ReservationStatus};
 use crate::types::{
     BuyerId, CommandSuccess, OrderId, Query, RefundId, Refusal, ReservationId, ShardResponse, UnixMillis,
 };
@@ -58,6 +58,24 @@ impl Shard {
             }
             CommandSuccess::Refunded(id) => self.refund_response(*id, RefundStatus::Succeeded),
             CommandSuccess::RefundStarted(id) => self.refund_response(*id, RefundStatus::Pending),
+        }
+    }
+
+    /// Like [`Shard::response`], but a new hold or order usually gets only a [`Grant`].
+    pub fn minimal_response(&self, success: &CommandSuccess) -> ShardResponse {
+        self.grant(success).map_or_else(|| self.response(success), ShardResponse::Grant)
+    }
+
+    fn grant(&self, success: &CommandSuccess) -> Option<Grant> {
+        let find = |id| Some(self.reservations.at(self.reservations.find(id)?));
+        match *success {
+            CommandSuccess::Reserved(reservation) => {
+                Some(Grant::Hold { reservation, expires_at: find(reservation)?.before_edits().expires_at() })
+            }
+            CommandSuccess::Ordered(reservation) => {
+                Some(Grant::Order { reservation, order: self.orders.get(find(reservation)?.order_slot)?.id })
+            }
+            _ => None,
         }
     }
 

@@ -16,7 +16,7 @@ use super::sale::SaleView;
 use super::sign_in::SignInOutcome;
 use super::text::{BuyerId, GroupId, ProductId, state_machine_version_for_id};
 use super::view::{
-    Adjustment, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
+    Adjustment, Grant, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
 };
 
 /// A read-only request. If it names a buyer, other buyers' objects are reported as not found.
@@ -170,4 +170,5 @@ pub enum ShardResponse {
     Report(Box<ReportView>),
     Entries(Vec<ListedEntry>),
     Buyers(Vec<BuyerId>),
+    Grant(Grant),
 }

@@ -123,6 +123,22 @@ impl ReservationView {
     }
 }
 
+/// The least that the sender of a granted attempt needs to know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Grant {
+    Hold { reservation: ReservationId, expires_at: UnixMillis },
+    Order { reservation: ReservationId, order: OrderId },
+}
+
+impl From<&ReservationView> for Grant {
+    fn from(view: &ReservationView) -> Grant {
+        match view.order {
+            Some(order) => Grant::Order { reservation: view.id, order },
+            None => Grant::Hold { reservation: view.id, expires_at: view.expires_at },
+        }
+    }
+}
+
 /// An attempt to pay through the payment provider.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PaymentView {

@@ -45,6 +45,8 @@ pub struct AttemptSubmission {
     pub arrived_at: Instant,
     /// Time at which the caller stops waiting.
     pub deadline: Instant,
+    /// Whether a [`ShardResponse::Grant`] may take the place of a reservation.
+    pub is_minimal: bool,
 }
 
 /// Access to the replicated state. Commands and queries are routed to the shard's leader on whichever node it

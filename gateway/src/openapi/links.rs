@@ -82,7 +82,7 @@ impl ResponseObject for AccessModeJson<'_> {
     ];
 }
 
-impl ResponseObject for BatchResultsJson<'_> {}
+impl ResponseObject for BatchResultsJson {}
 impl ResponseObject for QueuePlaceJson<'_> {}
 impl ResponseObject for WaitlistEntryJson<'_> {}
 impl ResponseObject for DrawEntryJson<'_> {}

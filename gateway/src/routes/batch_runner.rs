@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::time::Instant;
 
-use engine::view::ReservationView;
-use engine::{CommandResult, KeyedAttempt, Refusal, ShardId};
+use engine::{CommandResult, KeyedAttempt, Refusal, ShardId, ShardResponse};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
@@ -38,6 +37,7 @@ pub(super) struct BatchRunner<'c> {
     pub(super) role: Option<Role>,
     pub(super) client_ip: Option<IpAddr>,
     pub(super) deadline: Instant,
+    pub(super) is_minimal: bool,
 }
 
 /// An attempt that passed the rate limits, the load checks and validation.
@@ -72,13 +72,7 @@ enum Finished {
 /// Collects the outcome of each attempt, and counts it in the metrics.
 pub(super) struct Outcomes<'c> {
     context: &'c HandlerContext,
-    outcomes: Vec<Option<Outcome>>,
-}
-
-enum Outcome {
-    Granted { reservation: Box<ReservationView>, replayed: bool },
-    Failed(Box<Problem>),
-    SameAs(usize),
+    outcomes: Vec<Option<AttemptResult>>,
 }
 
 impl<'c> Outcomes<'c> {
@@ -89,13 +83,14 @@ impl<'c> Outcomes<'c> {
     fn set(&mut self, index: usize, output: Result<CommandOutput, Problem>) {
         record_outcome(self.context, &output);
         let granted = output.and_then(|CommandOutput { response, replayed }| {
-            Ok(Outcome::Granted { reservation: responses::expect_reservation(response)?, replayed })
+            Ok(AttemptResult::Granted { reservation: responses::expect_reservation(response)?, replayed })
         });
-        self.outcomes[index] = Some(granted.unwrap_or_else(|problem| Outcome::Failed(Box::new(problem))));
+        self.outcomes[index] =
+            Some(granted.unwrap_or_else(|problem| AttemptResult::Failed(Box::new(problem))));
     }
 
     fn set_uncounted(&mut self, index: usize, problem: Problem) {
-        self.outcomes[index] = Some(Outcome::Failed(Box::new(problem)));
+        self.outcomes[index] = Some(AttemptResult::Failed(Box::new(problem)));
     }
 
     fn store(&mut self, finished: Finished) {
@@ -105,13 +100,21 @@ impl<'c> Outcomes<'c> {
         };
         let mut recent = VecDeque::<(Refusal, usize, ErrorCode)>::new();
         for (index, result) in indexes.into_iter().zip(results) {
-            let Ok(CommandResult::Refused(refusal)) = result else {
-                self.set(index, self.context.to_output(shard, result));
-                continue;
+            let refusal = match result {
+                Ok(CommandResult::Refused(refusal)) => refusal,
+                Ok(CommandResult::Done { response: ShardResponse::Grant(grant), replayed }) => {
+                    self.context.metrics.record_reservation_granted(replayed);
+                    self.outcomes[index] = Some(AttemptResult::Minimal { grant, replayed });
+                    continue;
+                }
+                _ => {
+                    self.set(index, self.context.to_output(shard, result));
+                    continue;
+                }
             };
             if let Some(&(_, first, code)) = recent.iter().find(|(known, ..)| *known == refusal) {
                 self.context.metrics.record_reservation_refused(code);
-                self.outcomes[index] = Some(Outcome::SameAs(first));
+                self.outcomes[index] = Some(AttemptResult::SameAs(first));
             } else {
                 let problem = Problem::from(refusal.clone());
                 recent.truncate(RECENT_REFUSALS_MAX - 1);
@@ -122,19 +125,13 @@ impl<'c> Outcomes<'c> {
     }
 
     /// Ends the attempts that are still running as unknown.
-    pub(super) fn finish(&mut self) -> BatchResultsJson<'_> {
+    pub(super) fn finish(mut self) -> BatchResultsJson {
         for index in 0..self.outcomes.len() {
             if self.outcomes[index].is_none() {
                 self.set(index, Err(SubmitError::OutcomeUnknown.into()));
             }
         }
-        let results = self.outcomes.iter().map(|outcome| match outcome.as_ref().expect("all are set") {
-            Outcome::Granted { reservation, replayed } => {
-                AttemptResult::Granted { reservation, replayed: *replayed }
-            }
-            Outcome::Failed(problem) => AttemptResult::Failed(problem),
-            Outcome::SameAs(index) => AttemptResult::SameAs(*index),
-        });
+        let results = self.outcomes.into_iter().map(|outcome| outcome.expect("all are set"));
         BatchResultsJson { results: results.collect() }
     }
 }
@@ -261,7 +258,7 @@ impl BatchRunner<'_> {
         }
         let permit = permit?;
         Some(Box::pin(async move {
-            let results = self.context.submit_attempts(shard, attempts, self.deadline).await;
+            let results = self.context.submit_attempts(shard, attempts, self.is_minimal, self.deadline).await;
             drop(permit);
             Finished::Shard(shard, indexes, results)
         }))

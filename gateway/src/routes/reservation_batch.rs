@@ -47,7 +47,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             "With `return=minimal`, a granted attempt's result has only ids and the hold's deadline.",
         )])
         .request_body::<BatchBody<'_>>()
-        .json_response::<BatchResultsJson<'_>>(
+        .json_response::<BatchResultsJson>(
             200,
             "Returns the result of each attempt, even if all of them failed.",
         )
@@ -78,7 +78,7 @@ async fn reserve_batch(
         span.set_attribute("attempts", i64::try_from(attempts.len()).unwrap_or(i64::MAX));
     }
 
-    let batch = BatchRunner { context: &context, role, client_ip: request.client_ip, deadline };
+    let batch = BatchRunner { context: &context, role, client_ip: request.client_ip, deadline, is_minimal };
     let mut outcomes = Outcomes::new(&context, attempts.len());
     // Without `unconstrained`, tokio's cooperative budget would allow only 128 shard replies per poll.
     with_deadline(deadline, unconstrained(batch.run(attempts, &mut outcomes))).await;

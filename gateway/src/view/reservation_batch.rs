@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use engine::UnixMillis;
-use engine::view::ReservationView;
+use engine::view::{Grant, ReservationView};
 use serde_json::Serializer;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
@@ -23,23 +23,27 @@ const TYPICAL_RESULT_BYTES: usize = 112;
 /// The results of a batch.
 #[derive(ToSchema)]
 #[schema(as = BatchResults)]
-pub(crate) struct BatchResultsJson<'a> {
+pub(crate) struct BatchResultsJson {
     /// One result for each attempt, in the order of the request.
-    pub(crate) results: Vec<AttemptResult<'a>>,
+    pub(crate) results: Vec<AttemptResult>,
 }
 
-pub(crate) enum AttemptResult<'a> {
+pub(crate) enum AttemptResult {
     /// A reservation that the attempt created, now or in an earlier request with the same idempotency key.
     Granted {
-        reservation: &'a ReservationView,
+        reservation: Box<ReservationView>,
         replayed: bool,
     },
-    Failed(&'a Problem),
+    Minimal {
+        grant: Grant,
+        replayed: bool,
+    },
+    Failed(Box<Problem>),
     /// The result at this earlier position.
     SameAs(usize),
 }
 
-impl BatchResultsJson<'_> {
+impl BatchResultsJson {
     /// Writes the list itself, so that a repeated result is a copy of bytes. `is_minimal` says whether the request has
     /// `Prefer: return=minimal`.
     pub(crate) fn to_json(
@@ -59,19 +63,20 @@ impl BatchResultsJson<'_> {
             let start = json.len();
             match *result {
                 AttemptResult::SameAs(index) => json.extend_from_within(ranges[index].clone()),
-                AttemptResult::Failed(problem) => {
+                AttemptResult::Failed(ref problem) => {
                     problem.serialize_as_batch_result(problem_style, &mut Serializer::new(&mut json))?;
                 }
-                AttemptResult::Granted { reservation, replayed } => {
+                AttemptResult::Minimal { grant, replayed } => {
+                    write_minimal(&mut json, grant, &mut last_deadline)?;
+                    end_granted(&mut json, replayed);
+                }
+                AttemptResult::Granted { ref reservation, replayed } => {
                     if is_minimal {
-                        write_minimal(&mut json, reservation, &mut last_deadline)?;
+                        write_minimal(&mut json, Grant::from(&**reservation), &mut last_deadline)?;
                     } else {
                         write_full(&mut json, reservation, signer)?;
                     }
-                    if replayed {
-                        json.extend_from_slice(br#","replayed":true"#);
-                    }
-                    json.push(b'}');
+                    end_granted(&mut json, replayed);
                 }
             }
             ranges.push(start..json.len());
@@ -79,6 +84,13 @@ impl BatchResultsJson<'_> {
         json.extend_from_slice(b"]}");
         Ok(json)
     }
+}
+
+fn end_granted(json: &mut Vec<u8>, replayed: bool) {
+    if replayed {
+        json.extend_from_slice(br#","replayed":true"#);
+    }
+    json.push(b'}');
 }
 
 fn write_full(
@@ -95,23 +107,27 @@ fn write_full(
 /// `last_deadline` says where `json` already has a time. The holds of one log entry share theirs.
 fn write_minimal(
     json: &mut Vec<u8>,
-    reservation: &ReservationView,
+    grant: Grant,
     last_deadline: &mut Option<(UnixMillis, Range<usize>)>,
 ) -> serde_json::Result<()> {
     json.extend_from_slice(br#"{"status":201,"reservation_id":"#);
-    write_id(json, reservation.id.0);
-    if let Some(order) = reservation.order {
-        json.extend_from_slice(br#","order_id":"#);
-        write_id(json, order.0);
-        return Ok(());
-    }
+    let (Grant::Hold { reservation, .. } | Grant::Order { reservation, .. }) = grant;
+    write_id(json, reservation.0);
+    let expires_at = match grant {
+        Grant::Hold { expires_at, .. } => expires_at,
+        Grant::Order { order, .. } => {
+            json.extend_from_slice(br#","order_id":"#);
+            write_id(json, order.0);
+            return Ok(());
+        }
+    };
     json.extend_from_slice(br#","expires_at":"#);
     match last_deadline {
-        Some((time, range)) if *time == reservation.expires_at => json.extend_from_within(range.clone()),
+        Some((time, range)) if *time == expires_at => json.extend_from_within(range.clone()),
         _ => {
             let start = json.len();
-            serde_json::to_writer(&mut *json, &Timestamp(reservation.expires_at))?;
-            *last_deadline = Some((reservation.expires_at, start..json.len()));
+            serde_json::to_writer(&mut *json, &Timestamp(expires_at))?;
+            *last_deadline = Some((expires_at, start..json.len()));
         }
     }
     Ok(())
@@ -123,13 +139,13 @@ fn write_id(json: &mut Vec<u8>, id: [u8; 16]) {
     json.extend_from_slice(&quoted);
 }
 
-impl PartialSchema for AttemptResult<'_> {
+impl PartialSchema for AttemptResult {
     fn schema() -> RefOr<Schema> {
         openapi::batch_result_schema(&ReservationJson::name()).into()
     }
 }
 
-impl ToSchema for AttemptResult<'_> {
+impl ToSchema for AttemptResult {
     fn name() -> Cow<'static, str> {
         "BatchResult".into()
     }

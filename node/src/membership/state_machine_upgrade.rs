@@ -105,6 +105,7 @@ async fn activate_version(replica: &Replica, version: u16) {
     let request = LeaderRequest {
         op: ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version }), None),
         leader_term: leader_info.leader_term,
+        is_minimal: Default::default(),
         sent_at: leader_info.clock.now(ClockReading::now()),
         // Set no deadline, so that the activation always takes effect once it is in the log. A node with an
         // older release exits when it reaches this log entry, even if the entry has expired. With a deadline,

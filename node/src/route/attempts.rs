@@ -23,6 +23,8 @@ pub struct AttemptOptions {
     /// As for [`ShardRouter::request_without_timeout`].
     pub date_us: Option<u64>,
     pub deadline: Instant,
+    /// Whether a [`Grant`](engine::view::Grant) may take the place of a reservation.
+    pub is_minimal: bool,
     /// Gives attempts their reservation and order ids, when they take the full path.
     pub assign_ids: fn(ShardId, &mut [KeyedAttempt]),
 }
@@ -125,7 +127,7 @@ impl ShardRouter {
         }
         (options.assign_ids)(options.shard, &mut attempts);
         let ops = attempts.into_iter().map(into_op).collect();
-        self.request_all(options.shard, ops, arrived_at, options.deadline).await
+        self.request_all(ops, options, arrived_at).await
     }
 }
 

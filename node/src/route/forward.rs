@@ -384,8 +384,13 @@ mod tests {
         let queued_request = |number| {
             let op = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
             let leader_term = LeaderTerm { term: 1, node: 1 };
-            let request =
-                LeaderRequest { op, leader_term, sent_at: UnixMillis(number), not_after: UnixMillis::NEVER };
+            let request = LeaderRequest {
+                op,
+                leader_term,
+                is_minimal: Default::default(),
+                sent_at: UnixMillis(number),
+                not_after: UnixMillis::NEVER,
+            };
             QueuedRequest {
                 request,
                 trace_parent: None,

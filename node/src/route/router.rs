@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::attempts::AttemptOptions;
 use super::forward::{Forwarder, RESPONSE_GRACE};
 use super::leader_cache::LeaderCache;
 use super::parkable::ParkableCalls;
@@ -180,10 +181,9 @@ impl ShardRouter {
     /// They are first sent together. Only those that must be sent again get a future of their own.
     pub(super) async fn request_all(
         &self,
-        shard: ShardId,
         mut ops: Vec<ShardOp<AttemptKey>>,
+        AttemptOptions { shard, deadline, is_minimal, .. }: AttemptOptions,
         arrived_at: ClockReading,
-        deadline: Instant,
     ) -> Vec<Result<CommandResult, SubmitError>> {
         let send_time = ClockReading::now();
         let route = self.routes.get(usize::from(shard.0));
@@ -193,8 +193,10 @@ impl ShardRouter {
         if let Some((route, target, timeout)) = target
             && ops.iter().all(|op| route.state_machine_supports(op))
         {
-            replies =
-                route.send_all(&ops, target, (arrived_at, send_time), (deadline, timeout)).await.into_iter();
+            replies = route
+                .send_all(&ops, is_minimal, target, (arrived_at, send_time), (deadline, timeout))
+                .await
+                .into_iter();
         }
         let (mut results, mut pending_retries) = (Vec::with_capacity(ops.len()), FuturesUnordered::new());
         for op in &mut ops {

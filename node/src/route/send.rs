@@ -4,7 +4,7 @@ use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{CommandResult, KeyScope, SubmitError, UnixMillis};
+use engine::{CommandResult, KeyScope, OmittedIfDefault, SubmitError, UnixMillis};
 use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -88,8 +88,13 @@ impl ShardRoute {
             }
         };
         let (reply_to, reply) = ReplyTo::local();
-        let request = build_request(op, target.leader, (arrived_at, send_time), timeout);
-        self.queue(target, iter::once((request, reply_to)), deadline);
+        let build_request = request_builder(target.leader, (arrived_at, send_time), timeout, false);
+        let request = iter::once((build_request(op), reply_to));
+        if target.is_local {
+            self.inbox.push_requests(request, Origin::ThisNode);
+        } else {
+            self.forwarder.send(request, deadline);
+        }
         // This cannot hang, because a dropped handle replies too.
         reply.await.map_or(SendOutcome::Unknown, classify_reply)
     }
@@ -98,28 +103,21 @@ impl ShardRoute {
     pub(super) async fn send_all(
         &self,
         ops: &[ShardOp<impl KeyScope>],
+        is_minimal: bool,
         target: SendTarget,
         times: (ClockReading, ClockReading),
         (deadline, timeout): (Instant, Duration),
     ) -> Vec<LeaderReply> {
-        // Collected first, because the inbox takes them under a lock.
-        let requests = Vec::from_iter(ops.iter().map(|op| build_request(op, target.leader, times, timeout)));
+        let is_minimal = is_minimal && self.stats.active_state_machine_version() >= 4;
+        let build_request = request_builder(target.leader, times, timeout, is_minimal);
         let (handles, replies) = ReplyTo::local_batch(ops.len(), deadline + RESPONSE_GRACE);
-        self.queue(target, requests.into_iter().zip(handles), deadline);
-        replies.await
-    }
-
-    fn queue(
-        &self,
-        target: SendTarget,
-        requests: impl ExactSizeIterator<Item = (LeaderRequest, ReplyTo)>,
-        deadline: Instant,
-    ) {
+        let requests = ops.iter().zip(handles).map(|(op, reply_to)| (build_request(op), reply_to));
         if target.is_local {
-            self.inbox.push_requests(requests, Origin::ThisNode);
+            self.inbox.push_own_batch(requests.collect());
         } else {
             self.forwarder.send(requests, deadline);
         }
+        replies.await
     }
 }
 
@@ -147,18 +145,18 @@ pub(super) fn time_left(deadline: Instant) -> Option<Duration> {
     deadline.checked_duration_since(Instant::now()).filter(|left| !left.is_zero())
 }
 
-/// Builds the request to the leader.
+/// Returns a function that builds the request to the leader for an operation.
 ///
 /// Even on a retry, the request's `sent_at` is the time at which it first arrived at this node. Meanwhile the
 /// client may have resent it through another node and been refused. The leader then needs the original time
 /// to see that this copy predates the refusal and must not be executed.
 #[inline]
-fn build_request(
-    op: &ShardOp<impl KeyScope>,
+fn request_builder<K: KeyScope>(
     cached_leader: CachedLeader,
     (arrived_at, send_time): (ClockReading, ClockReading),
     timeout: Duration,
-) -> LeaderRequest {
+    is_minimal: bool,
+) -> impl Fn(&ShardOp<K>) -> LeaderRequest {
     let leader_now = cached_leader.log_time_at(send_time);
     // Measure the request's age up to the moment that `now` describes. That moment is normally `send_time`.
     // If the leader's clock reading was received after `send_time`, it is the time of receipt.
@@ -167,9 +165,14 @@ fn build_request(
     // The request must never look newer than it is. The leader's clock may run 0.1% fast, so add 0.2% to the
     // age.
     let sent_at = UnixMillis(leader_now.0.saturating_sub(age_ms + age_ms / 500));
-    let (op, leader_term) =
-        (op.with_fingerprinted_key(cached_leader.idempotency_hash_secret), cached_leader.leader_term);
-    LeaderRequest { op, leader_term, sent_at, not_after: leader_now.after(request_ttl(timeout)) }
+    let not_after = leader_now.after(request_ttl(timeout));
+    move |op| LeaderRequest {
+        op: op.with_fingerprinted_key(cached_leader.idempotency_hash_secret),
+        leader_term: cached_leader.leader_term,
+        is_minimal: OmittedIfDefault(is_minimal),
+        sent_at,
+        not_after,
+    }
 }
 
 pub(super) fn classify_reply(reply: LeaderReply) -> SendOutcome {
@@ -209,13 +212,14 @@ mod tests {
         let cached = CachedLeader::new(info, reading_at(50_000));
         let op: ShardOp = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
         let timeout = Duration::from_secs(5);
-        let build =
-            |arrived_at| build_request(&op, cached, (reading_at(arrived_at), reading_at(50_000)), timeout);
+        let build = |arrived_at| {
+            request_builder(cached, (reading_at(arrived_at), reading_at(50_000)), timeout, false)(&op)
+        };
         assert_eq!(build(50_000).sent_at, UnixMillis(1_000_000));
         assert_eq!(build(49_000).sent_at, UnixMillis(1_000_000 - 1_002));
         assert!(build(49_000).not_after >= UnixMillis(1_004_000), "backdating does not shorten the deadline");
         let sent_before_clock_reading =
-            build_request(&op, cached, (reading_at(49_000), reading_at(49_100)), timeout);
+            request_builder(cached, (reading_at(49_000), reading_at(49_100)), timeout, false)(&op);
         assert_eq!(
             sent_before_clock_reading.sent_at,
             UnixMillis(1_000_000 - 1_002),

@@ -195,6 +195,7 @@ fn forwarded_requests() -> Vec<LeaderRequest> {
     let request = |operation: ShardOp| LeaderRequest {
         op: operation.with_fingerprinted_key(SHARD_SECRET),
         leader_term: LEADER_TERM,
+        is_minimal: Default::default(),
         sent_at: NOW,
         not_after: UnixMillis(NOW.0 + 5_000),
     };

@@ -89,7 +89,7 @@ impl<R> LeaderState<R> {
         reply_to: R,
     ) {
         let engine = check.shard();
-        let waiter = Waiter { reply_to, deadline: request.not_after };
+        let waiter = Waiter { reply_to, deadline: request.not_after, is_minimal: *request.is_minimal };
         match request.op {
             ShardOp::Query(query) => {
                 self.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)))

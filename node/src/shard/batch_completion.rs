@@ -76,10 +76,12 @@ impl<R> LeaderState<R> {
                 }
             };
             for (position, waiter) in waiters.into_iter().enumerate() {
-                let reply = LeaderReply::Done {
-                    response: engine.response(success),
-                    replayed: replayed || position > 0,
+                let response = if waiter.is_minimal {
+                    engine.minimal_response(success)
+                } else {
+                    engine.response(success)
                 };
+                let reply = LeaderReply::Done { response, replayed: replayed || position > 0 };
                 ctx.reply(waiter.reply_to, reply);
             }
         }

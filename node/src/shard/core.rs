@@ -136,9 +136,11 @@ impl<R> ShardCore<R> {
                 let deadline = self.log_time(clock_reading).after(timeout);
                 let success = LeaderReply::Done { response: ShardResponse::Empty, replayed: false };
                 match &mut self.leader_state {
-                    Some(leader) => {
-                        leader.reply_when_confirmed(&mut ctx, Waiter { reply_to, deadline }, success)
-                    }
+                    Some(leader) => leader.reply_when_confirmed(
+                        &mut ctx,
+                        Waiter { reply_to, deadline, is_minimal: false },
+                        success,
+                    ),
                     None => ctx.reply(reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader)),
                 }
             }

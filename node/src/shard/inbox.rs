@@ -194,6 +194,25 @@ impl ShardInbox {
             .for_each(|(_, reply_to)| reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::Overloaded)));
     }
 
+    /// Like [`ShardInbox::push_requests`], but a batch that fits becomes a group without being copied.
+    pub(crate) fn push_own_batch(&self, requests: Vec<(LeaderRequest, ReplyTo)>) {
+        let mut queue = lock_ignoring_poison(&self.requests);
+        if self.is_closed.load(Ordering::Relaxed)
+            || queue.request_count + requests.len() > QUEUED_REQUESTS_MAX
+        {
+            drop(queue);
+            return self.push_requests(requests.into_iter(), Origin::ThisNode);
+        }
+        queue.request_count += requests.len();
+        queue.groups.push_back(RequestGroup {
+            arrived_at_us: micros_since_boot(),
+            origin: Origin::ThisNode,
+            requests,
+        });
+        drop(queue);
+        self.wake();
+    }
+
     fn wake(&self) {
         if !self.is_woken.swap(true, Ordering::AcqRel)
             && let Some(waker) = &*lock_ignoring_poison(&self.waker)
@@ -247,7 +266,16 @@ mod tests {
         let op = ShardOp::Query(Query::Reservation(ReservationId::default(), None));
         let leader_term = LeaderTerm { term: 1, node: 1 };
         let not_after = UnixMillis(number as u64);
-        (LeaderRequest { op, leader_term, sent_at: UnixMillis(0), not_after }, ReplyTo::local().0)
+        (
+            LeaderRequest {
+                op,
+                leader_term,
+                is_minimal: Default::default(),
+                sent_at: UnixMillis(0),
+                not_after,
+            },
+            ReplyTo::local().0,
+        )
     }
 
     fn request_numbers(requests: &[(LeaderRequest, ReplyTo)]) -> impl Iterator<Item = usize> {

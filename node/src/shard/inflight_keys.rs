@@ -16,6 +16,7 @@ pub(super) const WAITERS_PER_KEY_MAX: usize = 16;
 pub(super) struct Waiter<R> {
     pub(super) reply_to: R,
     pub(super) deadline: UnixMillis,
+    pub(super) is_minimal: bool,
 }
 
 /// Waiters for one result. There is usually exactly one.
@@ -113,7 +114,7 @@ mod tests {
         let mut keys = InflightKeys::default();
         for (hash_byte, deadline) in [(1, 30), (2, 40), (1, 10), (3, 20)] {
             let key = IdempotencyFingerprint { scope_hash: [hash_byte; 16], request_hash: [0; 16] };
-            keys.join(&key, Waiter { reply_to: deadline, deadline: UnixMillis(deadline) });
+            keys.join(&key, Waiter { reply_to: deadline, deadline: UnixMillis(deadline), is_minimal: false });
         }
         for deadline in [10, 20, 30, 40] {
             assert!(keys.take_expired(UnixMillis(deadline)).is_empty());

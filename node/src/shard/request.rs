@@ -3,8 +3,8 @@
 
 use bincode::{Decode, Encode};
 use engine::{
-    Command, IdempotencyFingerprint, KeyScope, Query, Refusal, ScopedIdempotencyKey, ShardResponse,
-    UnixMillis,
+    Command, IdempotencyFingerprint, KeyScope, OmittedIfDefault, Query, Refusal, ScopedIdempotencyKey,
+    ShardResponse, UnixMillis,
 };
 use raft::types::LeaderId;
 
@@ -76,6 +76,8 @@ pub struct LeaderRequest {
     pub op: ShardOp<IdempotencyFingerprint>,
     /// The leader term that the request is addressed to.
     pub leader_term: LeaderTerm,
+    /// Whether [`engine::Shard::minimal_response`] is enough. Only a leader with rules 4 can decode `true`.
+    pub is_minimal: OmittedIfDefault<bool>,
     /// Lower bound, in log time, on when the caller first made the request. Retries do not reset it.
     pub sent_at: UnixMillis,
     /// The sender's deadline in log time. The request must not take effect after it.

@@ -4,13 +4,17 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use engine::command::Reserve;
+use engine::view::Grant;
 use engine::{
-    AttemptKey, Command, CommandResult, KeyedAttempt, OrderId, Refusal, ReservationId, ShardId, SubmitError,
+    AttemptKey, Command, CommandResult, KeyedAttempt, OrderId, Refusal, ReservationId, ShardId,
+    ShardResponse, SubmitError,
 };
 use node::route::AttemptOptions;
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_product_command, put_products, wait_until};
+use crate::cluster::{
+    Cluster, SHARD, TEST_TIMEOUT, put_product_command, put_products, shard_stats, wait_until,
+};
 
 const SOLD_OUT: Result<CommandResult, SubmitError> =
     Ok(CommandResult::Refused(Refusal::SoldOut { available: 0, may_become_available: true }));
@@ -28,7 +32,13 @@ fn assign_ids(shard: ShardId, attempts: &mut [KeyedAttempt]) {
 }
 
 fn options(timeout: Duration) -> AttemptOptions {
-    AttemptOptions { shard: SHARD, date_us: None, deadline: Instant::now() + timeout, assign_ids }
+    AttemptOptions {
+        shard: SHARD,
+        date_us: None,
+        deadline: Instant::now() + timeout,
+        is_minimal: false,
+        assign_ids,
+    }
 }
 
 fn attempt(product: usize, buyer: u64) -> KeyedAttempt {
@@ -92,4 +102,30 @@ async fn leader_without_a_quorum_refuses_nothing() {
     }
     let result = cluster.leader.router().attempt(attempt(0, 10), options(Duration::from_millis(200))).await;
     assert_eq!(result, Err(SubmitError::Unavailable));
+}
+
+#[tokio::test(flavor = "local")]
+async fn minimal_result_agrees_with_the_view_of_a_retry() {
+    let cluster = cluster_with_winners().await;
+    wait_until("all nodes have the newest rules", async || {
+        cluster
+            .nodes()
+            .all(|node| shard_stats(node).active_state_machine_version() == engine::MAX_STATE_MACHINE_VERSION)
+    })
+    .await;
+    for (buyer, node) in (20..).zip(cluster.nodes()) {
+        let send = async |buyer, is_minimal| {
+            let options = AttemptOptions { is_minimal, ..options(TEST_TIMEOUT) };
+            match node.router().attempt_all(vec![attempt(1, buyer)], options).await.remove(0) {
+                Ok(CommandResult::Done { response, .. }) => response,
+                other => panic!("{other:?}"),
+            }
+        };
+        // A follower learns the leader's secret from its first request.
+        send(7, false).await;
+        let minimal = send(buyer, true).await;
+        let ShardResponse::Reservation(view) = send(buyer, false).await else { panic!("no view") };
+        assert_eq!(minimal, ShardResponse::Grant(Grant::from(&*view)));
+    }
+    cluster.stop().await;
 }

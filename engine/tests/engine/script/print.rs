@@ -69,6 +69,7 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
             format!("{} {}", id_names::order_name(order.id), variant_to_words(reason))
         }),
         ShardResponse::Activity(entries) => format_list(entries, after_sale::format_activity),
+        ShardResponse::Grant(grant) => format!("{grant:?}"),
         ShardResponse::Buyers(buyers) => format_list(buyers, ToString::to_string),
         ShardResponse::Revocations(list) => format_list(list, after_sale::format_revocation),
         ShardResponse::Report(view) => after_sale::format_report(view).join("\n"),

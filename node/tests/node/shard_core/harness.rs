@@ -279,6 +279,7 @@ impl ShardHarness {
         LeaderRequest {
             op,
             leader_term: self.leader_term,
+            is_minimal: Default::default(),
             sent_at,
             not_after: sent_at.after(DurationMillis::from_secs(5)),
         }

@@ -134,7 +134,7 @@ impl ClientNetwork {
             op => return node.request_with_archive(shard, op, date_us, deadline).await,
         };
         // The history knows an attempt by the ids that its client chose.
-        let options = AttemptOptions { shard, date_us, deadline, assign_ids: |_, _| () };
+        let options = AttemptOptions { shard, date_us, deadline, is_minimal: false, assign_ids: |_, _| () };
         if self.rng.percent_chance(50) {
             return node.router().attempt_all(vec![attempt], options).await.remove(0);
         }
