@@ -56,7 +56,8 @@ impl IdempotencyKey {
             .ok_or_else(|| Problem::invalid_field("idempotency_key", Self::EXPECTED_FORMAT))
     }
 
-    fn parse(text: &str) -> Option<IdempotencyKey> {
+    #[inline]
+    pub(crate) fn parse(text: &str) -> Option<IdempotencyKey> {
         unquote(text).filter(|key| (1..=KEY_LENGTH_MAX).contains(&key.len())).map(IdempotencyKey)
     }
 

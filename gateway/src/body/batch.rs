@@ -177,7 +177,50 @@ pub(crate) struct BatchAttempt<'a> {
     pub(crate) challenge_solution: Option<Cow<'a, str>>,
 }
 
-pub(crate) type BatchAttempts<'a> = Vec<Result<BatchAttempt<'a>, Problem>>;
+/// An attempt with only the required fields, which are not validated yet. Its strings have no spaces to trim.
+#[derive(Clone, Copy)]
+pub(crate) struct PlainAttempt<'a> {
+    pub(crate) product: &'a str,
+    buyer: &'a str,
+    key: &'a str,
+    quantity: u32,
+}
+
+pub(crate) enum BatchItem<'a> {
+    Plain(PlainAttempt<'a>),
+    Other(Box<Result<BatchAttempt<'a>, Problem>>),
+}
+
+pub(crate) type BatchAttempts<'a> = Vec<BatchItem<'a>>;
+
+impl PlainAttempt<'_> {
+    /// Returns `None` if a field is invalid. [`BatchItem::into_attempt`] then has the error.
+    #[inline(always)]
+    pub(crate) fn validate(&self) -> Option<(BuyerId, IdempotencyKey, ReservationFields)> {
+        let buyer = BuyerId::new(self.buyer).ok().filter(|buyer| !buyer.is_erased())?;
+        Some((buyer, IdempotencyKey::parse(self.key)?, ReservationFields::of_quantity(self.quantity)?))
+    }
+}
+
+impl<'a> BatchItem<'a> {
+    pub(crate) fn into_attempt(self) -> Result<BatchAttempt<'a>, Problem> {
+        match self {
+            BatchItem::Other(attempt) => *attempt,
+            BatchItem::Plain(PlainAttempt { product, buyer, key, quantity }) => {
+                BatchAttempt::validate_fields(AttemptBody {
+                    product_id: StringOrInteger(product.into()),
+                    buyer_id: Some(StringOrInteger(buyer.into())),
+                    idempotency_key: Some(StringOrInteger(key.into())),
+                    quantity,
+                    reference: None,
+                    metadata: None,
+                    access_code: None,
+                    challenge_solution: None,
+                })
+            }
+        }
+    }
+}
 
 impl<'a> BatchAttempt<'a> {
     /// Parses an item of [`BatchBody::attempts`]. `body_bytes_max` is the body size limit of the
@@ -208,10 +251,11 @@ impl<'a> BatchAttempt<'a> {
         let mut rest = ["{", "\"attempts\"", ":", "["].into_iter().try_fold(text, skip_token)?;
         let mut attempts = Vec::with_capacity(count_max);
         while attempts.len() < count_max {
-            let longest_item = &rest[..rest.floor_char_boundary(body_bytes_max + NON_BODY_BYTES_MAX)];
-            let (item, length) =
-                scan_plain_attempt(longest_item).or_else(|| deserialize_attempt(longest_item))?;
-            attempts.push(BatchAttempt::validate(item, length, body_bytes_max));
+            let (item, length) = match scan_plain_attempt(rest) {
+                Some((plain, length)) if length <= body_bytes_max => (BatchItem::Plain(plain), length),
+                _ => deserialize_attempt(rest, body_bytes_max)?,
+            };
+            attempts.push(item);
             rest = skip_whitespace(&rest[length..]);
             match skip_token(rest, ",") {
                 Some(next) => rest = next,
@@ -223,7 +267,6 @@ impl<'a> BatchAttempt<'a> {
         None
     }
 
-    #[inline(always)]
     fn validate(
         body: AttemptBody<'a>,
         json_bytes: usize,
@@ -232,6 +275,10 @@ impl<'a> BatchAttempt<'a> {
         if json_bytes > body_bytes_max && json_bytes - body_bytes_max > body.non_body_bytes_min() {
             return Err(payload_too_large(AttemptBody::ERROR_SUBJECT, body_bytes_max));
         }
+        BatchAttempt::validate_fields(body)
+    }
+
+    fn validate_fields(body: AttemptBody<'a>) -> Result<BatchAttempt<'a>, Problem> {
         let AttemptBody { quantity, reference, metadata, access_code, .. } = body;
         let buyer = body.buyer_id.as_ref().map(|buyer| &*buyer.0);
         let key = body.idempotency_key.as_ref().map(|key| &*key.0);
@@ -249,24 +296,26 @@ impl<'a> BatchAttempt<'a> {
 
 /// Returns the attempt at the start of `json`, and its length.
 #[inline(never)]
-fn deserialize_attempt(json: &str) -> Option<(AttemptBody<'_>, usize)> {
-    let mut items = serde_json::Deserializer::from_str(json).into_iter();
+fn deserialize_attempt(json: &str, body_bytes_max: usize) -> Option<(BatchItem<'_>, usize)> {
+    let longest_item = &json[..json.floor_char_boundary(body_bytes_max + NON_BODY_BYTES_MAX)];
+    let mut items = serde_json::Deserializer::from_str(longest_item).into_iter();
     let JsonObject(item) = items.next()?.ok()?;
-    Some((item, items.byte_offset()))
+    let length = items.byte_offset();
+    Some((BatchItem::Other(Box::new(BatchAttempt::validate(item, length, body_bytes_max))), length))
 }
 
 /// Like [`deserialize_attempt`] at a fraction of its cost, for an attempt with only the required fields and without
 /// escapes.
 #[inline]
-fn scan_plain_attempt(json: &str) -> Option<(AttemptBody<'_>, usize)> {
+fn scan_plain_attempt(json: &str) -> Option<(PlainAttempt<'_>, usize)> {
     let mut product = None;
     let mut buyer = None;
     let mut key = None;
     let mut quantity = None;
     let mut rest = json;
     // A repeated field leaves another one missing.
-    for separator in ["{", ",", ",", ","] {
-        rest = skip_token(rest, separator)?;
+    for position in 0..4 {
+        rest = if position == 0 { skip_token(rest, "{") } else { skip_token(rest, ",") }?;
         rest = if let Some(value) = skip_token(rest, "\"product_id\":") {
             scan_plain_string(value, &mut product)?
         } else if let Some(value) = skip_token(rest, "\"buyer_id\":") {
@@ -281,26 +330,33 @@ fn scan_plain_attempt(json: &str) -> Option<(AttemptBody<'_>, usize)> {
         };
     }
     let length = json.len() - skip_whitespace(rest).strip_prefix('}')?.len();
-    let attempt = AttemptBody {
-        product_id: StringOrInteger(product?.into()),
-        buyer_id: Some(StringOrInteger(buyer?.into())),
-        idempotency_key: Some(StringOrInteger(key?.into())),
-        quantity: quantity?,
-        reference: None,
-        metadata: None,
-        access_code: None,
-        challenge_solution: None,
-    };
-    Some((attempt, length))
+    Some((PlainAttempt { product: product?, buyer: buyer?, key: key?, quantity: quantity? }, length))
 }
 
 /// Stores the string at the start of `json` in `field`, and returns what follows it.
-#[inline]
+#[inline(always)]
 fn scan_plain_string<'a>(json: &'a str, field: &mut Option<&'a str>) -> Option<&'a str> {
     let json = json.strip_prefix('"')?;
-    let (text, rest) = json.split_at(json.bytes().position(|byte| matches!(byte, b'"' | b'\\' | ..b' '))?);
+    let (text, rest) = json.split_at(plain_length(json.as_bytes())?);
     *field = Some(text);
     rest.strip_prefix('"')
+}
+
+/// Returns the position of the first backslash, quote or lower byte. It tests eight bytes at a time.
+#[inline(always)]
+fn plain_length(bytes: &[u8]) -> Option<usize> {
+    let repeated = |byte| u64::from_le_bytes([byte; 8]);
+    // Sets the high bit of the first byte below `limit`, and of no earlier one.
+    let below = |word: u64, limit| word.wrapping_sub(repeated(limit)) & !word & repeated(0x80);
+    let (words, rest) = bytes.as_chunks();
+    for (index, &word) in words.iter().enumerate() {
+        let word = u64::from_le_bytes(word);
+        let found = below(word, b'"' + 1) | below(word ^ repeated(b'\\'), 1);
+        if found != 0 {
+            return Some(index * 8 + found.trailing_zeros() as usize / 8);
+        }
+    }
+    Some(words.len() * 8 + rest.iter().position(|byte| matches!(byte, 0..=b'"' | b'\\'))?)
 }
 
 #[inline(always)]
@@ -308,8 +364,11 @@ fn skip_token<'a>(json: &'a str, token: &str) -> Option<&'a str> {
     json.strip_prefix(token).map(skip_whitespace)
 }
 
-#[inline]
+#[inline(always)]
 fn skip_whitespace(json: &str) -> &str {
+    if json.as_bytes().first().is_some_and(|&byte| byte > b' ') {
+        return json;
+    }
     let length = json.bytes().take_while(|byte| matches!(byte, b' ' | b'\n' | b'\r' | b'\t')).count();
     &json[length..]
 }
@@ -326,6 +385,7 @@ mod tests {
     const BODY_BYTES_MAX: usize = 31;
     const BODY: &str = r#" { "attempts" : [{"product_id":"a","buyer_id":7,"quantity":1,"reference":"é"} ,
         {"quantity": 10, "buyer_id":"é","product_id":"c","idempotency_key":"k" },
+        {"product_id":"c","buyer_id":"a-longer-buyer","idempotency_key":"k","quantity":1},
         {"product_id":"b","idempotency_key":"\"}\"","quantity":2.0,"metadata":{}} ] } "#;
 
     fn describe(attempt: Result<BatchAttempt<'_>, Problem>) -> String {
@@ -336,19 +396,31 @@ mod tests {
         format!("{parts:?}")
     }
 
-    fn in_one_pass(body: &[u8]) -> Option<Vec<String>> {
-        let attempts = BatchAttempt::parse_well_formed(body, BatchAttempt::count_max(body), BODY_BYTES_MAX)?;
-        Some(attempts.into_iter().map(describe).collect())
+    /// Takes a plain attempt's fields as the route does.
+    fn describe_item(item: BatchItem<'_>) -> String {
+        let valid = if let BatchItem::Plain(plain) = &item { plain.validate() } else { None };
+        describe(item.into_attempt().map(|attempt| match valid {
+            Some((buyer, key, fields)) => {
+                BatchAttempt { buyer: Ok(buyer), idempotency_key: Ok(key), fields: Ok(fields), ..attempt }
+            }
+            None => attempt,
+        }))
     }
 
-    fn in_two_passes(body: &[u8]) -> Option<Vec<String>> {
+    fn in_one_pass(body: &[u8], bytes_max: usize) -> Option<Vec<String>> {
+        let attempts = BatchAttempt::parse_well_formed(body, BatchAttempt::count_max(body), bytes_max)?;
+        Some(attempts.into_iter().map(describe_item).collect())
+    }
+
+    fn in_two_passes(body: &[u8], bytes_max: usize) -> Option<Vec<String>> {
         let BatchBody { attempts } = crate::body::parse(body).ok()?;
-        Some(attempts.into_iter().map(|item| describe(BatchAttempt::parse(item, BODY_BYTES_MAX))).collect())
+        Some(attempts.into_iter().map(|item| describe(BatchAttempt::parse(item, bytes_max))).collect())
     }
 
     #[test]
     fn one_pass_reads_a_body_with_whitespace_and_limits_each_item() {
-        let first = |body: &str| in_one_pass(body.as_bytes()).map(|mut attempts| attempts.remove(0));
+        let first =
+            |body: &str| in_one_pass(body.as_bytes(), BODY_BYTES_MAX).map(|mut attempts| attempts.remove(0));
         assert!(first(BODY).expect("well formed").starts_with("Ok("));
         assert!(first(&BODY.replace('é', "é1")).expect("well formed").contains("must not exceed"));
         assert_eq!(first(&BODY.replace('é', &"é".repeat(NON_BODY_BYTES_MAX))), None);
@@ -372,14 +444,15 @@ mod tests {
         #[test]
         fn one_pass_agrees_with_two_on_damaged_bodies(
             edits in prop::collection::vec((any::<Index>(), 0..2_usize, prop::option::of(select(&b" \t\x0c,:[]{}\"\\01.-e\xff"[..]))), 1..3),
+            bytes_max in select(&[BODY_BYTES_MAX, 1_024][..]),
         ) {
             let mut body = BODY.as_bytes().to_vec();
             for (position, removed_count, inserted) in edits {
                 let start = position.index(body.len());
                 body.splice(start..start + removed_count, inserted);
             }
-            if let Some(attempts) = in_one_pass(&body) {
-                prop_assert_eq!(Some(attempts), in_two_passes(&body));
+            if let Some(attempts) = in_one_pass(&body, bytes_max) {
+                prop_assert_eq!(Some(attempts), in_two_passes(&body, bytes_max));
             }
         }
     }

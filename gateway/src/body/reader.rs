@@ -66,7 +66,8 @@ async fn collect_frames(mut body: Body, bytes_max: usize) -> Result<Bytes, Probl
         if bytes.len() + data.len() > bytes_max {
             return Err(payload_too_large(BODY_ERROR_SUBJECT, bytes_max));
         }
-        bytes = if bytes.is_empty() { data } else { concat(bytes, &data) };
+        let unread = usize::try_from(body.size_hint().lower()).unwrap_or(0);
+        bytes = if bytes.is_empty() { data } else { concat(bytes, &data, unread) };
         // Stopping here misses nothing, because `is_end_stream` is true only if no trailers or error can
         // follow.
         if body.is_end_stream() {
@@ -76,8 +77,14 @@ async fn collect_frames(mut body: Body, bytes_max: usize) -> Result<Bytes, Probl
     Ok(bytes)
 }
 
-fn concat(front: Bytes, back: &[u8]) -> Bytes {
-    let mut buffer = BytesMut::from(front);
+fn concat(front: Bytes, back: &[u8], unread: usize) -> Bytes {
+    let mut buffer = front.try_into_mut().unwrap_or_else(|shared| {
+        // A declared length counts only up to a multiple of what has arrived.
+        let received = shared.len() + back.len();
+        let mut buffer = BytesMut::with_capacity(received + unread.min(3 * received));
+        buffer.extend_from_slice(&shared);
+        buffer
+    });
     buffer.extend_from_slice(back);
     buffer.freeze()
 }

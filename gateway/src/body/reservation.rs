@@ -31,6 +31,19 @@ pub(crate) struct ReservationFields {
     pub(crate) access_code: Option<AccessCode>,
 }
 
+impl ReservationFields {
+    #[inline]
+    pub(super) fn of_quantity(quantity: u32) -> Option<ReservationFields> {
+        (1..=limits::QUANTITY_MAX).contains(&quantity).then(|| ReservationFields {
+            quantity,
+            reference: None,
+            metadata: Metadata::default(),
+            extras: None,
+            access_code: None,
+        })
+    }
+}
+
 /// Parameters for creating a reservation.
 #[derive(Deserialize, ToSchema)]
 #[schema(as = Attempt)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::time::Instant;
 
-use engine::{CommandResult, KeyedAttempt, Refusal, ShardId, ShardResponse};
+use engine::{CommandResult, KeyedAttempt, ProductId, Refusal, ShardId, ShardResponse};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
@@ -15,7 +15,7 @@ use super::reservation_steps::{
 };
 use super::reservations::CREATE_RESERVATION_PATH;
 use crate::backend_api::SubmitError;
-use crate::body::{BatchAttempt, BatchAttempts};
+use crate::body::{BatchAttempt, BatchAttempts, BatchItem};
 use crate::bot_challenge::ChallengeScope;
 use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
@@ -61,7 +61,16 @@ impl ShardAttempts {
         let capacity = attempts_left.min(256);
         ShardAttempts { attempts: Vec::with_capacity(capacity), indexes: Vec::with_capacity(capacity) }
     }
+
+    #[inline(always)]
+    fn push(&mut self, index: usize, attempt: ReservationAttempt, key: IdempotencyKey) {
+        self.attempts.push(attempt.with_key(key));
+        self.indexes.push(index);
+    }
 }
+
+/// A product, and its shard unless it has lanes or always requires a challenge.
+type KnownProduct = (ProductId, Option<ShardId>);
 
 /// Results, with their positions in the request.
 enum Finished {
@@ -168,7 +177,8 @@ impl BatchRunner<'_> {
         let count = attempts.len();
         let mut by_shard = BTreeMap::new();
         let mut challenged = Vec::new();
-        for (index, attempt) in attempts.into_iter().enumerate() {
+        let mut last_product = None;
+        for (index, item) in attempts.into_iter().enumerate() {
             // The HTTP request has already paid for the first attempt. The limiter counts its refusals itself.
             if index > 0
                 && let Err(problem) = self.context.limiter.take_rate_tokens(self.client_ip, self.role)
@@ -176,19 +186,58 @@ impl BatchRunner<'_> {
                 outcomes.set_uncounted(index, problem);
                 continue;
             }
-            match attempt.and_then(|attempt| self.admit(attempt)) {
+            let new_list = || ShardAttempts::with_capacity(count - index);
+            // The same steps as below, without the moves of everything that a plain attempt lacks.
+            if let BatchItem::Plain(plain) = &item
+                && let Some((product, Some(shard))) = self.find_product(plain.product, &mut last_product)
+                && let Some((buyer, idempotency_key, fields)) = plain.validate()
+            {
+                let admitted =
+                    AdmittedBuyerRequest::admit(self.context, *shard, Some(&buyer), self.client_ip);
+                let attempt = ReservationAttempt {
+                    shard: *shard,
+                    product: product.clone(),
+                    buyer,
+                    fields,
+                    kind: AttemptKind::Hold,
+                };
+                match admitted.map(|admitted| admitted.suspicion_level) {
+                    Ok(0) => {
+                        by_shard.entry(*shard).or_insert_with(new_list).push(index, attempt, idempotency_key)
+                    }
+                    Ok(suspicion_level) => challenged.push((
+                        index,
+                        ValidAttempt { attempt, idempotency_key, challenge_solution: None, suspicion_level },
+                    )),
+                    Err(problem) => outcomes.set(index, Err(problem)),
+                }
+                continue;
+            }
+            match item.into_attempt().and_then(|attempt| self.admit(attempt)) {
                 Err(problem) => outcomes.set(index, Err(problem)),
                 Ok(valid) if self.runs_alone(&valid) => challenged.push((index, valid)),
                 Ok(ValidAttempt { attempt, idempotency_key, .. }) => {
-                    let list = by_shard
-                        .entry(attempt.shard)
-                        .or_insert_with(|| ShardAttempts::with_capacity(count - index));
-                    list.attempts.push(attempt.with_key(idempotency_key));
-                    list.indexes.push(index);
+                    by_shard.entry(attempt.shard).or_insert_with(new_list).push(
+                        index,
+                        attempt,
+                        idempotency_key,
+                    );
                 }
             }
         }
         (by_shard, challenged)
+    }
+
+    /// Parses a product's id, unless it is the `last` one.
+    fn find_product<'p>(&self, id: &str, last: &'p mut Option<KnownProduct>) -> Option<&'p KnownProduct> {
+        if last.as_ref().is_none_or(|(product, _)| **product != *id) {
+            let product = id.parse().ok()?;
+            let is_direct = self.context.backend.shard_client.lane_count(&product) < 2
+                && !self.context.challenge_enforcer.is_required(&product, 0);
+            let shard = is_direct.then(|| self.context.shard_of(&product));
+            *last = Some((product, shard));
+        }
+        last.as_ref()
     }
 
     fn runs_alone(&self, valid: &ValidAttempt<'_>) -> bool {

@@ -16,7 +16,7 @@ use utoipa::openapi::{Object, Type};
 use super::batch_runner::{BatchRunner, Outcomes};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::body::{self, BatchAttempt, BatchAttempts, BatchBody};
+use crate::body::{self, BatchAttempt, BatchAttempts, BatchBody, BatchItem};
 use crate::context::{HandlerContext, with_deadline};
 use crate::limits::SMALL_BODY_BYTES_MAX;
 use crate::openapi::{AuthRequirement, parameters, post};
@@ -109,7 +109,8 @@ async fn parse_attempts<'a>(
     }
     let BatchBody { attempts } = body::parse(bytes)?;
     let permit = context.batch_capacity.acquire_attempts(attempts.len(), deadline).await?;
-    Ok((attempts.into_iter().map(|item| BatchAttempt::parse(item, context.body_bytes_max)).collect(), permit))
+    let parse = |item| BatchItem::Other(Box::new(BatchAttempt::parse(item, context.body_bytes_max)));
+    Ok((attempts.into_iter().map(parse).collect(), permit))
 }
 
 /// Reads the first `return` preference (RFC 7240). Other preferences are ignored, as that requires.

@@ -74,6 +74,7 @@ impl<'c> AdmittedBuyerRequest<'c> {
     ///
     /// This does not take one of the permits that limit the shard's concurrent requests. [`submit_attempt`]
     /// takes the permit after the body is read, so that slow senders cannot block other buyers.
+    #[inline]
     pub(super) fn admit(
         context: &'c HandlerContext,
         shard: ShardId,
@@ -88,6 +89,7 @@ impl<'c> AdmittedBuyerRequest<'c> {
 
     /// Like [`AdmittedBuyerRequest::admit`], but skips the shard's load check. Payment requests use this,
     /// because they must succeed even while overload causes new reservations to be rejected.
+    #[inline]
     pub(super) fn admit_without_shedding(
         context: &'c HandlerContext,
         shard: ShardId,
