@@ -27,7 +27,7 @@ pub(crate) struct ApiRequest {
     /// The last sign-out of all buyers before the request arrived.
     pub(crate) last_sign_out: UnixMillis,
     uri: Uri,
-    body: Body,
+    pub(crate) body: Body,
     body_bytes_max: usize,
 }
 
@@ -69,14 +69,14 @@ impl ApiRequest {
     /// Reads the body and deserializes it from JSON.
     pub(crate) async fn parse_body<T: JsonBody + DeserializeOwned>(&mut self) -> Result<T, Problem> {
         body::check_json_content_type(&self.headers)?;
-        body::parse(&body::read(std::mem::take(&mut self.body), self.body_limits()).await?)
+        body::parse(&body::read(&mut std::mem::take(&mut self.body), self.body_limits()).await?)
     }
 
     /// Like [`ApiRequest::parse_body`], but returns the default if there is no body.
     pub(crate) async fn parse_optional_body<T: JsonBody + DeserializeOwned + Default>(
         &mut self,
     ) -> Result<T, Problem> {
-        let bytes = body::read(std::mem::take(&mut self.body), self.body_limits()).await?;
+        let bytes = body::read(&mut std::mem::take(&mut self.body), self.body_limits()).await?;
         if bytes.is_empty() {
             return Ok(T::default());
         }
@@ -86,7 +86,8 @@ impl ApiRequest {
 
     /// Reads the body without parsing it. Fails if it exceeds `bytes_max`.
     pub(crate) async fn read_raw_body(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
-        body::read(std::mem::take(&mut self.body), BodyLimits { bytes_max, deadline: self.deadline }).await
+        body::read(&mut std::mem::take(&mut self.body), BodyLimits { bytes_max, deadline: self.deadline })
+            .await
     }
 
     /// Checks that the body is absent or an empty JSON object.

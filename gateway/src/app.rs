@@ -2,28 +2,31 @@
 
 use std::any::Any;
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
-use std::panic::AssertUnwindSafe;
-use std::pin::Pin;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
-use axum::http::header::{COOKIE, LOCATION};
+use axum::http::HeaderValue;
+use axum::http::header::{CONNECTION, COOKIE, LOCATION};
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::{Router, http};
 use futures_util::FutureExt;
-use futures_util::future::ready;
 use prometheus_client::metrics::gauge::Gauge;
 use telemetry::traces::Span;
 use tower::{Service, ServiceExt};
 
 use crate::backend_api::SubmitError;
-use crate::body::{BodyDrainer, RequestBody};
+use crate::body::{QuietBody, RequestBody, SharedBody, drain};
 use crate::context::{DrainFlag, HandlerContext};
 use crate::cors::CorsPolicy;
+use crate::header::ScannedHeaders;
 use crate::limits::{
     AdaptiveBackoff, AdmittedRequest, ClientAddr, ClientPermit, Limiter, RemainingQuota,
     classify_payment_request,
@@ -31,8 +34,8 @@ use crate::limits::{
 use crate::metrics::Metrics;
 use crate::problem::Problem;
 use crate::request_id::RequestId;
-use crate::routes::{self, BoxResponseFuture, FastPathHandler};
-use crate::server::ConnectionConfig;
+use crate::routes::{self, BoxResponseFuture, FastPath};
+use crate::server::{ConnectionConfig, check_head};
 
 /// The HTTP service: a router behind admission control that sheds excess requests before doing any work.
 /// Cheap to clone.
@@ -43,7 +46,7 @@ pub struct App(Arc<AppState>);
 pub(crate) struct AppState {
     pub(crate) router: Router,
     /// Serves the most frequent routes without the router. It is `None` if this listener lacks those routes.
-    pub(crate) fast_path: Option<FastPathHandler>,
+    pub(crate) fast_path: Option<FastPath>,
     /// `None` on a listener without rate limits.
     pub(crate) rate_limiter: Option<Arc<Limiter>>,
     pub(crate) metrics: Metrics,
@@ -104,128 +107,161 @@ impl App {
     }
 
     /// Handles a request and always produces a response. `peer` is `None` for in-process requests.
-    pub(crate) fn respond<B: RequestBody>(
-        &self,
-        peer: Option<IpAddr>,
-        request: http::Request<B>,
-    ) -> impl Future<Output = Response> {
-        self.respond_unless_head_invalid(Ok(()), peer, request)
-    }
-
-    /// Like [`App::respond`], but if `head_check` is an error, responds with that error. `head_check` is the
-    /// result of the caller's validation of the request line and headers.
     ///
-    /// Admission and routing happen before the `async` block, so that only the handler's future stores the request.
-    pub(crate) fn respond_unless_head_invalid<B: RequestBody>(
+    /// Not an `async fn`: the generated future would hold two copies of the request.
+    #[inline(always)]
+    pub(crate) fn respond(
         &self,
-        head_check: Result<(), Problem>,
         peer: Option<IpAddr>,
-        request: http::Request<B>,
+        is_http1: bool,
+        mut head: Parts,
+        body: impl RequestBody,
     ) -> impl Future<Output = Response> {
-        let (mut request, body_drainer) = BodyDrainer::wrap(request);
-        trim_trailing_slash(request.uri_mut());
-        if self.0.ignores_cookies {
-            request.headers_mut().remove(COOKIE);
-        }
-        let request_id = RequestId::from_headers(request.headers());
-        let origin = self.0.cors.allowed_origin(request.headers());
-        let log_line = tracing::enabled!(tracing::Level::DEBUG).then(|| Box::new(LogLine::new(&request)));
-        let Handling { future, permit, quota } = match self.0.cors.preflight_response(&request) {
-            Some(response) => Handling::finished(response),
-            None => match head_check.and_then(|()| self.apply_rate_limits(peer, &request)) {
-                Ok(admitted) => self.start(admitted, &request_id, request),
-                Err(problem) => Handling::finished(problem.into_response()),
-            },
-        };
+        let mut body = QuietBody(body);
         async move {
-            let handled = async {
-                let response = AssertUnwindSafe(future).catch_unwind().await.unwrap_or_else(|panic| {
-                    self.report_panic(&*panic);
-                    Problem::internal().into_response()
-                });
-                if let Some(log_line) = log_line {
-                    log_line.write(&response);
+            trim_trailing_slash(&mut head.uri);
+            if self.0.ignores_cookies {
+                head.headers.remove(COOKIE);
+            }
+            let headers = ScannedHeaders::new(&head.headers);
+            let request_id = RequestId::of_request(&headers);
+            let origin = self.0.cors.allowed_origin(&head.headers);
+            let log_line = tracing::enabled!(tracing::Level::DEBUG).then(|| Box::new(LogLine::new(&head)));
+            let mut response;
+            match self.admit(peer, is_http1, &head, &headers, &request_id) {
+                Err(early_response) => {
+                    response = *early_response;
+                    drain(&mut body).await;
                 }
-                response
-            };
-            let mut response = request_id.scope(handled).await;
-            if let Some(_released) = permit {
-                self.0.retry_backoff.record_served();
+                Ok(mut admission) => {
+                    if let Some(fast_path) = &self.0.fast_path
+                        && admission.span.is_none()
+                        && let Some(product) = routes::product_to_reserve(&head)
+                    {
+                        let client = admission.client;
+                        response = self
+                            .run(&request_id, pin!(fast_path.reserve(product, client, &headers, &mut body)))
+                            .await;
+                        self.release(admission, &mut response);
+                        drain(&mut body).await;
+                    } else {
+                        let (body, unread) = SharedBody::split(body);
+                        let mut handler = self.route(admission.client, head, body);
+                        if admission.span.is_some() {
+                            handler = Box::pin(telemetry::traces::in_span(admission.span.take(), handler));
+                        }
+                        response = self.run(&request_id, handler).await;
+                        self.release(admission, &mut response);
+                        if let Some(mut unread) = unread {
+                            drain(&mut unread).await;
+                        }
+                    }
+                }
             }
-            if let Some(quota) = quota {
-                quota.append_headers(response.headers_mut());
+            if let Some(log_line) = log_line {
+                request_id.sync_scope(|| log_line.write(&response));
             }
-            body_drainer.drain().await;
             self.0.cors.add_headers(origin, response.headers_mut());
             request_id.set_header(response.headers_mut());
             response
         }
     }
 
+    /// Returns the response instead if the request is malformed, a preflight, over a rate limit or one too many.
+    fn admit(
+        &self,
+        peer: Option<IpAddr>,
+        is_http1: bool,
+        head: &Parts,
+        headers: &ScannedHeaders<'_>,
+        request_id: &RequestId,
+    ) -> Result<Admission<'_>, Box<Response>> {
+        if is_http1 && let Err(problem) = check_head(head.version, headers) {
+            return Err(([(CONNECTION, HeaderValue::from_static("close"))], problem).into_response().into());
+        }
+        if let Some(response) = self.0.cors.preflight_response(head) {
+            return Err(response.into());
+        }
+        let AdmittedRequest { client, quota, may_request_trace } =
+            self.apply_rate_limits(peer, head, headers).map_err(Problem::into_response)?;
+        let span = start_span(head, request_id, may_request_trace);
+        let Some(_permit) = self.acquire_permit(client, head) else {
+            self.0.metrics.requests_shed.inc();
+            let retry_secs = self.0.retry_backoff.record_rejection();
+            let mut response =
+                Problem::from(SubmitError::Overloaded).with_retry_after(retry_secs).into_response();
+            if let Some(quota) = quota {
+                quota.append_headers(response.headers_mut());
+            }
+            return Err(response.into());
+        };
+        Ok(Admission { client, quota, span, _permit })
+    }
+
+    /// Runs a handler with its request id, and turns a panic into a response.
+    fn run(
+        &self,
+        request_id: &RequestId,
+        mut handler: impl Future<Output = Response> + Unpin,
+    ) -> impl Future<Output = Response> {
+        request_id.scope(poll_fn(move |context| {
+            catch_unwind(AssertUnwindSafe(|| handler.poll_unpin(context))).unwrap_or_else(|panic| {
+                self.report_panic(&*panic);
+                Poll::Ready(Problem::internal().into_response())
+            })
+        }))
+    }
+
+    fn release(&self, admission: Admission<'_>, response: &mut Response) {
+        self.0.retry_backoff.record_served();
+        if let Some(quota) = admission.quota {
+            quota.append_headers(response.headers_mut());
+        }
+    }
+
     fn apply_rate_limits(
         &self,
         peer: Option<IpAddr>,
-        request: &Request,
+        request: &Parts,
+        headers: &ScannedHeaders<'_>,
     ) -> Result<AdmittedRequest<'_>, Problem> {
-        let path = request.uri().path();
+        let path = request.uri.path();
         match self.0.rate_limiter.as_ref().filter(|_| !is_monitoring_path(path)) {
             // Monitoring endpoints and the admin listener have no rate limits. Letting these callers force tracing is
             // safe: monitoring requests are never traced, and only operators use the admin listener.
             None => Ok(AdmittedRequest { may_request_trace: true, ..AdmittedRequest::default() }),
-            Some(limiter) if is_provider_webhook(path) => Ok(limiter.admit_webhook(peer, request.headers())),
-            Some(limiter) if routes::is_poll(request) => Ok(limiter.admit_poll(peer, request.headers())),
+            Some(limiter) if is_provider_webhook(path) => Ok(limiter.admit_webhook(peer, &request.headers)),
+            Some(limiter) if routes::is_poll(request) => Ok(limiter.admit_poll(peer, &request.headers)),
             // A shared HTTP cache may store these responses, so omit the client's rate limit headers.
             Some(limiter) if routes::is_public_download(request) => limiter
-                .admit_request(peer, request.headers())
+                .admit_request(peer, headers)
                 .map(|admitted| AdmittedRequest { quota: None, ..admitted }),
             Some(limiter) => match classify_payment_request(request) {
-                Some(kind) => limiter.admit_payment(kind, peer, request.headers()),
-                None => limiter.admit_request(peer, request.headers()),
+                Some(kind) => limiter.admit_payment(kind, peer, &request.headers),
+                None => limiter.admit_request(peer, headers),
             },
         }
     }
 
-    /// Routes the request, or sheds it if too many are in flight.
-    fn start<'a>(
-        &'a self,
-        admitted: AdmittedRequest<'a>,
-        request_id: &RequestId,
-        request: Request,
-    ) -> Handling<'a> {
-        let AdmittedRequest { client, quota, may_request_trace } = admitted;
-        let span = start_span(&request, request_id, may_request_trace);
-        let Some(permit) = self.acquire_permit(client, &request) else {
-            self.0.metrics.requests_shed.inc();
-            let retry_secs = self.0.retry_backoff.record_rejection();
-            let problem = Problem::from(SubmitError::Overloaded).with_retry_after(retry_secs);
-            return Handling { quota, ..Handling::finished(problem.into_response()) };
-        };
-        let mut future = self.route(client, request);
-        if span.is_some() {
-            future = Box::pin(telemetry::traces::in_span(span, future));
-        }
-        Handling { future, permit: Some(permit), quota }
-    }
-
-    fn route(&self, client_ip: Option<IpAddr>, mut request: Request) -> BoxResponseFuture {
+    fn route(&self, client_ip: Option<IpAddr>, mut request: Parts, body: Body) -> BoxResponseFuture {
         if let Some(fast_path) = &self.0.fast_path
-            && let Some(route) = routes::match_fast_path(&request)
+            && let Some(group) = routes::queue_to_join_or_poll(&request)
         {
-            return fast_path(route, client_ip, request);
+            return fast_path.join_or_poll(group, client_ip, Request::from_parts(request, body));
         }
         if let Some(client) = client_ip {
-            request.extensions_mut().insert(ClientAddr(client));
+            request.extensions.insert(ClientAddr(client));
         }
         let payment_priority_token =
             self.0.rate_limiter.as_ref().filter(|_| classify_payment_request(&request).is_some()).and_then(
                 |limiter| {
                     Some((
-                        limiter.payment_priority.take_client_token(client_ip, request.headers())?,
+                        limiter.payment_priority.take_client_token(client_ip, &request.headers)?,
                         Arc::clone(limiter),
                     ))
                 },
             );
-        Box::pin(self.0.router.clone().oneshot(request).map(|Ok(response)| {
+        Box::pin(self.0.router.clone().oneshot(Request::from_parts(request, body)).map(|Ok(response)| {
             if let Some((token, limiter)) = payment_priority_token {
                 limiter.payment_priority.return_client_token(&token, response.status());
             }
@@ -236,8 +272,8 @@ impl App {
     /// Counts the request as in flight, or returns `None` at the limit. Health probes and metrics requests
     /// always pass, because they are needed to diagnose overload. Payment provider webhooks are not counted
     /// here. They have their own limit elsewhere, so that slow webhook senders cannot crowd out buyers.
-    fn acquire_permit(&self, client_ip: Option<IpAddr>, request: &Request) -> Option<InFlightPermit<'_>> {
-        let path = request.uri().path();
+    fn acquire_permit(&self, client_ip: Option<IpAddr>, request: &Parts) -> Option<InFlightPermit<'_>> {
+        let path = request.uri.path();
         if is_provider_webhook(path) {
             return Some(InFlightPermit(None));
         }
@@ -250,17 +286,17 @@ impl App {
         is_admitted.then_some(permit)
     }
 
-    fn has_payment_priority(&self, client_ip: Option<IpAddr>, request: &Request) -> bool {
+    fn has_payment_priority(&self, client_ip: Option<IpAddr>, request: &Parts) -> bool {
         classify_payment_request(request).is_some()
             && self
                 .0
                 .rate_limiter
                 .as_ref()
-                .is_some_and(|limiter| limiter.payment_priority.applies_to(client_ip, request.headers()))
+                .is_some_and(|limiter| limiter.payment_priority.applies_to(client_ip, &request.headers))
     }
 
-    fn is_operator(&self, request: &Request) -> bool {
-        self.0.rate_limiter.as_ref().is_some_and(|limiter| limiter.has_operator_token(request.headers()))
+    fn is_operator(&self, request: &Parts) -> bool {
+        self.0.rate_limiter.as_ref().is_some_and(|limiter| limiter.has_operator_token(&request.headers))
     }
 
     /// Counts and logs a handler panic.
@@ -272,17 +308,12 @@ impl App {
     }
 }
 
-/// A request that has been routed or rejected.
-struct Handling<'a> {
-    future: BoxResponseFuture,
-    permit: Option<InFlightPermit<'a>>,
+/// What an admitted request holds until it has its response.
+struct Admission<'a> {
+    client: Option<IpAddr>,
     quota: Option<RemainingQuota<'a>>,
-}
-
-impl Handling<'_> {
-    fn finished(response: Response) -> Self {
-        Handling { future: Box::pin(ready(response)), permit: None, quota: None }
-    }
+    span: Option<Span>,
+    _permit: InFlightPermit<'a>,
 }
 
 /// What the debug log says about a request.
@@ -293,9 +324,9 @@ struct LogLine {
 }
 
 impl LogLine {
-    fn new(request: &Request) -> LogLine {
-        let path = loggable_path(request.uri().path()).to_owned();
-        LogLine { method: request.method().clone(), path, started_at: Instant::now() }
+    fn new(request: &Parts) -> LogLine {
+        let path = loggable_path(request.uri.path()).to_owned();
+        LogLine { method: request.method.clone(), path, started_at: Instant::now() }
     }
 
     fn write(&self, response: &Response) {
@@ -342,13 +373,13 @@ fn is_provider_webhook(path: &str) -> bool {
 
 /// Starts the request's trace span if the request is sampled. Call it after rate limiting, which decides
 /// whether the caller is trusted to force tracing (`may_request_trace`).
-fn start_span(request: &Request, request_id: &RequestId, may_request_trace: bool) -> Option<Span> {
-    if is_monitoring_path(request.uri().path()) {
+fn start_span(request: &Parts, request_id: &RequestId, may_request_trace: bool) -> Option<Span> {
+    if is_monitoring_path(request.uri.path()) {
         return None;
     }
-    let parent = || request.headers().get("traceparent").and_then(|parent| parent.to_str().ok());
+    let parent = || request.headers.get("traceparent").and_then(|parent| parent.to_str().ok());
     let span = Span::for_request(parent, may_request_trace)?;
-    span.set_attribute("http.request.method", request.method().to_string());
+    span.set_attribute("http.request.method", request.method.to_string());
     span.set_attribute("request_id", request_id.to_string());
     Some(span)
 }
@@ -382,7 +413,8 @@ impl Service<Request<Body>> for App {
     fn call(&mut self, request: Request) -> Self::Future {
         let peer = request.extensions().get().map(|ConnectInfo(peer): &ConnectInfo<SocketAddr>| peer.ip());
         let app = self.clone();
-        Box::pin(async move { Ok(app.respond(peer, request).await) })
+        let (head, body) = request.into_parts();
+        Box::pin(async move { Ok(app.respond(peer, false, head, body).await) })
     }
 }
 

@@ -13,7 +13,7 @@ use engine::{
     ShardResponse,
 };
 use futures_util::FutureExt;
-use futures_util::future::try_join_all;
+use futures_util::future::{BoxFuture, try_join_all};
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
@@ -166,16 +166,14 @@ impl HandlerContext {
         }
     }
 
-    /// Like [`HandlerContext::submit`], for an attempt without ids.
-    pub(crate) fn submit_attempt(
+    /// Submits an attempt without ids. Pass the result to [`HandlerContext::await_command_output`].
+    pub(crate) fn start_attempt(
         &self,
         shard: ShardId,
         attempt: KeyedAttempt,
         deadline: Instant,
-    ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        let result =
-            self.backend.shard_client.submit_attempt(attempt, self.attempt_submission(shard, deadline));
-        self.await_command_output(shard, deadline, result)
+    ) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
+        self.backend.shard_client.submit_attempt(attempt, self.attempt_submission(shard, deadline))
     }
 
     /// Submits several attempts to one shard. Returns one result for each.
@@ -247,17 +245,16 @@ impl HandlerContext {
         deadline.checked_sub(self.request_timeout).unwrap_or(deadline)
     }
 
-    fn await_command_output(
+    pub(crate) async fn await_command_output(
         &self,
         shard: ShardId,
         deadline: Instant,
-        result_future: impl Future<Output = Result<CommandResult, SubmitError>>,
-    ) -> impl Future<Output = Result<CommandOutput, Problem>> {
-        with_deadline(deadline, result_future).then(async move |result| {
-            let output = self.to_output(shard, result.unwrap_or(Err(SubmitError::OutcomeUnknown)))?;
-            self.load_stream_url_key(shard_of_response(&output.response, shard)).await;
-            Ok(output)
-        })
+        result: BoxFuture<'_, Result<CommandResult, SubmitError>>,
+    ) -> Result<CommandOutput, Problem> {
+        let result = with_deadline(deadline, result).await;
+        let output = self.to_output(shard, result.unwrap_or(Err(SubmitError::OutcomeUnknown)))?;
+        self.load_stream_url_key(shard_of_response(&output.response, shard)).await;
+        Ok(output)
     }
 
     pub(crate) fn to_output(

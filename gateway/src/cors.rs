@@ -7,7 +7,8 @@
 use std::str::FromStr;
 
 use axum::body::Body;
-use axum::http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri, header};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use axum::response::Response;
 
 const ALLOWED_METHODS: HeaderValue = HeaderValue::from_static("GET, POST, PUT, PATCH, DELETE");
@@ -52,10 +53,10 @@ impl CorsPolicy {
 
     /// Returns the response to a preflight request from an allowed origin, or `None` for any other request.
     /// Preflights carry no credentials and are not authenticated.
-    pub(crate) fn preflight_response(&self, request: &Request<Body>) -> Option<Response> {
-        let is_preflight = request.method() == Method::OPTIONS
-            && request.headers().contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
-        if !is_preflight || !self.allows(request.headers().get(header::ORIGIN)?) {
+    pub(crate) fn preflight_response(&self, request: &Parts) -> Option<Response> {
+        let is_preflight = request.method == Method::OPTIONS
+            && request.headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
+        if !is_preflight || !self.allows(request.headers.get(header::ORIGIN)?) {
             return None;
         }
         let mut response = Response::new(Body::empty());

@@ -17,7 +17,7 @@ use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter, SignInLimit, WrongC
 use crate::metrics::Metrics;
 use crate::product_group_status_cache::GroupStatusCache;
 use crate::reservation_attempt_counters::ReservationAttemptCounters;
-use crate::routes::{CONCURRENT_WEBHOOKS_MAX, RouteSet, build_fast_path_handler, router};
+use crate::routes::{CONCURRENT_WEBHOOKS_MAX, FastPath, RouteSet, router};
 use crate::sale_page::SalePageState;
 use crate::server::ConnectionConfig;
 use crate::stream_ticket::StreamTicketKeys;
@@ -120,7 +120,7 @@ impl Gateway {
         let is_public = route_set != RouteSet::Admin;
         App::new(AppState {
             router: router(&self.context, route_set),
-            fast_path: is_public.then(|| build_fast_path_handler(self.context.clone())),
+            fast_path: is_public.then(|| FastPath::new(self.context.clone())),
             rate_limiter: is_public.then(|| Arc::clone(&self.context.limiter)),
             metrics: self.context.metrics.clone(),
             in_flight: self.context.metrics.in_flight_gauge(listener_name),

@@ -1,13 +1,12 @@
 //! The `Idempotency-Key` header. A bare value and its quoted form (RFC 9651) are the same key.
 
-use axum::http::{HeaderMap, HeaderName};
+use axum::http::HeaderMap;
 use engine::{AttemptKey, ScopedIdempotencyKey};
 use smol_str::SmolStr;
 
-use crate::header::single_header_value;
+use crate::header::{Headers, Known};
 use crate::problem::{ErrorCode, Problem};
 
-const HEADER_NAME: HeaderName = HeaderName::from_static("idempotency-key");
 const KEY_LENGTH_MAX: usize = 255;
 
 /// An idempotency key, with quoting removed.
@@ -18,7 +17,7 @@ impl IdempotencyKey {
     pub(crate) const EXPECTED_FORMAT: &str =
         "1 to 255 visible ASCII characters or spaces, optionally in double quotes";
 
-    pub(crate) fn from_required_header(headers: &HeaderMap) -> Result<IdempotencyKey, Problem> {
+    pub(crate) fn from_required_header(headers: &impl Headers) -> Result<IdempotencyKey, Problem> {
         IdempotencyKey::from_optional_header(headers)?.ok_or_else(|| {
             Problem::new(
                 ErrorCode::IdempotencyKeyMissing,
@@ -27,8 +26,8 @@ impl IdempotencyKey {
         })
     }
 
-    pub(crate) fn from_optional_header(headers: &HeaderMap) -> Result<Option<IdempotencyKey>, Problem> {
-        let Some(value) = single_header_value(headers, &HEADER_NAME, Self::EXPECTED_FORMAT)? else {
+    pub(crate) fn from_optional_header(headers: &impl Headers) -> Result<Option<IdempotencyKey>, Problem> {
+        let Some(value) = headers.single(Known::IdempotencyKey, Self::EXPECTED_FORMAT)? else {
             return Ok(None);
         };
         let key = value.to_str().ok().and_then(IdempotencyKey::parse);
@@ -112,7 +111,7 @@ mod tests {
 
     fn parse(value: &str) -> Result<Option<IdempotencyKey>, ErrorCode> {
         let mut headers = HeaderMap::new();
-        headers.insert(HEADER_NAME, value.parse().expect("valid header value"));
+        headers.insert("idempotency-key", value.parse().expect("valid header value"));
         IdempotencyKey::from_optional_header(&headers).map_err(|problem| problem.code())
     }
 

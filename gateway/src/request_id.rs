@@ -1,5 +1,7 @@
 //! Request ids, returned in `X-Request-Id` and attached to every log line of the request.
 
+use crate::header::{Headers, Known};
+
 use std::fmt;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
@@ -32,18 +34,19 @@ impl RequestId {
     /// Returns the client's `X-Request-Id` if there is exactly one and it is safe to log. Otherwise generates
     /// an id.
     pub fn from_headers(headers: &HeaderMap) -> RequestId {
-        let mut values = headers.get_all(X_REQUEST_ID).iter();
-        match (values.next(), values.next()) {
-            (Some(id), None) if is_safe_to_log(id.as_bytes()) => {
-                RequestId(RequestIdRepr::FromClient(id.clone()))
-            }
+        RequestId::of_request(headers)
+    }
+
+    pub(crate) fn of_request(headers: &impl Headers) -> RequestId {
+        match headers.find(Known::RequestId).only() {
+            Some(id) if is_safe_to_log(id.as_bytes()) => RequestId(RequestIdRepr::FromClient(id.clone())),
             _ => RequestId::generate(),
         }
     }
 
     /// Generates an id. It is random, so it does not reveal the request count.
     fn generate() -> RequestId {
-        RequestId(RequestIdRepr::Generated(hex_digits(rand::random())))
+        RequestId(RequestIdRepr::Generated(random_hex_digits()))
     }
 
     /// Runs `future` with this id as the current request id.
@@ -51,6 +54,10 @@ impl RequestId {
     /// Not an `async fn`: the generated future would hold two copies of `future`.
     pub fn scope<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
         CURRENT_REQUEST_ID.scope(self.clone(), future)
+    }
+
+    pub(crate) fn sync_scope(&self, work: impl FnOnce()) {
+        CURRENT_REQUEST_ID.sync_scope(self.clone(), work);
     }
 
     /// Sets the `X-Request-Id` response header.
@@ -82,12 +89,14 @@ fn is_safe_to_log(id: &[u8]) -> bool {
     (1..=SUPPLIED_ID_LENGTH_MAX).contains(&id.len()) && id.iter().all(is_safe_byte)
 }
 
-fn hex_digits(number: u128) -> [u8; 32] {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+fn random_hex_digits() -> [u8; 32] {
+    // Arithmetic instead of a table, so that the loop is vectorized.
+    let bytes = rand::random::<u128>().to_ne_bytes();
     let mut digits = [0; 32];
-    for (pair, byte) in digits.chunks_exact_mut(2).zip(number.to_be_bytes()) {
-        pair[0] = DIGITS[usize::from(byte >> 4)];
-        pair[1] = DIGITS[usize::from(byte & 0xf)];
+    digits[..16].copy_from_slice(&bytes.map(|byte| byte >> 4));
+    digits[16..].copy_from_slice(&bytes.map(|byte| byte & 0xf));
+    for digit in &mut digits {
+        *digit += if *digit < 10 { b'0' } else { b'a' - 10 };
     }
     digits
 }

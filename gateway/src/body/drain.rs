@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use axum::BoxError;
 use axum::body::Body;
-use axum::http::Request;
 use bytes::Bytes;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 
@@ -29,35 +28,57 @@ pub(crate) trait RequestBody:
 
 impl<B: HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static> RequestBody for B {}
 
-/// A handle for draining a request's body after the handler finishes. `None` if the request has no body.
-pub(crate) struct BodyDrainer<B>(Option<SharedBody<B>>);
+/// Discards the rest of the body, if it is short and arrives soon.
+pub(crate) async fn drain(body: &mut impl RequestBody) {
+    if !body.is_end_stream() {
+        let limits = BodyLimits { bytes_max: DRAIN_BYTES_MAX, deadline: Instant::now() + DRAIN_WAIT_MAX };
+        // Boxed because few requests get here, and an unboxed future would enlarge the future of every
+        // request. The response is the same whether or not draining succeeds.
+        let _discarded = Box::pin(read(body, limits)).await;
+    }
+}
 
-/// A body shared between the handler and [`BodyDrainer`].
-struct SharedBody<B>(Arc<Mutex<B>>);
+/// A body whose last frame does not wake the connection's task.
+pub(crate) struct QuietBody<B>(pub(crate) B);
 
-impl<B: RequestBody> BodyDrainer<B> {
-    /// Wraps the request's body and returns a second handle to it.
-    pub(crate) fn wrap(request: Request<B>) -> (Request<Body>, BodyDrainer<B>) {
-        let mut drainer = BodyDrainer(None);
-        let request = request.map(|body| {
-            if body.is_end_stream() {
-                return Body::empty();
-            }
-            let body = Arc::new(Mutex::new(body));
-            drainer.0 = Some(SharedBody(Arc::clone(&body)));
-            Body::new(SharedBody(body))
-        });
-        (request, drainer)
+impl<B: RequestBody> HttpBody for QuietBody<B> {
+    type Data = Bytes;
+    type Error = B::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
+        let (frame, suppressed_waker) =
+            self_wake_filter::read_frame_suppressing_wakeups(|| Pin::new(&mut self.0).poll_frame(context));
+        // hyper wakes the connection task after each frame, and `self_wake_filter` held that wakeup back.
+        // Deliver it only if the connection has more of the body to read.
+        if let Some(waker) = suppressed_waker.filter(|_| !self.0.is_end_stream()) {
+            waker.wake();
+        }
+        frame
     }
 
-    /// Discards the rest of the body, if it is short and arrives soon.
-    pub(crate) async fn drain(self) {
-        if let Some(body) = self.0.filter(|body| !body.is_end_stream()) {
-            let limits = BodyLimits { bytes_max: DRAIN_BYTES_MAX, deadline: Instant::now() + DRAIN_WAIT_MAX };
-            // Boxed because few requests get here, and an unboxed future would enlarge the future of every
-            // request. The response is the same whether or not draining succeeds.
-            let _discarded = Box::pin(read(Body::new(body), limits)).await;
+    fn is_end_stream(&self) -> bool {
+        self.0.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.0.size_hint()
+    }
+}
+
+/// A body that a handler owns, and that can still be drained afterwards.
+pub(crate) struct SharedBody<B>(Arc<Mutex<B>>);
+
+impl<B: RequestBody> SharedBody<B> {
+    /// Returns the handler's body, and a second handle unless it is empty.
+    pub(crate) fn split(body: B) -> (Body, Option<SharedBody<B>>) {
+        if body.is_end_stream() {
+            return (Body::empty(), None);
         }
+        let body = Arc::new(Mutex::new(body));
+        (Body::new(SharedBody(Arc::clone(&body))), Some(SharedBody(body)))
     }
 }
 
@@ -69,15 +90,7 @@ impl<B: RequestBody> HttpBody for SharedBody<B> {
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, B::Error>>> {
-        let mut body = lock(&self.0);
-        let (frame, suppressed_waker) =
-            self_wake_filter::read_frame_suppressing_wakeups(|| Pin::new(&mut *body).poll_frame(context));
-        // hyper wakes the connection task after each frame, and `self_wake_filter` held that wakeup back.
-        // Deliver it only if the connection has more of the body to read.
-        if let Some(waker) = suppressed_waker.filter(|_| !body.is_end_stream()) {
-            waker.wake();
-        }
-        frame
+        Pin::new(&mut *lock(&self.0)).poll_frame(context)
     }
 
     fn is_end_stream(&self) -> bool {
@@ -101,6 +114,7 @@ mod tests {
     use std::pin::pin;
     use std::task::Waker;
 
+    use axum::http::Request;
     use axum::response::Response;
     use hyper::server::conn::http1;
     use hyper::service::service_fn;
@@ -115,9 +129,9 @@ mod tests {
     async fn send_in_parts(parts: &[&str]) -> (Vec<u32>, String) {
         let (mut client, server) = duplex(4_096);
         let service = service_fn(async |request: Request<hyper::body::Incoming>| {
-            let (request, _drainer) = BodyDrainer::wrap(request);
+            let mut incoming = QuietBody(request.into_body());
             let limits = BodyLimits { bytes_max: 100, deadline: Instant::now() + DRAIN_WAIT_MAX };
-            let body = read(request.into_body(), limits).await;
+            let body = read(&mut incoming, limits).await;
             Ok::<_, Infallible>(Response::new(Body::from(body.unwrap_or_default())))
         });
         let mut connection = http1::Builder::new();

@@ -32,7 +32,7 @@ pub(crate) use batch::{BatchAttempt, BatchAttempts, BatchBody, BatchItem};
 pub(crate) use cart::CartBody;
 pub(crate) use cluster_change::ClusterChangeBody;
 pub(crate) use contact_details::{Contact, ContactBody};
-pub(crate) use drain::{BodyDrainer, RequestBody};
+pub(crate) use drain::{QuietBody, RequestBody, SharedBody, drain};
 pub(crate) use draw_beacon_signature::BeaconSignatureBody;
 pub(crate) use json_body::{EmptyBody, JsonBody, parse};
 pub(crate) use node_replacement::NodeReplacementBody;

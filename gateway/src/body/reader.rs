@@ -10,8 +10,9 @@ use axum::http::{HeaderMap, StatusCode, header};
 use bytes::{Bytes, BytesMut};
 use futures_util::{StreamExt, stream};
 use http_body_util::BodyExt;
-use hyper::body::Body as _;
 
+use super::drain::RequestBody;
+use crate::header::{Headers, Known};
 use crate::problem::Problem;
 
 /// How error messages refer to the whole request body.
@@ -24,7 +25,7 @@ pub(crate) struct BodyLimits {
     pub(crate) deadline: Instant,
 }
 
-pub(crate) async fn read(body: Body, limits: BodyLimits) -> Result<Bytes, Problem> {
+pub(crate) async fn read(body: &mut impl RequestBody, limits: BodyLimits) -> Result<Bytes, Problem> {
     if body.size_hint().lower() > limits.bytes_max as u64 {
         return Err(payload_too_large(BODY_ERROR_SUBJECT, limits.bytes_max));
     }
@@ -54,12 +55,13 @@ fn read_timeout() -> Problem {
         .with_status(StatusCode::REQUEST_TIMEOUT)
 }
 
-fn read_failure(error: axum::Error) -> Problem {
+fn read_failure(error: impl Into<axum::BoxError>) -> Problem {
+    let error = error.into();
     Problem::invalid_request(format!("failed to read the request body: {error}"))
 }
 
 /// Concatenates the body's frames. The usual single-frame body is not copied.
-async fn collect_frames(mut body: Body, bytes_max: usize) -> Result<Bytes, Problem> {
+async fn collect_frames(body: &mut impl RequestBody, bytes_max: usize) -> Result<Bytes, Problem> {
     let mut bytes = Bytes::new();
     while let Some(frame) = body.frame().await {
         let Ok(data) = frame.map_err(read_failure)?.into_data() else { continue };
@@ -96,15 +98,14 @@ pub(super) fn payload_too_large(subject: &str, bytes_max: usize) -> Problem {
 
 /// Checks that there is exactly one JSON `Content-Type` and no content encoding. A compressed body would
 /// otherwise be misread as plain JSON.
-pub(crate) fn check_json_content_type(headers: &HeaderMap) -> Result<(), Problem> {
-    if !is_identity_encoded(headers) {
+pub(crate) fn check_json_content_type(headers: &impl Headers) -> Result<(), Problem> {
+    if headers.find(Known::ContentEncoding).first.is_some() && !is_identity_encoded(headers.all()) {
         return Err(unsupported_media_type(
             "compressed request bodies are not supported; omit `Content-Encoding` or set it to identity",
         ));
     }
-    let mut content_types = headers.get_all(header::CONTENT_TYPE).iter();
-    match (content_types.next().and_then(|value| value.to_str().ok()), content_types.next()) {
-        (Some(value), None) if is_json(value) => Ok(()),
+    match headers.find(Known::ContentType).only() {
+        Some(value) if value == "application/json" || value.to_str().is_ok_and(is_json) => Ok(()),
         _ => Err(unsupported_media_type(
             "the `Content-Type` header must be sent once, as application/json with UTF-8 encoding",
         )),
@@ -123,9 +124,6 @@ fn unsupported_media_type(detail: &'static str) -> Problem {
 }
 
 fn is_json(content_type: &str) -> bool {
-    if content_type == "application/json" {
-        return true;
-    }
     let mut parts = content_type.split(';').map(str::trim);
     let media_type = parts.next().unwrap_or_default();
     ["application/json", "application/merge-patch+json"]

@@ -32,6 +32,17 @@ pub(crate) struct ReservationFields {
 }
 
 impl ReservationFields {
+    /// Parses a [`ReservationBody`]. The most common one needs no parser.
+    #[inline]
+    pub(crate) fn parse(json: &[u8]) -> Result<ReservationFields, Problem> {
+        if let Some(&[digit @ b'1'..=b'9', b'}']) = json.strip_prefix(br#"{"quantity":"#)
+            && let Some(fields) = ReservationFields::of_quantity((digit - b'0').into())
+        {
+            return Ok(fields);
+        }
+        super::parse::<ReservationBody>(json)?.validate()
+    }
+
     #[inline]
     pub(super) fn of_quantity(quantity: u32) -> Option<ReservationFields> {
         (1..=limits::QUANTITY_MAX).contains(&quantity).then(|| ReservationFields {

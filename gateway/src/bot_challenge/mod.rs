@@ -13,5 +13,5 @@ mod scope;
 mod verified_tokens;
 
 pub use enforcer::BotChallengeConfig;
-pub(crate) use enforcer::ChallengeEnforcer;
+pub(crate) use enforcer::{ChallengeEnforcer, SolutionSource};
 pub(crate) use scope::ChallengeScope;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use axum::http::{HeaderMap, HeaderName, header};
+use axum::http::HeaderMap;
 use engine::BuyerId;
 
 use super::email_address::{BuyerAddress, NamedBuyer};
@@ -10,12 +10,10 @@ use super::jwt::{JwtError, JwtVerifier};
 use super::sign_in_token::{EmailSignInConfig, SignInTokens};
 use super::token::{ApiTokens, Role, bearer_token};
 use crate::backend_api::SubmitError;
-use crate::header::single_header_value;
+use crate::header::{Headers, Known};
 use crate::problem::{ErrorCode, Problem};
 use crate::stream_ticket::ResponseAudience;
 use crate::time;
-
-const BUYER_ID_HEADER: HeaderName = HeaderName::from_static("buyer-id");
 
 #[derive(Clone, Debug)]
 pub(crate) struct Authenticator {
@@ -93,7 +91,7 @@ impl Authenticator {
 
     /// Returns the buyer that a request is for: the caller, or the buyer named in `Buyer-Id` by a caller with
     /// a service token.
-    pub(crate) fn authorize_buyer(&self, headers: &HeaderMap) -> Result<BuyerId, Problem> {
+    pub(crate) fn authorize_buyer(&self, headers: &impl Headers) -> Result<BuyerId, Problem> {
         let caller = self.authenticate_rejecting_erased_buyer(headers)?;
         match (caller.role, caller.buyer) {
             (None, None) => Err(self.missing_credentials_problem()),
@@ -207,7 +205,7 @@ impl Authenticator {
 
     /// Authenticates the caller, and refuses the buyer id `[erased]`. That placeholder owns the records of
     /// all buyers whose data was erased.
-    fn authenticate_rejecting_erased_buyer(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
+    fn authenticate_rejecting_erased_buyer(&self, headers: &impl Headers) -> Result<Caller, Problem> {
         let caller = self.authenticate(headers)?;
         if caller.buyer.as_ref().is_some_and(BuyerId::is_erased) {
             Err(erased_buyer_problem())
@@ -216,11 +214,10 @@ impl Authenticator {
         }
     }
 
-    fn authenticate(&self, headers: &HeaderMap) -> Result<Caller, Problem> {
+    fn authenticate(&self, headers: &impl Headers) -> Result<Caller, Problem> {
         // Parse `Buyer-Id` first, so that a malformed header is reported even if the credentials are bad too.
         let claimed_buyer = parse_buyer_id_header(headers)?;
-        let Some(value) = single_header_value(headers, &header::AUTHORIZATION, "Bearer and one token")?
-        else {
+        let Some(value) = headers.single(Known::Authorization, "Bearer and one token")? else {
             if let Some(session) = self.api_tokens.session_signer().verify(headers) {
                 return Ok(Caller { role: Some(session.token.role), buyer: claimed_buyer });
             }
@@ -286,12 +283,12 @@ fn authenticate_buyer_token(
 }
 
 /// Returns the request's bearer token, unverified.
-pub(crate) fn unverified_bearer_token(headers: &HeaderMap) -> Option<&[u8]> {
-    bearer_token(headers.get(header::AUTHORIZATION)?.as_bytes())
+pub(crate) fn unverified_bearer_token(headers: &impl Headers) -> Option<&[u8]> {
+    bearer_token(headers.find(Known::Authorization).first?.as_bytes())
 }
 
-fn parse_buyer_id_header(headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
-    let Some(value) = single_header_value(headers, &BUYER_ID_HEADER, BuyerId::EXPECTED)? else {
+fn parse_buyer_id_header(headers: &impl Headers) -> Result<Option<BuyerId>, Problem> {
+    let Some(value) = headers.single(Known::BuyerId, BuyerId::EXPECTED)? else {
         return Ok(None);
     };
     let buyer = value.to_str().ok().and_then(|buyer| BuyerId::new(buyer).ok());

@@ -1,11 +1,11 @@
 //! What a stream or its ticket was authorized with, so that it ends when that is revoked.
 
-use axum::http::HeaderMap;
 use engine::UnixMillis;
 use engine::operator::CredentialHash;
 
 use super::caller::{Authenticator, unverified_bearer_token};
 use super::sign_in_token::SignInTokens;
+use crate::header::Headers;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Credential {
@@ -25,7 +25,7 @@ impl Authenticator {
 
     /// Returns the credential of an authorized request, even if it has been revoked since. `last_sign_out` must be
     /// from before the request was authorized.
-    pub(crate) fn credential(&self, headers: &HeaderMap, last_sign_out: UnixMillis) -> Credential {
+    pub(crate) fn credential(&self, headers: &impl Headers, last_sign_out: UnixMillis) -> Credential {
         let tokens = self.api_tokens();
         let Some(secret) = unverified_bearer_token(headers) else {
             let session = tokens.session_signer().find(headers);

@@ -14,6 +14,7 @@ use ring::hmac;
 use subtle::ConstantTimeEq;
 
 use super::token::{ApiToken, credential_hash};
+use crate::header::{Headers, Known};
 use crate::time;
 
 /// A header that must be `1` on every request that uses a session. Only a same-origin script can send it,
@@ -100,8 +101,9 @@ impl SessionSigner {
 
     /// Returns the request's session if its cookie is authentic, unexpired and not revoked. Ignores the cookie if the
     /// request has an `Authorization` header or fails [`is_same_origin_script`].
-    pub(crate) fn verify(&self, headers: &HeaderMap) -> Option<Session<'_>> {
-        self.authentic_sessions(headers).find(|session| {
+    pub(crate) fn verify(&self, headers: &impl Headers) -> Option<Session<'_>> {
+        headers.find(Known::Cookie).first?;
+        self.authentic_sessions(headers.all()).find(|session| {
             time::now() < session.expires_at
                 && session.token.revoked_at().is_none()
                 && !self.revoked().contains_key(&session.credential)
@@ -109,8 +111,9 @@ impl SessionSigner {
     }
 
     /// Like [`SessionSigner::verify`], but also returns a session that has ended.
-    pub(super) fn find(&self, headers: &HeaderMap) -> Option<Session<'_>> {
-        self.verify(headers).or_else(|| self.authentic_sessions(headers).next())
+    pub(super) fn find(&self, headers: &impl Headers) -> Option<Session<'_>> {
+        headers.find(Known::Cookie).first?;
+        self.verify(headers).or_else(|| self.authentic_sessions(headers.all()).next())
     }
 
     /// Returns whether a session that expires at this time, and has not yet, was signed out.
@@ -119,9 +122,7 @@ impl SessionSigner {
     }
 
     fn authentic_sessions(&self, headers: &HeaderMap) -> impl Iterator<Item = Session<'_>> {
-        let may_have_session = headers.contains_key(header::COOKIE)
-            && !headers.contains_key(header::AUTHORIZATION)
-            && is_same_origin_script(headers);
+        let may_have_session = !headers.contains_key(header::AUTHORIZATION) && is_same_origin_script(headers);
         let token_keys = if may_have_session { &self.token_keys[..] } else { &[] };
         token_keys.iter().filter_map(move |(token, key)| {
             let value = find_cookie(headers, &self.cookie_name(key))?;

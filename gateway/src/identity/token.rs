@@ -4,7 +4,6 @@ use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use axum::http::HeaderMap;
-use axum::http::header::AUTHORIZATION;
 use engine::operator::{CredentialHash, Revocation};
 use engine::{ActivityText, UnixMillis};
 use sha2::{Digest, Sha256};
@@ -12,6 +11,7 @@ use siphasher::sip128::SipHasher24;
 use subtle::ConstantTimeEq;
 
 use super::session::{Session, SessionSigner, SetCookie};
+use crate::header::{Headers, Known};
 
 const TOKEN_BYTES_MAX: usize = 256;
 
@@ -153,14 +153,14 @@ impl ApiTokens {
     }
 
     /// Returns the request's bearer token or that of its session, if it has a valid one.
-    pub(crate) fn token_from_headers(&self, headers: &HeaderMap) -> Option<&ApiToken> {
-        match headers.get(AUTHORIZATION) {
+    pub(crate) fn token_from_headers(&self, headers: &impl Headers) -> Option<&ApiToken> {
+        match headers.find(Known::Authorization).first {
             Some(value) => self.find(bearer_token(value.as_bytes())?),
             None => self.session_signer.verify(headers).map(|session| session.token),
         }
     }
 
-    pub(crate) fn role_from_headers(&self, headers: &HeaderMap) -> Option<Role> {
+    pub(crate) fn role_from_headers(&self, headers: &impl Headers) -> Option<Role> {
         self.token_from_headers(headers).map(|token| token.role)
     }
 

@@ -19,6 +19,7 @@ use super::suspicion_levels::SuspicionTracker;
 use super::token_buckets::{RemainingQuota, TokenBuckets};
 use super::trusted_proxies::{TrustedProxies, any_network_contains};
 use crate::backend_api::SubmitError;
+use crate::header::Headers;
 use crate::identity::{ApiTokens, Role};
 use crate::metrics::Metrics;
 use crate::problem::{ErrorCode, Problem, ProblemExtension};
@@ -182,10 +183,10 @@ impl Limiter {
     pub(crate) fn admit_request(
         &self,
         peer: Option<IpAddr>,
-        headers: &HeaderMap,
+        headers: &impl Headers,
     ) -> Result<AdmittedRequest<'_>, Problem> {
         let role = self.api_tokens.role_from_headers(headers);
-        let client = self.limited_client(peer, role, headers);
+        let client = self.limited_client(peer, role, headers.all());
         let quota = self.take_rate_tokens(client, role)?;
         Ok(AdmittedRequest { client, quota, may_request_trace: role.is_some() })
     }

@@ -13,7 +13,8 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use axum::http::header::AUTHORIZATION;
-use axum::http::{HeaderMap, Method, Request, StatusCode};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Method, StatusCode};
 use engine::ReservationId;
 use governor::nanos::Nanos;
 use prometheus_client::metrics::counter::Counter;
@@ -40,8 +41,8 @@ pub(crate) enum PaymentRequestKind {
 }
 
 /// Returns the kind of `request`, if it is a step that the holder of a reservation takes to pay for it.
-pub(crate) fn classify_payment_request<B>(request: &Request<B>) -> Option<PaymentRequestKind> {
-    let path = request.uri().path();
+pub(crate) fn classify_payment_request(request: &Parts) -> Option<PaymentRequestKind> {
+    let path = request.uri.path();
     let Some(rest) = path.strip_prefix("/v1/reservations/") else {
         return (path == "/v1/payment-config").then_some(PaymentRequestKind::ReadConfig);
     };
@@ -51,9 +52,9 @@ pub(crate) fn classify_payment_request<B>(request: &Request<B>) -> Option<Paymen
         }
         // These count as payment steps because the merchant adds shipping and tax with PATCH, and the buyer
         // reads the payment's outcome with GET.
-        None => (rest, matches!(*request.method(), Method::GET | Method::PATCH)),
+        None => (rest, matches!(request.method, Method::GET | Method::PATCH)),
     };
-    let kind = if request.method().is_safe() { PaymentRequestKind::Read } else { PaymentRequestKind::Write };
+    let kind = if request.method.is_safe() { PaymentRequestKind::Read } else { PaymentRequestKind::Write };
     (is_payment_step && id.parse::<ReservationId>().is_ok()).then_some(kind)
 }
 

@@ -4,7 +4,8 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
-use axum::http::{Method, Request};
+use axum::http::Method;
+use axum::http::request::Parts;
 use engine::access::{AccessListName, EntryView};
 use engine::{BuyerId, GroupId, ProductId, Query, Refusal, ShardId, ShardResponse};
 
@@ -16,15 +17,15 @@ use crate::limits::PollFailure;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses;
 
-pub(crate) fn is_poll<B>(request: &Request<B>) -> bool {
-    request.method() == Method::GET && is_polled_path(request.uri().path())
+pub(crate) fn is_poll(request: &Parts) -> bool {
+    request.method == Method::GET && is_polled_path(request.uri.path())
 }
 
 /// Returns whether `request` reads the fairness proof of a draw or the products of a sale page. Anyone may
 /// read these. Their responses are large, so they count against the per-IP and global limits.
-pub(crate) fn is_public_download<B>(request: &Request<B>) -> bool {
-    let path = request.uri().path();
-    request.method() == Method::GET && (path.ends_with("/draw/proof") || path.starts_with("/v1/shop"))
+pub(crate) fn is_public_download(request: &Parts) -> bool {
+    let path = request.uri.path();
+    request.method == Method::GET && (path.ends_with("/draw/proof") || path.starts_with("/v1/shop"))
 }
 
 /// Returns whether waiting buyers poll `path`. A path with a malformed id does not match, so the ordinary

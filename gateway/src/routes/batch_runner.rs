@@ -13,10 +13,9 @@ use futures_util::{FutureExt, StreamExt};
 use super::reservation_steps::{
     AdmittedBuyerRequest, AttemptKind, ReservationAttempt, record_outcome, submit_attempt,
 };
-use super::reservations::CREATE_RESERVATION_PATH;
+use super::reservations::challenge;
 use crate::backend_api::SubmitError;
 use crate::body::{BatchAttempt, BatchAttempts, BatchItem};
-use crate::bot_challenge::ChallengeScope;
 use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
@@ -270,24 +269,7 @@ impl BatchRunner<'_> {
     async fn challenge_and_submit(&self, valid_attempt: ValidAttempt<'_>) -> Result<CommandOutput, Problem> {
         let ValidAttempt { attempt, idempotency_key: key, challenge_solution, suspicion_level } =
             valid_attempt;
-        // Bind the challenge to the non-batch route, so that one solution is valid on both endpoints.
-        let scope = ChallengeScope {
-            route: CREATE_RESERVATION_PATH,
-            buyer: &attempt.buyer,
-            product_or_group: &attempt.product,
-            idempotency_key: &key,
-        };
-        let shard_client = &*self.context.backend.shard_client;
-        self.context
-            .challenge_enforcer
-            .enforce(
-                shard_client,
-                &challenge_solution.as_deref(),
-                scope,
-                suspicion_level,
-                attempt.fields.access_code.is_some(),
-            )
-            .await?;
+        challenge(self.context, &attempt, &key, &challenge_solution.as_deref(), suspicion_level).await?;
         submit_attempt(self.context, attempt, key, self.client_ip, self.deadline).await
     }
 

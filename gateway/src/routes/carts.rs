@@ -43,9 +43,15 @@ async fn reserve_cart(
     match AdmittedBuyerRequest::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
         Ok(admission) => {
             let result = submit_cart(&context, &group, buyer, &mut request, &admission).await;
-            admission.respond_with_quota_headers(record_and_respond(&context, &request, result))
+            admission.respond_with_quota_headers(record_and_respond(
+                &context,
+                || context.credential(&request),
+                result,
+            ))
         }
-        Err(problem) => record_and_respond(&context, &request, Err(problem)).into_response(),
+        Err(problem) => {
+            record_and_respond(&context, || context.credential(&request), Err(problem)).into_response()
+        }
     }
 }
 

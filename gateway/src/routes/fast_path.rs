@@ -9,62 +9,84 @@ use std::time::Instant;
 
 use axum::extract::{Request, State};
 use axum::http::Method;
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use engine::{GroupId, ProductId};
 use futures_util::FutureExt;
 
 use super::{queue, reservations};
 use crate::api_request::ApiRequest;
+use crate::body::RequestBody;
 use crate::context::HandlerContext;
+use crate::header::ScannedHeaders;
 use crate::metrics::RouteMetrics;
 use crate::path_id::PathId;
 
 pub(crate) type BoxResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
-/// A route that bypasses the router, with its path parameter.
-#[derive(Debug)]
-pub(crate) enum FastRoute {
-    Reserve(ProductId),
-    JoinQueue(GroupId),
-    PollQueue(GroupId),
+/// Handlers that behave like the router's, and record the same latency metrics.
+pub(crate) struct FastPath {
+    context: HandlerContext,
+    reserve_metrics: Arc<RouteMetrics>,
+    join_metrics: Arc<RouteMetrics>,
+    poll_metrics: Arc<RouteMetrics>,
 }
-
-/// A handler for every [`FastRoute`]. Its arguments are the route, the client's IP address for rate limiting,
-/// and the request.
-pub(crate) type FastPathHandler =
-    Arc<dyn Fn(FastRoute, Option<IpAddr>, Request) -> BoxResponseFuture + Send + Sync>;
 
 /// The parts of each route's path before and after its parameter.
 const RESERVE_PATH_PARTS: (&str, &str) = split_at_parameter(reservations::CREATE_RESERVATION_PATH);
 const QUEUE_PATH_PARTS: (&str, &str) = split_at_parameter(queue::QUEUE_PATH);
 
-/// Returns a handler that behaves like the router's handlers, and records the same latency metrics.
-pub(crate) fn build_fast_path_handler(context: HandlerContext) -> FastPathHandler {
-    let reserve_metrics = context.metrics.route_metrics("POST", reservations::CREATE_RESERVATION_PATH);
-    let [join_metrics, poll_metrics] =
-        ["POST", "GET"].map(|method| context.metrics.route_metrics(method, queue::QUEUE_PATH));
-    Arc::new(move |route, client_ip, request| {
-        let started_at = Instant::now();
-        let (api_request, state) =
-            (ApiRequest::new(&context, client_ip, request, started_at), State(context.clone()));
-        match route {
-            FastRoute::Reserve(product) => with_latency_metrics(
-                &reserve_metrics,
-                started_at,
-                reservations::create_reservation(state, PathId(product), api_request),
-            ),
-            FastRoute::JoinQueue(group) => with_latency_metrics(
-                &join_metrics,
-                started_at,
-                queue::join_queue(state, PathId(group), api_request),
-            ),
-            FastRoute::PollQueue(group) => with_latency_metrics(
-                &poll_metrics,
-                started_at,
-                queue::get_place(state, PathId(group), api_request),
-            ),
+impl FastPath {
+    pub(crate) fn new(context: HandlerContext) -> FastPath {
+        FastPath {
+            reserve_metrics: context.metrics.route_metrics("POST", reservations::CREATE_RESERVATION_PATH),
+            join_metrics: context.metrics.route_metrics("POST", queue::QUEUE_PATH),
+            poll_metrics: context.metrics.route_metrics("GET", queue::QUEUE_PATH),
+            context,
         }
-    })
+    }
+
+    /// Handles a request that [`product_to_reserve`] has matched.
+    pub(crate) async fn reserve(
+        &self,
+        product: ProductId,
+        client_ip: Option<IpAddr>,
+        headers: &ScannedHeaders<'_>,
+        body: &mut impl RequestBody,
+    ) -> Response {
+        let started_at = Instant::now();
+        let deadline = started_at + self.context.request_timeout;
+        let response =
+            reservations::reserve(&self.context, product, headers, body, client_ip, deadline).await;
+        self.reserve_metrics.observe(response.status(), started_at.elapsed());
+        response
+    }
+
+    /// Handles a request that [`queue_to_join_or_poll`] has matched.
+    pub(crate) fn join_or_poll(
+        &self,
+        group: GroupId,
+        client_ip: Option<IpAddr>,
+        request: Request,
+    ) -> BoxResponseFuture {
+        let started_at = Instant::now();
+        let is_join = request.method() == Method::POST;
+        let request = ApiRequest::new(&self.context, client_ip, request, started_at);
+        let state = State(self.context.clone());
+        if is_join {
+            with_latency_metrics(
+                &self.join_metrics,
+                started_at,
+                queue::join_queue(state, PathId(group), request),
+            )
+        } else {
+            with_latency_metrics(
+                &self.poll_metrics,
+                started_at,
+                queue::get_place(state, PathId(group), request),
+            )
+        }
+    }
 }
 
 #[inline]
@@ -81,17 +103,21 @@ fn with_latency_metrics(
     }))
 }
 
-/// Returns the request's route if it bypasses the router. Requests with a malformed id fall through to the
-/// router, which reports the error.
-pub(crate) fn match_fast_path(request: &Request) -> Option<FastRoute> {
-    let parameter =
-        |(prefix, suffix): (&str, &str)| request.uri().path().strip_prefix(prefix)?.strip_suffix(suffix);
-    match (request.method(), parameter(RESERVE_PATH_PARTS)) {
-        (&Method::POST, Some(product)) => product.parse().ok().map(FastRoute::Reserve),
-        (&Method::POST, None) => parameter(QUEUE_PATH_PARTS)?.parse().ok().map(FastRoute::JoinQueue),
-        (&Method::GET, None) => parameter(QUEUE_PATH_PARTS)?.parse().ok().map(FastRoute::PollQueue),
-        _ => None,
-    }
+/// A request with a malformed id does not match, so the router reports the error.
+pub(crate) fn product_to_reserve(head: &Parts) -> Option<ProductId> {
+    parameter(head, RESERVE_PATH_PARTS).filter(|_| head.method == Method::POST)?.parse().ok()
+}
+
+pub(crate) fn queue_to_join_or_poll(head: &Parts) -> Option<GroupId> {
+    parameter(head, QUEUE_PATH_PARTS)
+        .filter(|_| matches!(head.method, Method::GET | Method::POST))?
+        .parse()
+        .ok()
+}
+
+#[inline(always)]
+fn parameter<'a>(head: &'a Parts, (prefix, suffix): (&str, &str)) -> Option<&'a str> {
+    head.uri.path().strip_prefix(prefix)?.strip_suffix(suffix)
 }
 
 /// Splits a route around its only parameter.
@@ -116,10 +142,7 @@ mod tests {
     fn matches_only_reservations_with_valid_product_id() {
         let matched_product = |method: Method, path: &str| {
             let request = Request::builder().method(method).uri(path).body(Body::empty());
-            match match_fast_path(&request.expect("valid request"))? {
-                FastRoute::Reserve(product) => Some(product.to_string()),
-                other => panic!("{path} matched {other:?}"),
-            }
+            product_to_reserve(&request.expect("valid request").into_parts().0)
         };
         let path = "/v1/products/phone.red/reservations";
         assert_eq!(matched_product(Method::POST, path).as_deref(), Some("phone.red"));

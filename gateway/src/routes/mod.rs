@@ -57,7 +57,7 @@ mod withdrawals;
 
 pub(crate) use access_polls::{is_poll, is_polled_path, is_public_download};
 use axum::Router;
-pub(crate) use fast_path::{BoxResponseFuture, FastPathHandler, build_fast_path_handler, match_fast_path};
+pub(crate) use fast_path::{BoxResponseFuture, FastPath, product_to_reserve, queue_to_join_or_poll};
 pub(crate) use product_imports::IMPORT_PREVIEW_PATH;
 pub(crate) use route_table::RouteSet;
 use route_table::RouteTable;

@@ -12,15 +12,15 @@ use engine::view::ReservationStatus;
 use engine::{
     BuyerId, Command, KeyedAttempt, OmittedIfDefault, OrderId, PaymentMode, ProductId, ReservationId, ShardId,
 };
-use futures_util::FutureExt;
-use futures_util::future::{Either, ready};
+
+use futures_util::future::Either;
 use telemetry::traces::Span;
 use utoipa::openapi::path::Parameter;
 
-use crate::api_request::ApiRequest;
 use crate::body::ReservationFields;
 use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
+use crate::identity::Credential;
 use crate::limits::{Guesser, RemainingQuota};
 use crate::openapi::{ApiOperation, AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::problem::{ErrorCode, Problem};
@@ -177,6 +177,7 @@ pub(super) enum AttemptKind {
 }
 
 /// Submits an attempt to its shard and waits for the result until `deadline`.
+#[inline(always)]
 pub(super) fn submit_attempt(
     context: &HandlerContext,
     mut attempt: ReservationAttempt,
@@ -197,6 +198,7 @@ pub(super) fn submit_attempt(
     }))
 }
 
+#[inline(always)]
 fn submit_to_shard(
     context: &HandlerContext,
     attempt: ReservationAttempt,
@@ -204,11 +206,14 @@ fn submit_to_shard(
     deadline: Instant,
 ) -> impl Future<Output = Result<CommandOutput, Problem>> {
     let shard = attempt.shard;
-    match context.limiter.acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard)) {
-        Ok(permit) => Either::Left(
-            context.submit_attempt(shard, attempt.with_key(key), deadline).inspect(move |_| drop(permit)),
-        ),
-        Err(problem) => Either::Right(ready(Err(problem))),
+    let permit =
+        context.limiter.acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard));
+    // Started here, so that the future does not store the attempt.
+    let started =
+        permit.map(|permit| (permit, context.start_attempt(shard, attempt.with_key(key), deadline)));
+    async move {
+        let (_permit, result) = started?;
+        context.await_command_output(shard, deadline, result).await
     }
 }
 
@@ -223,7 +228,7 @@ pub(super) fn record_outcome(context: &HandlerContext, result: &Result<CommandOu
 /// otherwise 201.
 pub(super) fn record_and_respond(
     context: &HandlerContext,
-    request: &ApiRequest,
+    credential: impl FnOnce() -> Credential,
     result: Result<CommandOutput, Problem>,
 ) -> Result<Response, Problem> {
     record_outcome(context, &result);
@@ -236,7 +241,7 @@ pub(super) fn record_and_respond(
     };
     // The response contains a signed URL for streaming the reservation's updates. Sign it as of the
     // reservation's creation time, so that an idempotent replay returns an identical response.
-    let stream_url_signer = context.stream_url_signer(context.credential(request)).at(reservation.created_at);
+    let stream_url_signer = context.stream_url_signer(credential()).at(reservation.created_at);
     let response =
         responses::reservation_response(status, &reservation, ResponseAudience::Buyer, &stream_url_signer);
     let response = responses::with_location(response, &format!("/v1/reservations/{}", reservation.id));

@@ -1,11 +1,14 @@
 //! Routes that create, read and cancel reservations. An "attempt" is one request to reserve units.
 
+use std::net::IpAddr;
+use std::time::Instant;
+
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use engine::command::Cancel;
 use engine::view::{ReservationStatus, ReservationView};
-use engine::{BuyerId, Command, ProductId, Query, ReservationId};
+use engine::{Command, ProductId, Query, ReservationId};
 use utoipa::openapi::Response as OpenApiResponse;
 
 use super::requester::shop_role;
@@ -16,9 +19,10 @@ use super::reservation_steps::{
 use super::route_table::{RouteCategory, RouteTable};
 use super::{reservation_and_order_lists, streams};
 use crate::api_request::ApiRequest;
-use crate::body::ReservationBody;
-use crate::bot_challenge::ChallengeScope;
-use crate::context::{CommandOutput, HandlerContext};
+use crate::body::{self, BodyLimits, RequestBody, ReservationBody, ReservationFields};
+use crate::bot_challenge::{ChallengeScope, SolutionSource};
+use crate::context::HandlerContext;
+use crate::header::{Headers, ScannedHeaders};
 use crate::idempotency::IdempotencyKey;
 use crate::openapi::{AuthRequirement, EVENT_STREAM_MEDIA_TYPE, delete, get, parameters};
 use crate::path_id::PathId;
@@ -83,61 +87,67 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::SharedChange, cancel_reservation);
 }
 
-/// Reserves units for a buyer. For speed, `fast_path.rs` also calls this handler without the axum router.
-#[expect(clippy::manual_async_fn, reason = "an `async fn` would store the call twice")]
-pub(super) fn create_reservation(
+async fn create_reservation(
     State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
-) -> impl Future<Output = Response> {
-    async move {
-        let buyer = context.authenticator.authorize_buyer(&request.headers);
-        let shard = context.shard_for_reservation(&product, buyer.as_ref().ok());
-        match AdmittedBuyerRequest::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
-            Ok(admission) => {
-                let result = submit_reservation(&context, product, buyer, &mut request, &admission).await;
-                admission.respond_with_quota_headers(record_and_respond(&context, &request, result))
-            }
-            Err(problem) => record_and_respond(&context, &request, Err(problem)).into_response(),
-        }
-    }
+) -> Response {
+    let headers = ScannedHeaders::new(&request.headers);
+    reserve(&context, product, &headers, &mut request.body, request.client_ip, request.deadline).await
 }
 
-async fn submit_reservation(
+/// Reserves units for a buyer. For speed, `fast_path.rs` calls it without the axum router.
+pub(super) async fn reserve(
     context: &HandlerContext,
     product: ProductId,
-    buyer: Result<BuyerId, Problem>,
-    request: &mut ApiRequest,
-    admission: &AdmittedBuyerRequest<'_>,
-) -> Result<CommandOutput, Problem> {
-    let reservation_fields = request.parse_body::<ReservationBody>().await?.validate()?;
-    let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
-    let buyer = buyer?;
-    let challenge_scope = ChallengeScope {
+    headers: &ScannedHeaders<'_>,
+    body: &mut impl RequestBody,
+    client_ip: Option<IpAddr>,
+    deadline: Instant,
+) -> Response {
+    let last_sign_out = context.authenticator.last_sign_out();
+    let credential = || context.authenticator.credential(headers, last_sign_out);
+    let buyer = context.authenticator.authorize_buyer(headers);
+    let shard = context.shard_for_reservation(&product, buyer.as_ref().ok());
+    let admission = match AdmittedBuyerRequest::admit(context, shard, buyer.as_ref().ok(), client_ip) {
+        Ok(admission) => admission,
+        Err(problem) => return record_and_respond(context, credential, Err(problem)).into_response(),
+    };
+    let result = async {
+        body::check_json_content_type(headers)?;
+        let limits = BodyLimits { bytes_max: context.body_bytes_max, deadline };
+        let fields = ReservationFields::parse(&body::read(body, limits).await?)?;
+        let key = IdempotencyKey::from_required_header(headers)?;
+        let mut attempt =
+            ReservationAttempt { shard, product, buyer: buyer?, fields, kind: AttemptKind::Hold };
+        if context.challenge_enforcer.is_required(&attempt.product, admission.suspicion_level) {
+            // Boxed, so that it does not enlarge the future of other attempts.
+            Box::pin(challenge(context, &attempt, &key, headers.all(), admission.suspicion_level)).await?;
+        }
+        attempt.trust_email_from_shop(context, || shop_role(context, headers.all()).is_some());
+        submit_attempt(context, attempt, key, client_ip, deadline).await
+    }
+    .await;
+    admission.respond_with_quota_headers(record_and_respond(context, credential, result))
+}
+
+/// Checks the solution of an attempt. A batch's attempts have the same scope, so a solution is valid on both routes.
+pub(super) async fn challenge(
+    context: &HandlerContext,
+    attempt: &ReservationAttempt,
+    idempotency_key: &IdempotencyKey,
+    solution: &impl SolutionSource,
+    suspicion_level: u32,
+) -> Result<(), Problem> {
+    let scope = ChallengeScope {
         route: CREATE_RESERVATION_PATH,
-        buyer: &buyer,
-        product_or_group: &product,
-        idempotency_key: &idempotency_key,
+        buyer: &attempt.buyer,
+        product_or_group: &attempt.product,
+        idempotency_key,
     };
-    context
-        .challenge_enforcer
-        .enforce(
-            &*context.backend.shard_client,
-            &request.headers,
-            challenge_scope,
-            admission.suspicion_level,
-            reservation_fields.access_code.is_some(),
-        )
-        .await?;
-    let mut attempt = ReservationAttempt {
-        shard: admission.shard,
-        product,
-        buyer,
-        fields: reservation_fields,
-        kind: AttemptKind::Hold,
-    };
-    attempt.trust_email_from_shop(context, || shop_role(context, &request.headers).is_some());
-    submit_attempt(context, attempt, idempotency_key, request.client_ip, request.deadline).await
+    let has_access_code = attempt.fields.access_code.is_some();
+    let shard_client = &*context.backend.shard_client;
+    context.challenge_enforcer.enforce(shard_client, solution, scope, suspicion_level, has_access_code).await
 }
 
 /// Returns a reservation, read linearizably.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use axum::http::header::CONNECTION;
 use axum::http::{HeaderMap, HeaderValue};
 use futures_util::FutureExt;
-use futures_util::future::Either;
+
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -133,21 +133,17 @@ impl Connection {
             self.activity.set_busy();
             streaming
                 .set(request.uri().path() == IMPORT_PREVIEW_PATH || is_export_path(request.uri().path()));
-            let head_check = http1::check_head(&request);
-            let is_last_request = head_check.is_err() || self.should_close_after(&request);
-            let app = &self.app;
-            let peer = Some(self.peer);
-            let response_future = match fetch_missing_jwt_key(app, request.headers()) {
-                None => Either::Left(app.respond_unless_head_invalid(head_check, peer, request)),
-                // Boxed, so that this rare case does not enlarge the future of other requests.
-                Some(fetch) => Either::Right(
-                    fetch.then(move |()| app.respond_unless_head_invalid(head_check, peer, request)).boxed(),
-                ),
-            };
-            let response_future = REQUEST_DATE_US.scope(self.dates.date_request(), response_future);
+            let is_last_request = self.should_close_after(&request);
+            let date_us = self.dates.date_request();
+            let (head, body) = request.into_parts();
             // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
             // most connections are idle or streaming.
-            FutureExt::boxed(response_future.map(move |mut response| {
+            FutureExt::boxed(async move {
+                if let Some(fetch) = fetch_missing_jwt_key(&self.app, &head.headers) {
+                    fetch.await;
+                }
+                let responding = pin!(self.app.respond(Some(self.peer), true, head, body));
+                let mut response = REQUEST_DATE_US.scope(date_us, responding).await;
                 streaming.set(is_sse_response(&response));
                 self.activity.record_response(&response);
                 self.dates.record_response();
@@ -155,7 +151,7 @@ impl Connection {
                     response.headers_mut().insert(CONNECTION, CONNECTION_CLOSE);
                 }
                 Ok::<_, Infallible>(response.map(SplitBody::new))
-            }))
+            })
         });
         let config = self.app.connection_config();
         let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity), Arc::clone(&self.dates));
@@ -185,7 +181,9 @@ impl Connection {
                 if let Some(fetch) = fetch_missing_jwt_key(&app, request.headers()) {
                     fetch.await;
                 }
-                let response = REQUEST_DATE_US.scope(date_us, app.respond(Some(peer), request)).await;
+                let (head, body) = request.into_parts();
+                let responding = pin!(app.respond(Some(peer), false, head, body));
+                let response = REQUEST_DATE_US.scope(date_us, responding).await;
                 dates.record_response();
                 Ok::<_, Infallible>(request_connection_state.finish_request(response))
             }

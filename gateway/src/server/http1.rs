@@ -1,9 +1,10 @@
 //! HTTP/1 settings and request head checks.
 
-use axum::http::{HeaderMap, HeaderValue, Request, StatusCode, Version, header};
+use axum::http::{HeaderValue, StatusCode, Version};
 use hyper::server::conn::http1::Builder;
 
 use super::request_head_timer::RequestHeadTimer;
+use crate::header::{Headers, Known};
 use crate::problem::Problem;
 use crate::server::ConnectionConfig;
 
@@ -24,9 +25,8 @@ pub(super) fn connection_builder(config: &ConnectionConfig, timer: RequestHeadTi
 /// # Errors
 /// Fails if an HTTP/1.1 request does not have exactly one `Host` header. Also fails if the body has a
 /// transfer coding that hyper does not decode, because such a body would be misread.
-pub(super) fn check_head<B>(request: &Request<B>) -> Result<(), Problem> {
-    let headers = request.headers();
-    if request.version() == Version::HTTP_11 && headers.get_all(header::HOST).iter().count() != 1 {
+pub(crate) fn check_head(version: Version, headers: &impl Headers) -> Result<(), Problem> {
+    if version == Version::HTTP_11 && headers.find(Known::Host).only().is_none() {
         return Err(Problem::invalid_request("an HTTP/1.1 request requires exactly one `Host` header"));
     }
     if !has_supported_transfer_encoding(headers) {
@@ -38,8 +38,8 @@ pub(super) fn check_head<B>(request: &Request<B>) -> Result<(), Problem> {
 }
 
 /// Returns whether `Transfer-Encoding` is absent or a single `chunked`. hyper decodes only one layer.
-fn has_supported_transfer_encoding(headers: &HeaderMap) -> bool {
-    let mut codings = headers.get_all(header::TRANSFER_ENCODING).iter();
+fn has_supported_transfer_encoding(headers: &impl Headers) -> bool {
+    let codings = headers.find(Known::TransferEncoding);
     let is_chunked = |coding: &HeaderValue| coding.as_bytes().trim_ascii().eq_ignore_ascii_case(b"chunked");
-    codings.next().is_none_or(is_chunked) && codings.next().is_none()
+    codings.first.is_none() || codings.only().is_some_and(is_chunked)
 }

@@ -18,4 +18,5 @@ mod unread_responses;
 pub use accept::{DrainReport, serve};
 pub(crate) use arrival::request_date_us;
 pub use config::ConnectionConfig;
+pub(crate) use http1::check_head;
 pub use tls::HttpsAcceptor;

@@ -11,7 +11,7 @@ use std::os::fd::BorrowedFd;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use hyper::rt::{Sleep, Timer};
@@ -39,7 +39,27 @@ struct TimerState {
 
 struct PhaseDeadline {
     phase: ConnectionPhase,
+    at: tokio::time::Instant,
+    /// It may end before `at`, so that a request need not move it.
     sleep: Pin<Box<tokio::time::Sleep>>,
+}
+
+impl PhaseDeadline {
+    fn set(&mut self, at: tokio::time::Instant) {
+        self.at = at;
+        if at < self.sleep.deadline() {
+            self.sleep.as_mut().reset(at);
+        }
+    }
+
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        ready!(self.sleep.as_mut().poll(context));
+        if self.at <= self.sleep.deadline() {
+            return Poll::Ready(());
+        }
+        self.sleep.as_mut().reset(self.at);
+        self.sleep.as_mut().poll(context)
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -60,7 +80,7 @@ impl RequestHeadTimer {
     ) -> RequestHeadTimer {
         let ConnectionConfig { header_read_timeout, idle_timeout, .. } = *config;
         let sleep = Box::pin(tokio::time::sleep(header_read_timeout));
-        let deadline = Mutex::new(PhaseDeadline { phase: ConnectionPhase::New, sleep });
+        let deadline = Mutex::new(PhaseDeadline { phase: ConnectionPhase::New, at: sleep.deadline(), sleep });
         let has_received_bytes = AtomicBool::new(false);
         RequestHeadTimer(Arc::new(TimerState {
             header_read_timeout,
@@ -92,7 +112,7 @@ impl RequestHeadTimer {
             deadline.phase = ConnectionPhase::ReadingHead;
         } else {
             deadline.phase = ConnectionPhase::Idle;
-            deadline.sleep.as_mut().reset(idle_deadline);
+            deadline.set(idle_deadline);
             self.0.has_received_bytes.store(false, Ordering::Relaxed);
             self.0.dates.record_http1_idle();
         }
@@ -135,9 +155,9 @@ impl Future for RequestHeadTimer {
         let mut deadline = self.lock_deadline();
         if deadline.phase == ConnectionPhase::Idle && self.0.has_received_bytes.load(Ordering::Relaxed) {
             deadline.phase = ConnectionPhase::ReadingHead;
-            deadline.sleep.as_mut().reset(tokio::time::Instant::now() + self.0.header_read_timeout);
+            deadline.set(tokio::time::Instant::now() + self.0.header_read_timeout);
         }
-        deadline.sleep.as_mut().poll(context)
+        deadline.poll(context)
     }
 }
 
