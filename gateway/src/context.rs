@@ -345,11 +345,8 @@ impl HandlerContext {
     }
 
     pub(crate) fn stream_url_signer(&self, credential: Credential) -> StreamUrlSigner<'_> {
-        // Nodes of earlier releases refuse a ticket that is bound to a credential.
-        let can_bind = || self.backend.shard_client.state_machine_version(ShardId(0)) >= 4;
-        let is_bound = credential != Credential::Irrevocable && can_bind();
-        self.stream_ticket_keys
-            .url_signer(time::now(), if is_bound { credential } else { Credential::Irrevocable })
+        let has_rules_4 = self.backend.shard_client.state_machine_version(ShardId(0)) >= 4;
+        self.stream_ticket_keys.url_signer(time::now(), credential, has_rules_4)
     }
 
     /// Returns the credential of a request that was authorized by its headers.

@@ -4,7 +4,7 @@
 //! The signature also covers the [`Credential`] that the ticket was issued to. The ticket does not contain it, because
 //! a buyer could guess at the shop's token from its hash. A node tries each credential that is still valid.
 
-use std::fmt::Write;
+use std::hash::Hasher;
 use std::sync::OnceLock;
 
 use base64::Engine;
@@ -12,6 +12,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::view::{ProductView, ReservationView};
 use engine::{BuyerId, DurationMillis, ProductId, ReservationId, ShardId, UnixMillis};
 use ring::hmac;
+use siphasher::sip128::{Hasher128, SipHasher24};
 use subtle::ConstantTimeEq;
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
@@ -28,15 +29,20 @@ const EXPIRY_STEP: DurationMillis = DurationMillis::from_secs(10);
 /// Lifetime of a ticket for reconnecting. It can be long because the ticket never appears in a URL: the
 /// server sends it only inside a stream that is already authorized.
 const RESUME_TICKET_TTL: DurationMillis = DurationMillis::from_secs(24 * 3_600);
-/// Length of a ticket's signature: HMAC-SHA256 truncated to 128 bits.
+/// Length of a ticket's signature.
 const SIGNATURE_BYTES: usize = 16;
-/// Length of a ticket's signed part: one byte for the [`ResponseAudience`] and eight for the expiry.
+/// Length of a ticket's signed part: one byte of flags and eight for the expiry.
 const PAYLOAD_BYTES: usize = 9;
 /// Length of a reservation's stream URL.
 const RESERVATION_URL_BYTES: usize = 102;
 
 /// Length of a ticket, without the session's expiry that follows in the ticket of a session.
 const TICKET_BYTES: usize = PAYLOAD_BYTES + SIGNATURE_BYTES;
+
+const BUYER_FLAG: u8 = 1;
+/// Marks a signature as 128-bit SipHash-2-4 instead of truncated HMAC-SHA256. Every hold needs a signature, and SHA-256
+/// is slow on some CPUs. Nodes from before rules 4 refuse such a ticket.
+const SIPHASH_FLAG: u8 = 2;
 
 /// What a ticket allows, and on whose authority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +68,12 @@ impl ResponseAudience {
 }
 
 /// Per-shard ticket signing keys, each cached on first use. All nodes have the same keys.
-pub(crate) struct StreamTicketKeys(Box<[OnceLock<hmac::Key>]>);
+pub(crate) struct StreamTicketKeys(Box<[OnceLock<ShardKey>]>);
+
+struct ShardKey {
+    hmac: hmac::Key,
+    siphash: [u8; 16],
+}
 
 /// Resource that a ticket grants access to.
 #[derive(Clone, Copy)]
@@ -83,7 +94,12 @@ impl StreamTicketKeys {
     /// Sets the key of `shard`, unless it is already set.
     pub(crate) fn set_key(&self, shard: ShardId, key: &[u8; 32]) {
         if let Some(cell) = self.0.get(usize::from(shard.0)) {
-            cell.get_or_init(|| hmac::Key::new(hmac::HMAC_SHA256, key));
+            cell.get_or_init(|| {
+                let hmac = hmac::Key::new(hmac::HMAC_SHA256, key);
+                let siphash =
+                    *hmac::sign(&hmac, b"siphash key").as_ref().first_chunk().expect("a tag has 32 bytes");
+                ShardKey { hmac, siphash }
+            });
         }
     }
 
@@ -96,8 +112,16 @@ impl StreamTicketKeys {
     }
 
     /// Returns a signer for URL tickets issued at `now`.
-    pub(crate) fn url_signer(&self, now: UnixMillis, credential: Credential) -> StreamUrlSigner<'_> {
-        StreamUrlSigner { keys: Some(self), now, credential }
+    pub(crate) fn url_signer(
+        &self,
+        now: UnixMillis,
+        credential: Credential,
+        has_rules_4: bool,
+    ) -> StreamUrlSigner<'_> {
+        // Nodes of earlier releases refuse a ticket that is bound to a credential.
+        let (credential, flags) =
+            if has_rules_4 { (credential, SIPHASH_FLAG) } else { (Credential::Irrevocable, 0) };
+        StreamUrlSigner { keys: Some(self), now, credential, flags }
     }
 
     /// Issues a ticket for reconnecting to a stream.
@@ -106,7 +130,7 @@ impl StreamTicketKeys {
         subject: StreamTicketSubject<'_>,
         grant: Grant,
     ) -> Option<String> {
-        self.append_ticket(String::new(), subject, grant, time::now().after(RESUME_TICKET_TTL))
+        self.append_ticket(String::new(), subject, grant, time::now().after(RESUME_TICKET_TTL), 0)
     }
 
     fn append_ticket(
@@ -115,10 +139,11 @@ impl StreamTicketKeys {
         subject: StreamTicketSubject<'_>,
         grant: Grant,
         expires_at: UnixMillis,
+        flags: u8,
     ) -> Option<String> {
         let mut ticket = [0; TICKET_BYTES + 8];
         let mut length = TICKET_BYTES;
-        ticket[0] = u8::from(grant.audience == ResponseAudience::Buyer);
+        ticket[0] = if grant.audience == ResponseAudience::Buyer { flags | BUYER_FLAG } else { flags };
         ticket[1..PAYLOAD_BYTES].copy_from_slice(&expires_at.0.to_be_bytes());
         let signature = self.signature(subject, &ticket[..PAYLOAD_BYTES], grant.credential)?;
         ticket[PAYLOAD_BYTES..TICKET_BYTES].copy_from_slice(&signature);
@@ -126,7 +151,9 @@ impl StreamTicketKeys {
             ticket[TICKET_BYTES..].copy_from_slice(&session_expiry.0.to_be_bytes());
             length = ticket.len();
         }
-        URL_SAFE_NO_PAD.encode_string(&ticket[..length], &mut text);
+        let mut encoded = [0; 2 * TICKET_BYTES];
+        let encoded_length = URL_SAFE_NO_PAD.encode_slice(&ticket[..length], &mut encoded).ok()?;
+        text.push_str(str::from_utf8(&encoded[..encoded_length]).ok()?);
         Some(text)
     }
 
@@ -151,7 +178,8 @@ impl StreamTicketKeys {
             self.signature(subject, payload, credential)
                 .is_some_and(|expected| signature.ct_eq(&expected).into())
         })?;
-        let audience = if payload[0] == 1 { ResponseAudience::Buyer } else { ResponseAudience::Observer };
+        let audience =
+            if payload[0] & BUYER_FLAG != 0 { ResponseAudience::Buyer } else { ResponseAudience::Observer };
         Some(Grant { audience, credential })
     }
 
@@ -171,26 +199,33 @@ impl StreamTicketKeys {
                 (id.shard(), b"reservation ", &text)
             }
         };
-        let mac = match credential {
-            Credential::Irrevocable => self.mac(shard, &[payload, kind, id]),
-            Credential::ApiToken(hash) => self.mac(shard, &[payload, kind, id, b" token ", &hash]),
-            Credential::Session(hash, time) => {
-                self.mac(shard, &[payload, kind, id, b" session ", &hash, &time.0.to_be_bytes()])
+        let sign = |parts: &[&[u8]]| {
+            if payload[0] & SIPHASH_FLAG == 0 {
+                return self.mac(shard, parts)?.as_ref().first_chunk().copied();
             }
-            Credential::SignIn(time) => {
-                self.mac(shard, &[payload, kind, id, b" sign-in ", &time.0.to_be_bytes()])
+            let mut hasher = SipHasher24::new_with_key(&self.key(shard)?.siphash);
+            for part in parts {
+                hasher.write(part);
             }
+            Some(hasher.finish128().as_bytes())
         };
-        mac?.as_ref().first_chunk().copied()
+        match credential {
+            Credential::Irrevocable => sign(&[payload, kind, id]),
+            Credential::ApiToken(hash) => sign(&[payload, kind, id, b" token ", &hash]),
+            Credential::Session(hash, time) => {
+                sign(&[payload, kind, id, b" session ", &hash, &time.0.to_be_bytes()])
+            }
+            Credential::SignIn(time) => sign(&[payload, kind, id, b" sign-in ", &time.0.to_be_bytes()]),
+        }
     }
 
     fn mac(&self, shard: ShardId, parts: &[&[u8]]) -> Option<hmac::Tag> {
-        let mut context = hmac::Context::with_key(self.key(shard)?);
+        let mut context = hmac::Context::with_key(&self.key(shard)?.hmac);
         parts.iter().for_each(|part| context.update(part));
         Some(context.sign())
     }
 
-    fn key(&self, shard: ShardId) -> Option<&hmac::Key> {
+    fn key(&self, shard: ShardId) -> Option<&ShardKey> {
         self.0.get(usize::from(shard.0))?.get()
     }
 }
@@ -201,12 +236,13 @@ pub(crate) struct StreamUrlSigner<'a> {
     keys: Option<&'a StreamTicketKeys>,
     now: UnixMillis,
     credential: Credential,
+    flags: u8,
 }
 
 impl StreamUrlSigner<'_> {
     /// Signer that produces no URLs.
     pub(crate) const NONE: StreamUrlSigner<'static> =
-        StreamUrlSigner { keys: None, now: UnixMillis(0), credential: Credential::Irrevocable };
+        StreamUrlSigner { keys: None, now: UnixMillis(0), credential: Credential::Irrevocable, flags: 0 };
 
     /// Signs as of another time.
     pub(crate) fn at(&self, now: UnixMillis) -> Self {
@@ -217,7 +253,7 @@ impl StreamUrlSigner<'_> {
         let expires_at = url_ticket_expiry(product.created_at, self.now);
         let url = format!("/v1/products/{}/stock/stream?ticket=", product.id);
         let grant = Grant { audience: ResponseAudience::Observer, credential: self.credential };
-        self.keys?.append_ticket(url, StreamTicketSubject::Stock(&product.id), grant, expires_at)
+        self.keys?.append_ticket(url, StreamTicketSubject::Stock(&product.id), grant, expires_at, self.flags)
     }
 
     /// Returns the URL of a reservation stream that shows the fields that `audience` may see.
@@ -230,10 +266,22 @@ impl StreamUrlSigner<'_> {
         let keys = self.keys?;
         // This is a hot path: every successful reservation response has this URL. Build it in one allocation.
         let mut url = String::with_capacity(RESERVATION_URL_BYTES);
-        write!(url, "/v1/reservations/{}/stream?ticket=", reservation.id).ok()?;
+        push_reservation_path(&mut url, reservation.id);
+        url.push_str("/stream?ticket=");
         let grant = Grant { audience, credential: self.credential };
-        keys.append_ticket(url, StreamTicketSubject::Reservation(reservation.id), grant, expires_at)
+        keys.append_ticket(
+            url,
+            StreamTicketSubject::Reservation(reservation.id),
+            grant,
+            expires_at,
+            self.flags,
+        )
     }
+}
+
+pub(crate) fn push_reservation_path(text: &mut String, id: ReservationId) {
+    text.push_str("/v1/reservations/");
+    text.push_str(Uuid::from_bytes(id.0).hyphenated().encode_lower(&mut [0; Hyphenated::LENGTH]));
 }
 
 /// Returns the expiry of a URL ticket issued at `now` for a resource created at `created_at`.
@@ -256,7 +304,8 @@ mod tests {
     /// Signs and verifies tickets that are bound to no credential.
     impl StreamTicketKeys {
         fn issue(&self, subject: StreamTicketSubject<'_>, audience: ResponseAudience) -> Option<String> {
-            self.issue_resume_ticket(subject, Grant { audience, credential: Credential::Irrevocable })
+            let grant = Grant { audience, credential: Credential::Irrevocable };
+            self.append_ticket(String::new(), subject, grant, time::now().after(URL_TICKET_TTL), SIPHASH_FLAG)
         }
 
         fn audience(&self, subject: StreamTicketSubject<'_>, ticket: &str) -> Option<ResponseAudience> {
@@ -294,6 +343,13 @@ mod tests {
         ] {
             assert_eq!(keys_from_byte(7).audience(subject, ticket), Some(ResponseAudience::Buyer));
         }
+    }
+
+    #[test]
+    fn url_ticket_keeps_the_released_signature_until_rules_4() {
+        let keys = keys_from_byte(7);
+        let flags = |has_rules_4| keys.url_signer(UnixMillis(0), Credential::Irrevocable, has_rules_4).flags;
+        assert_eq!([flags(false), flags(true)], [0, SIPHASH_FLAG]);
     }
 
     #[test]
@@ -338,7 +394,7 @@ mod tests {
         }
         let grant = Grant { audience: ResponseAudience::Buyer, credential: Credential::Irrevocable };
         let expired = keys_from_byte(7)
-            .append_ticket(String::new(), reservation_subject(1), grant, time::now())
+            .append_ticket(String::new(), reservation_subject(1), grant, time::now(), 0)
             .expect("a ticket");
         assert_eq!(keys_from_byte(7).audience(reservation_subject(1), &expired), None);
     }

@@ -12,7 +12,6 @@ use engine::view::ReservationStatus;
 use engine::{
     BuyerId, Command, KeyedAttempt, OmittedIfDefault, OrderId, PaymentMode, ProductId, ReservationId, ShardId,
 };
-
 use futures_util::future::Either;
 use telemetry::traces::Span;
 use utoipa::openapi::path::Parameter;
@@ -24,7 +23,7 @@ use crate::identity::Credential;
 use crate::limits::{Guesser, RemainingQuota};
 use crate::openapi::{ApiOperation, AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::problem::{ErrorCode, Problem};
-use crate::stream_ticket::ResponseAudience;
+use crate::stream_ticket::{ResponseAudience, push_reservation_path};
 use crate::{responses, schemas};
 
 pub(super) const SUCCESS_HEADER_DOCS: &[(&str, &str)] =
@@ -244,7 +243,9 @@ pub(super) fn record_and_respond(
     let stream_url_signer = context.stream_url_signer(credential()).at(reservation.created_at);
     let response =
         responses::reservation_response(status, &reservation, ResponseAudience::Buyer, &stream_url_signer);
-    let response = responses::with_location(response, &format!("/v1/reservations/{}", reservation.id));
+    let mut path = String::with_capacity(64);
+    push_reservation_path(&mut path, reservation.id);
+    let response = responses::with_location(response, &path);
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
