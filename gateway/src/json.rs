@@ -6,6 +6,8 @@ use std::fmt;
 use bytes::Bytes;
 use engine::{Metadata, UnixMillis};
 use serde::ser::{Serialize, Serializer};
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
 
 /// Serializes a value as a string, using its `Display` implementation.
 pub(crate) struct SerializeAsString<'a, T>(pub(crate) &'a T);
@@ -44,8 +46,27 @@ pub(crate) fn serialize_text<S: Serializer>(text: &str, serializer: S) -> Result
     serializer.serialize_str(text)
 }
 
+pub(crate) fn write_id(json: &mut Vec<u8>, id: [u8; 16]) {
+    let mut quoted = [b'"'; Hyphenated::LENGTH + 2];
+    Uuid::from_bytes(id).hyphenated().encode_lower(&mut quoted[1..]);
+    json.extend_from_slice(&quoted);
+}
+
+/// Writes a string whose type allows no character that needs an escape.
+pub(crate) fn write_unescaped(json: &mut Vec<u8>, text: &[u8]) {
+    json.push(b'"');
+    json.extend_from_slice(text);
+    json.push(b'"');
+}
+
 /// Serializes `value` into a reused thread-local buffer and returns a copy of exactly the right size.
 pub(crate) fn to_json_bytes(value: &impl Serialize) -> serde_json::Result<Bytes> {
+    collect_json(|json| serde_json::to_writer(json, value))
+}
+
+pub(crate) fn collect_json(
+    write: impl FnOnce(&mut Vec<u8>) -> serde_json::Result<()>,
+) -> serde_json::Result<Bytes> {
     /// Largest buffer that is kept for reuse. Most responses are far smaller, but lists can be a hundred
     /// times larger.
     const BUFFER_BYTES_MAX: usize = 16 * 1024;
@@ -54,7 +75,7 @@ pub(crate) fn to_json_bytes(value: &impl Serialize) -> serde_json::Result<Bytes>
     }
     let mut buffer = BUFFER.take();
     buffer.clear();
-    let result = serde_json::to_writer(&mut buffer, value).map(|()| Bytes::copy_from_slice(&buffer));
+    let result = write(&mut buffer).map(|()| Bytes::copy_from_slice(&buffer));
     if buffer.capacity() <= BUFFER_BYTES_MAX {
         BUFFER.set(buffer);
     }

@@ -9,7 +9,7 @@ use engine::access::{AccessView, EntryView};
 use engine::view::{ProductView, ReservationView};
 use serde::Serialize;
 
-use crate::json::to_json_bytes;
+use crate::json::{collect_json, to_json_bytes};
 use crate::problem::Problem;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 use crate::view::{ProductJson, ReservationJson};
@@ -86,7 +86,8 @@ pub(crate) fn reservation_response(
     audience: ResponseAudience,
     signer: &StreamUrlSigner<'_>,
 ) -> Response {
-    json_response(status, &ReservationJson::new(reservation, audience, signer))
+    let reservation = ReservationJson::new(reservation, audience, signer);
+    serialized_json_response(status, collect_json(|json| reservation.write(json)))
 }
 
 /// Extracts the product and whether it was just created.

@@ -1,17 +1,18 @@
 //! The JSON form of a reservation and its payment.
 
-use crate::json::serialize_text;
+use std::io::Write;
+
 use engine::ProductId;
 use engine::cart::Line;
 use engine::sale::{Tax, percent};
 use engine::view::{PaymentError, PaymentStatus, PaymentView, ReservationStatus, ReservationView};
 use engine::{Currency, ExtraChargeKind, ExtraChargeLine, OrderId, ReservationId};
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::{Value, json, to_writer};
 use utoipa::ToSchema;
 
 use crate::api_enum::ApiEnum;
-use crate::json::{MetadataJson, SerializeAsString, Timestamp};
+use crate::json::{MetadataJson, SerializeAsString, Timestamp, serialize_text, write_id, write_unescaped};
 use crate::problem::ErrorCode;
 use crate::schemas;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
@@ -130,6 +131,49 @@ impl<'a> ReservationJson<'a> {
             lines: reservation.lines().into_iter().map(Into::into).collect(),
         }
     }
+
+    /// Writes the bytes of the derived `Serialize`, which spends most of its time looking for characters to escape.
+    pub(crate) fn write(&self, json: &mut Vec<u8>) -> serde_json::Result<()> {
+        let start = json.len();
+        write_id(after(json, r#"{"id":"#), self.id.0.0);
+        write_unescaped(after(json, r#","product_id":"#), self.product_id.as_bytes());
+        to_writer(after(json, r#","buyer_id":"#), self.buyer_id)?;
+        to_writer(after(json, r#","quantity":"#), &self.quantity)?;
+        to_writer(after(json, r#","amount":"#), &self.amount)?;
+        write_unescaped(after(json, r#","currency":"#), self.currency.0.as_bytes());
+        to_writer(after(json, r#","reference":"#), &self.reference)?;
+        write_unescaped(after(json, r#","status":"#), self.status.as_bytes());
+        write!(json, r#","created_at":"{}","expires_at":"{}""#, self.created_at, self.expires_at)
+            .map_err(serde_json::Error::io)?;
+        to_writer(after(json, r#","order_id":"#), &self.order_id)?;
+        match &self.stream_url {
+            Some(url) => write_unescaped(after(json, r#","stream_url":"#), url.as_bytes()),
+            None => json.extend_from_slice(br#","stream_url":null"#),
+        }
+        to_writer(after(json, r#","payment":"#), &self.payment)?;
+        to_writer(after(json, r#","metadata":"#), &self.metadata)?;
+        to_writer(after(json, r#","charges":"#), &self.charges)?;
+        json.extend_from_slice(br#","lines":["#);
+        for (index, line) in self.lines.iter().enumerate() {
+            if index > 0 {
+                json.push(b',');
+            }
+            write_unescaped(after(json, r#"{"product_id":"#), line.product_id.as_bytes());
+            to_writer(after(json, r#","quantity":"#), &line.quantity)?;
+            to_writer(after(json, r#","unit_amount":"#), &line.unit_amount)?;
+            json.push(b'}');
+        }
+        json.extend_from_slice(b"]}");
+        debug_assert!(json[start..] == serde_json::to_vec(self)?, "`write` differs from `Serialize`");
+        Ok(())
+    }
+}
+
+/// Writes `key`, and returns the buffer for its value.
+#[inline(always)]
+fn after<'j>(json: &'j mut Vec<u8>, key: &str) -> &'j mut Vec<u8> {
+    json.extend_from_slice(key.as_bytes());
+    json
 }
 
 /// The most recent attempt to pay for a reservation.

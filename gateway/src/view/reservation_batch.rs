@@ -8,11 +8,9 @@ use engine::view::{Grant, ReservationView};
 use serde_json::Serializer;
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
-use uuid::Uuid;
-use uuid::fmt::Hyphenated;
 
 use super::ReservationJson;
-use crate::json::Timestamp;
+use crate::json::{Timestamp, write_id};
 use crate::openapi;
 use crate::problem::{Problem, ProblemVerbosity};
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
@@ -101,7 +99,7 @@ fn write_full(
     // Sign the stream's URL as of the reservation's creation, so that a retry gets identical JSON from either route.
     let signer = signer.at(reservation.created_at);
     json.extend_from_slice(br#"{"status":201,"reservation":"#);
-    serde_json::to_writer(json, &ReservationJson::new(reservation, ResponseAudience::Buyer, &signer))
+    ReservationJson::new(reservation, ResponseAudience::Buyer, &signer).write(json)
 }
 
 /// `last_deadline` says where `json` already has a time. The holds of one log entry share theirs.
@@ -131,12 +129,6 @@ fn write_minimal(
         }
     }
     Ok(())
-}
-
-fn write_id(json: &mut Vec<u8>, id: [u8; 16]) {
-    let mut quoted = [b'"'; Hyphenated::LENGTH + 2];
-    Uuid::from_bytes(id).hyphenated().encode_lower(&mut quoted[1..]);
-    json.extend_from_slice(&quoted);
 }
 
 impl PartialSchema for AttemptResult {
