@@ -10,6 +10,7 @@
 //! command that does not match the current progress, so two nodes can safely run the same job.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use engine::{Command, CommandResult, GroupId, ShardResponse, UnixMillis};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft::blocking;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
@@ -45,6 +46,8 @@ const WARN_INTERVAL_MS: u64 = 300_000;
 /// Maximum number of threads that compute commitments, and separately of threads that rank entries. The limit
 /// bounds memory, because each thread holds a copy of a draw's entries.
 const COMPUTE_THREADS_MAX: usize = 2;
+/// `AllocateDraw` commands in flight per shard. More would share a commit, but other commands wait behind them.
+const ALLOCATIONS_IN_FLIGHT_MAX: usize = 4;
 
 pub(crate) struct AccessTaskRunner {
     replicas: Replicas,
@@ -90,7 +93,8 @@ impl AccessTaskRunner {
     /// Keeps one job running for each task that `replica` currently lists as pending.
     async fn run_replica_jobs(&self, replica: Arc<Replica>) {
         let replica = &*replica;
-        let (mut published_tasks, allocation_lock) = (replica.access_tasks.tasks.clone(), Mutex::new(()));
+        let mut published_tasks = replica.access_tasks.tasks.clone();
+        let allocation_permits = Semaphore::new(ALLOCATIONS_IN_FLIGHT_MAX);
         let mut cancel_tokens_by_job = BTreeMap::<JobKey, CancellationToken>::new();
         let mut jobs = FuturesUnordered::new();
         loop {
@@ -106,8 +110,12 @@ impl AccessTaskRunner {
             }
             for (key, task) in tasks {
                 let cancel_token = cancel_tokens_by_job.entry(key).or_default().clone();
-                let job =
-                    AccessJob { runner: self, replica, allocation_lock: &allocation_lock, cancel_token };
+                let job = AccessJob {
+                    runner: self,
+                    replica,
+                    allocation_permits: &allocation_permits,
+                    cancel_token,
+                };
                 jobs.push(async move {
                     job.run(task).await;
                     key
@@ -136,9 +144,8 @@ fn job_key(task: &AccessTask) -> JobKey {
 struct AccessJob<'a> {
     runner: &'a AccessTaskRunner,
     replica: &'a Replica,
-    /// Held while an `AllocateDraw` command is in flight. Each of the shard's log entries then contains at
-    /// most one such command, even if many draws end together.
-    allocation_lock: &'a Mutex<()>,
+    /// Shared by the shard's draws, because many can end together.
+    allocation_permits: &'a Semaphore,
     /// Cancelled once the task is no longer pending or this node no longer leads. A job's own successful
     /// command removes the task, which cancels the job before the reply arrives. The job therefore keeps
     /// waiting for a command in flight, so that it can log the result.
@@ -243,10 +250,25 @@ impl AccessJob<'_> {
         let (decided_count, ranking) =
             self.compute_on_draw_contents(draw, &self.runner.ranking_thread_permits, rank).await?;
         let chunks = ranking.get(decided_count as usize..)?.chunks(self.runner.draw_entries_per_command);
+        // The commands are sent in order. If a retry reorders them, the engine refuses one and the job starts again.
+        let mut in_flight = FuturesUnordered::new();
         for (start, entries) in (decided_count..).step_by(self.runner.draw_entries_per_command).zip(chunks) {
-            let _allocating = self.allocation_lock.lock().await;
-            self.submit(AccessCommand::AllocateDraw { draw: draw.id, start, entries: entries.to_vec() })
-                .await?;
+            let mut acquiring = pin!(self.allocation_permits.acquire());
+            let permit = loop {
+                tokio::select! {
+                    biased;
+                    Some(response) = in_flight.next() => response?,
+                    permit = &mut acquiring => break permit,
+                }
+            };
+            let command = AccessCommand::AllocateDraw { draw: draw.id, start, entries: entries.to_vec() };
+            in_flight.push(async move {
+                let _permit = permit;
+                self.submit(command).await.map(drop)
+            });
+        }
+        while let Some(response) = in_flight.next().await {
+            response?;
         }
         info!(group = %draw.group, entries = draw.entry_count, "finished a draw");
         Some(())
