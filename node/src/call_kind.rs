@@ -68,3 +68,5 @@ pub const REMOTE_READ: CallKind = CallKind(30);
 pub const REFUSAL_ROUND: CallKind = CallKind(40);
 /// Asks a follower to refuse those of a batch of attempts that it can. It executes none of them.
 pub const REFUSE: CallKind = CallKind(41);
+/// Checks whether the node, too, hears nothing from the given leader. Not specific to a shard.
+pub const IS_LEADER_SILENT: CallKind = CallKind(42);

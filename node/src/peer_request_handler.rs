@@ -21,6 +21,7 @@ use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryProgressByConsumer;
 use crate::event_journal::repair;
 use crate::failover::disk_problem_handover::{DiskShortageReceiver, is_journal_failing};
+use crate::failover::silence::SilentLeaders;
 use crate::lanes::LanesHandle;
 use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::{replace, status};
@@ -64,6 +65,7 @@ pub(crate) struct NodePeerRequestHandler {
     pub(crate) attempt_counts_reader: AttemptCountsReader,
     pub(crate) remote_reads: RemoteReadState,
     pub(crate) memory_room: MemoryRoom,
+    pub(crate) silent_leaders: SilentLeaders,
     pub(crate) disk_shortage: DiskShortageReceiver,
     /// Cancelled when a graceful shutdown starts.
     pub(crate) draining: CancellationToken,
@@ -126,6 +128,10 @@ impl NodePeerRequestHandler {
             }
             call_kind::STATE_MACHINE_VERSION => {
                 return Ok(codec::encode(&self.max_state_machine_version).into());
+            }
+            call_kind::IS_LEADER_SILENT => {
+                let leader: NodeId = codec::decode(&body).map_err(PeerRefusal::failed)?;
+                return Ok(codec::encode(&self.silent_leaders.borrow().contains(&leader)).into());
             }
             call_kind::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
             call_kind::REQUEST_LANE_STOCK => return self.stock_lanes.handle_call(&body).await,

@@ -22,6 +22,7 @@ use crate::audit::{consistency_check, log_loss_check};
 use crate::cluster_view::ClusterView;
 use crate::delivery::DeliveryProgressByConsumer;
 use crate::failover::disk_problem_handover::DiskSpaceMonitor;
+use crate::failover::silence::{self, SilentLeaders};
 use crate::failover::{fast_failover, leadership};
 use crate::lanes::{LaneDispatcher, LanesHandle};
 use crate::membership::coordinator::MembershipCoordinator;
@@ -206,6 +207,7 @@ impl Node {
             archive: order_archive.clone(),
             replica_move_stages: Arc::default(),
         };
+        let silent_leaders = SilentLeaders::default();
         let handler = NodePeerRequestHandler {
             membership_coordinator: membership_coordinator.clone(),
             node_id: config.node,
@@ -224,6 +226,7 @@ impl Node {
             attempt_counts_reader: attempt_counts_reader.clone(),
             remote_reads: remote_reads.clone(),
             memory_room: memory_room.clone(),
+            silent_leaders: silent_leaders.clone(),
             disk_shortage: disk_monitor.shortage_sender.subscribe(),
             draining: draining_token.clone(),
         };
@@ -263,7 +266,7 @@ impl Node {
             draining_token,
             data_dir,
         };
-        node.spawn_tasks(disk, disk_monitor, draw_entries_per_command);
+        node.spawn_tasks(disk, disk_monitor, silent_leaders, draw_entries_per_command);
         node.spawn(LaneDispatcher::new(&node).run(lane_requests, node.stop_token.clone()));
         Ok(node)
     }
@@ -272,6 +275,7 @@ impl Node {
         &self,
         disk: Arc<dyn Disk>,
         disk_monitor: DiskSpaceMonitor,
+        silent_leaders: SilentLeaders,
         draw_entries_per_command: usize,
     ) {
         let (replicas, peers) = (|| self.replicas.clone(), || self.peer_pool.clone());
@@ -281,7 +285,18 @@ impl Node {
         self.spawn(leadership::watch_raft_groups(replicas(), stop()));
         self.spawn(cluster_view().run(stop()));
         self.spawn(leadership::balance_leaders(replicas(), cluster_view(), peers(), draining()));
-        self.spawn(fast_failover::run_fast_failover(replicas(), peers(), draining(), stop()));
+        if config.timing.detects_silence {
+            let heartbeat = config.timing.heartbeat;
+            self.spawn(silence::run(
+                config.node,
+                heartbeat,
+                replicas(),
+                peers(),
+                silent_leaders.clone(),
+                stop(),
+            ));
+        }
+        self.spawn(fast_failover::run_fast_failover(replicas(), peers(), silent_leaders, draining(), stop()));
         self.spawn(disk_monitor.run(replicas(), peers(), stop()));
         self.spawn(consistency_check::run(replicas(), peers(), divergence_marker(), stop()));
         self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker(), stop()));

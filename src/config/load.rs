@@ -19,7 +19,11 @@ impl Config {
 
     /// Builds and validates the configuration.
     pub(super) fn from_settings(settings: &RawSettings) -> Result<Config, Error> {
-        let cluster: ClusterSection = settings.parse_section("cluster")?;
+        let cluster = ClusterSection {
+            has_explicit_election_timeout: settings.is_set("cluster.election_timeout_min")
+                || settings.is_set("cluster.election_timeout_max"),
+            ..settings.parse_section("cluster")?
+        };
         let mut config = Config {
             nodes: nodes::read_nodes(settings)?,
             peer_port_error: None,

@@ -19,6 +19,7 @@ pub fn build_node_config(config: &Config, node: &NodeSection) -> NodeConfig {
             heartbeat: config.cluster.heartbeat,
             election_min: config.cluster.election_timeout_min,
             election_max: config.cluster.election_timeout_max,
+            detects_silence: !config.cluster.has_explicit_election_timeout,
         },
         segment_bytes: u32::try_from(config.storage.segment_bytes).unwrap_or(u32::MAX),
         log_cache_bytes: usize::try_from(config.storage.cache_bytes).unwrap_or(usize::MAX),

@@ -87,6 +87,8 @@ pub struct ClusterSection {
     pub election_timeout_min: Duration,
     #[serde(deserialize_with = "duration::<_, 20, 60_000>")]
     pub election_timeout_max: Duration,
+    #[serde(skip)]
+    pub has_explicit_election_timeout: bool,
     /// Allows three things on non-loopback addresses: unauthenticated buyers, unencrypted peer traffic, and
     /// plain HTTP to the payment provider.
     pub insecure: bool,

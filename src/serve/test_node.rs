@@ -42,6 +42,7 @@ fn node_config(id: u64, members: &BTreeMap<u64, String>, parent_dir: &Path) -> C
             heartbeat: millis(100),
             election_min: millis(1_000),
             election_max: millis(2_000),
+            detects_silence: false,
         },
         segment_bytes: 1 << 20,
         log_cache_bytes: 1 << 20,

@@ -1,17 +1,22 @@
-//! Elects a new leader as soon as the old leader's process is gone, without waiting for the election timeout.
+//! Elects a new leader as soon as the old one is gone, without waiting for the election timeout.
 //!
 //! When a process exits, its host refuses new connections, which peers detect within one round trip. If the
 //! leader also misses heartbeats, the followers end its lease (the period in which they vote for no other
 //! node) and start elections in priority order. A host that is down or partitioned does not refuse
-//! connections, so the normal election timeout applies.
+//! connections. It counts as gone once a quorum finds it [silent](super::silence).
 //!
-//! Failover needs both signals, because either alone can mislead: a firewall may refuse connections to a
+//! The first case needs both signals, because either alone can mislead: a firewall may refuse connections to a
 //! running leader, and a busy leader may send heartbeats late. A mistake does little harm. If only a minority
 //! of followers is mistaken, their Pre-Vote fails and nothing changes. If a quorum cannot hear the leader,
 //! that leader could not serve requests anyway.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use engine::codec;
+use futures_util::StreamExt;
+use futures_util::future::try_join;
+use futures_util::stream::FuturesUnordered;
 use openraft::Instant as _;
 use openraft::alias::InstantOf;
 use openraft::errors::Fatal;
@@ -23,6 +28,8 @@ use tokio::time::{Instant, interval_at, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
+use super::silence::SilentLeaders;
+use crate::call_kind;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::state_machine::Raft;
@@ -41,20 +48,23 @@ const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
 pub(crate) async fn run_fast_failover(
     replicas: Replicas,
     peers: PeerPool,
+    silent_leaders: SilentLeaders,
     draining: CancellationToken,
     stop: CancellationToken,
 ) {
-    let (replicas, peers, draining) = (&replicas, &peers, &draining);
+    let (replicas, peers, silent_leaders, draining) = (&replicas, &peers, &silent_leaders, &draining);
     let monitors = replicas.run_for_each(|replica| async move {
         let may_elect = || !draining.is_cancelled() && replicas.get_serving(replica.shard).is_some();
-        if let Err(error) = monitor_leader(&replica, peers.watch_refused_dials(), &may_elect).await {
+        let exit = monitor_exit(&replica, peers.watch_refused_dials(), &may_elect);
+        let silence = monitor_silence(&replica, peers, silent_leaders, &may_elect);
+        if let Err(error) = try_join(exit, silence).await {
             tracing::debug!(shard = %replica.shard, %error, "fast failover stopped: the group is shutting down");
         }
     });
     stop.run_until_cancelled(monitors).await;
 }
 
-async fn monitor_leader(
+async fn monitor_exit(
     replica: &Replica,
     mut refused_dials: Receiver<RefusedDialTimes>,
     may_elect: &(dyn Fn() -> bool + Sync),
@@ -73,10 +83,53 @@ async fn monitor_leader(
         };
         sleep(remaining_wait).await;
         if last_contact(raft).await? == Some(contact) {
-            fail_over(replica, contact, may_elect).await?;
+            fail_over(replica, contact, "the leader's process is gone", may_elect).await?;
         }
     }
     Ok(())
+}
+
+async fn monitor_silence(
+    replica: &Replica,
+    peers: &PeerPool,
+    silent_leaders: &SilentLeaders,
+    may_elect: &(dyn Fn() -> bool + Sync),
+) -> Result<(), Fatal<RaftTypes>> {
+    let mut silent = silent_leaders.subscribe();
+    let mut abandoned = None;
+    while silent.changed().await.is_ok() {
+        let Some(contact) = last_contact(&replica.raft).await? else { continue };
+        let is_silent = || silent.borrow().contains(&contact.leader());
+        // A lease cannot be restored, so a follower that alone is cut off must not end it.
+        if abandoned != Some(contact)
+            && is_silent()
+            && is_silent_for_quorum(replica, peers, contact.leader()).await
+            && last_contact(&replica.raft).await? == Some(contact)
+        {
+            abandoned = Some(contact);
+            fail_over(replica, contact, "the leader is silent", may_elect).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn is_silent_for_quorum(replica: &Replica, peers: &PeerPool, leader: NodeId) -> bool {
+    let members = replica.membership.get();
+    let mut agreeing = BTreeSet::from([*replica.raft.node_id()]);
+    let deadline = Instant::now() + Duration::from_millis(replica.raft.config().heartbeat_interval);
+    let ask = |node| async move {
+        let body = codec::encode(&leader).into();
+        let response = peers.call(node, replica.shard.0, call_kind::IS_LEADER_SILENT, body, deadline).await;
+        codec::decode::<bool>(&response.ok()?).ok()?.then_some(node)
+    };
+    let others = members.all_voters().into_iter().filter(|node| *node != leader && !agreeing.contains(node));
+    let mut answers: FuturesUnordered<_> = others.map(ask).collect();
+    while !members.is_quorum(&agreeing)
+        && let Some(answer) = answers.next().await
+    {
+        agreeing.extend(answer);
+    }
+    members.is_quorum(&agreeing)
 }
 
 /// The most recent contact with a shard's leader.
@@ -123,6 +176,7 @@ fn remaining_grace_period(
 async fn fail_over(
     replica: &Replica,
     contact: LeaderContact,
+    cause: &str,
     may_elect: &(dyn Fn() -> bool + Sync),
 ) -> Result<(), Fatal<RaftTypes>> {
     let (raft, dead_leader) = (&replica.raft, contact.leader());
@@ -150,7 +204,7 @@ async fn fail_over(
         if is_over || !may_elect() {
             return Ok(());
         }
-        info!(shard = %replica.shard, gone = dead_leader, "starting election: the leader's process is gone");
+        info!(shard = %replica.shard, gone = dead_leader, "starting election: {cause}");
         raft.trigger().elect(true).await?;
     }
 }

@@ -3,3 +3,4 @@
 pub(crate) mod disk_problem_handover;
 pub(crate) mod fast_failover;
 pub(crate) mod leadership;
+pub(crate) mod silence;

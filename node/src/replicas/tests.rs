@@ -31,6 +31,7 @@ fn node_config(
             heartbeat: Duration::from_millis(100),
             election_min: Duration::from_secs(1),
             election_max: Duration::from_secs(2),
+            detects_silence: false,
         },
         segment_bytes: 1 << 20,
         log_cache_bytes: 1 << 20,

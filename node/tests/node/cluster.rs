@@ -21,6 +21,7 @@ pub(crate) const RAFT_TIMING: RaftTiming = RaftTiming {
     heartbeat: Duration::from_millis(100),
     election_min: Duration::from_secs(1),
     election_max: Duration::from_secs(2),
+    detects_silence: false,
 };
 /// Time after which a waiting test fails.
 pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(60);

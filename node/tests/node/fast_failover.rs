@@ -54,8 +54,8 @@ async fn follower_that_is_shutting_down_still_votes_to_replace_dead_leader() {
 struct FaultyTransport {
     /// Address at which all connections are refused, as if the process had exited.
     refused_address: Option<String>,
-    /// Address that becomes unreachable when `partition_trigger` is cancelled.
-    partitioned_address: Option<String>,
+    /// Addresses that become unreachable when `partition_trigger` is cancelled.
+    partitioned_addresses: Vec<String>,
     partition_trigger: CancellationToken,
 }
 
@@ -65,7 +65,7 @@ impl Transport for FaultyTransport {
             if self.refused_address.as_deref() == Some(address) {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
-            if self.partitioned_address.as_deref() != Some(address) {
+            if !self.partitioned_addresses.iter().any(|partitioned| partitioned == address) {
                 return TcpTransport.dial(address).await;
             }
             if self.partition_trigger.is_cancelled() {
@@ -100,7 +100,7 @@ async fn live_leader_survives_refused_connections_and_partition() {
         };
         let transport = Arc::new(FaultyTransport {
             refused_address,
-            partitioned_address,
+            partitioned_addresses: Vec::from_iter(partitioned_address),
             partition_trigger: partition_trigger.clone(),
         });
         NodeEnvironment { transport, ..NodeEnvironment::real() }
@@ -129,4 +129,52 @@ async fn live_leader_survives_refused_connections_and_partition() {
     assert_eq!(known_leaders([&cluster.leader, refused_follower]), [Some(1); 2]);
     put_products(&cluster.leader, 10..20).await;
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn silent_leader_is_replaced_only_when_a_quorum_misses_it() {
+    // Election timeouts exceed the test's timeout, so only fast failover can elect a leader.
+    let timing = RaftTiming {
+        election_min: 10 * TEST_TIMEOUT,
+        election_max: 20 * TEST_TIMEOUT,
+        detects_silence: true,
+        ..RAFT_TIMING
+    };
+    for cut_off in [&[3][..], &[2, 3]] {
+        let partition_trigger = CancellationToken::new();
+        let cluster = Cluster::start_with_env(timing, |node, addresses| {
+            let is_cut = |other: &u64| {
+                (node == 1 && cut_off.contains(other)) || (*other == 1 && cut_off.contains(&node))
+            };
+            let transport = Arc::new(FaultyTransport {
+                refused_address: None,
+                partitioned_addresses: (1..=3)
+                    .filter(is_cut)
+                    .map(|other| addresses[&other].clone())
+                    .collect(),
+                partition_trigger: partition_trigger.clone(),
+            });
+            NodeEnvironment { transport, ..NodeEnvironment::real() }
+        })
+        .await;
+        put_products(&cluster.leader, 0..1).await;
+        cluster.wait_until_all_applied().await;
+        partition_trigger.cancel();
+        if cut_off == [3] {
+            let counters = cluster.followers[1].peers().counters();
+            let pre_votes = counters.frames(Direction::Out, FrameKind::PreVote);
+            wait_until("node 3 has asked node 2 repeatedly", async || {
+                counters.calls(node::call_kind::IS_LEADER_SILENT) > 8
+            })
+            .await;
+            assert_eq!(counters.frames(Direction::Out, FrameKind::PreVote), pre_votes);
+            assert_eq!(known_leaders(cluster.nodes()), [Some(1); 3]);
+        } else {
+            wait_until("a follower leads", async || {
+                known_leaders(&cluster.followers).iter().all(|leader| matches!(leader, Some(2 | 3)))
+            })
+            .await;
+        }
+        cluster.stop().await;
+    }
 }

@@ -38,7 +38,7 @@ pub use outgoing::{MatchIndex, NetworkFactory, PeerPool, RaftClient, RefusedDial
 pub use snapshot::{SnapshotSink, SnapshotSource};
 pub use stream::FrameKind;
 pub use tls::{Credentials, Tls};
-pub use traffic_counters::{Direction, TrafficCounters};
+pub use traffic_counters::{Direction, ReadCounts, TrafficCounters};
 pub use transport::{Listener, SplitStream, TcpTransport, Transport};
 
 /// Identifies the kind of an application-level RPC (a "call"). The application defines the values,

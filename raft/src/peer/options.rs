@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{PeerRegistry, TcpTransport, Tls, Transport};
+use super::{PeerRegistry, ReadCounts, TcpTransport, Tls, Transport};
 use crate::types::NodeId;
 
 /// Options of one node's peer connections. The size limits must be the same on all nodes of a cluster.
@@ -14,6 +14,7 @@ pub struct Options {
     pub node: NodeId,
     /// Records which data directory each peer uses, to reject a peer that has lost its data.
     pub peer_registry: PeerRegistry,
+    pub read_counts: ReadCounts,
     /// Source of connections. Defaults to TCP.
     pub transport: Arc<dyn Transport>,
     /// Mutual TLS. Disabled by default.
@@ -66,6 +67,7 @@ impl Options {
             cluster_name: cluster.into(),
             node,
             peer_registry: PeerRegistry::in_memory(node),
+            read_counts: ReadCounts::default(),
             transport: Arc::new(TcpTransport),
             tls: None,
             frame_bytes_max: 8 * MIB,

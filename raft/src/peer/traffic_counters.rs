@@ -1,8 +1,12 @@
 //! Counts the traffic on connections between nodes, for metrics.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Weak};
 
 use super::{CallKind, FrameKind};
+use crate::blocking::lock;
+use crate::types::NodeId;
 
 /// Exclusive upper bound of frame kind numbers.
 const FRAME_KIND_COUNTER_COUNT: usize = 128;
@@ -14,6 +18,25 @@ pub enum Direction {
     In,
     /// From this node to another.
     Out,
+}
+
+/// Counts the reads from each peer, on all of its connections in both directions. Clones share the counts.
+#[derive(Debug, Clone, Default)]
+pub struct ReadCounts(Arc<Mutex<BTreeMap<NodeId, Weak<AtomicU64>>>>);
+
+impl ReadCounts {
+    /// Returns a number that changes whenever bytes arrive from `node`, or `None` if it is not connected.
+    pub fn get(&self, node: NodeId) -> Option<u64> {
+        Some(lock(&self.0).get(&node)?.upgrade()?.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn counter(&self, node: NodeId) -> Arc<AtomicU64> {
+        let mut counts = lock(&self.0);
+        counts.retain(|_, count| count.strong_count() > 0);
+        let count = counts.get(&node).and_then(Weak::upgrade).unwrap_or_default();
+        counts.insert(node, Arc::downgrade(&count));
+        count
+    }
 }
 
 /// Monotonic counters for either the outgoing or the incoming connections of a node.

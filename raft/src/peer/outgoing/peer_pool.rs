@@ -82,6 +82,11 @@ impl PeerPool {
         self.inner.next_stream_id.fetch_add(1, Ordering::Relaxed)
     }
 
+    /// See [`ReadCounts::get`](crate::peer::ReadCounts::get).
+    pub fn read_count(&self, node: NodeId) -> Option<u64> {
+        self.inner.options.read_counts.get(node)
+    }
+
     pub fn counters(&self) -> &Arc<TrafficCounters> {
         &self.inner.traffic_counters
     }

@@ -153,6 +153,7 @@ where
     options.peer_registry.register(welcome.from, welcome.instance_id).await?;
     let node = welcome.from;
     reader.set_frame_bytes_max(options.frame_bytes_max);
+    reader.read_count = options.read_counts.counter(node);
     Ok(EstablishedConnection { node, unregistered_peer: None, reader, writer })
 }
 
@@ -211,6 +212,7 @@ where
     )
     .await?;
     reader.set_frame_bytes_max(options.frame_bytes_max);
+    reader.read_count = options.read_counts.counter(welcome.to);
     Ok(EstablishedConnection { node: welcome.to, unregistered_peer, reader, writer })
 }
 

@@ -2,12 +2,13 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::frame::{Frame, FrameHeader, HEADER_BYTES, LENGTH_FIELD_BYTES};
-use crate::peer::traffic_counters::{Direction, TrafficCounters};
+use crate::peer::traffic_counters::{Direction, TrafficCounters, increment};
 
 /// Minimum number of bytes by which the read buffer grows.
 const GROWTH_BYTES_MIN: usize = 64 << 10;
@@ -43,11 +44,13 @@ pub(crate) struct FrameReader<R> {
     buffer: BytesMut,
     frame_bytes_max: usize,
     counters: Arc<TrafficCounters>,
+    /// The peer's counter in [`ReadCounts`](crate::peer::ReadCounts), once the handshake has named it.
+    pub(super) read_count: Arc<AtomicU64>,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub(crate) fn new(io: R, frame_bytes_max: usize, counters: Arc<TrafficCounters>) -> Self {
-        Self { io, buffer: BytesMut::new(), frame_bytes_max, counters }
+        Self { io, buffer: BytesMut::new(), frame_bytes_max, counters, read_count: Arc::default() }
     }
 
     /// Sets the maximum size of subsequent frames.
@@ -69,7 +72,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             match self.io.read_buf(&mut self.buffer).await? {
                 0 if self.buffer.is_empty() => return Ok(None),
                 0 => return Err(ReadError::Truncated),
-                bytes => self.counters.count_bytes(Direction::In, bytes),
+                bytes => {
+                    self.counters.count_bytes(Direction::In, bytes);
+                    increment(&self.read_count);
+                }
             }
         }
     }

@@ -323,6 +323,7 @@ impl RunPlan {
                 heartbeat: millis(50),
                 election_min: millis(150),
                 election_max: millis(300),
+                detects_silence: true,
             },
             segment_bytes: self.log_segment_bytes,
             log_cache_bytes: self.log_cache_bytes,
