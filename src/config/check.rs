@@ -137,6 +137,7 @@ fn derived_default(setting: &SettingSpec, section_name: &str, config: &Config) -
             let sink = config.event_sinks.iter().find(|sink| sink.name == section_name)?;
             matches!(&sink.kind, SinkKind::Kafka(options) if options.tls.is_some()).into()
         }
+        "limits.connections" => config.limits.connections.into(),
         "limits.idle_timeout" => format!("{}s", config.limits.idle_timeout.as_secs_f64()).into(),
         "limits.verifier.min_score" => config.limits.captcha.as_ref()?.min_score?.into(),
         "payment.account.*.requests_per_second" => {

@@ -25,8 +25,11 @@ pub struct LimitsConfig {
     #[serde(deserialize_with = "duration::<_, 100, 60_000>")]
     pub request_timeout: Duration,
     /// Maximum open client connections.
-    #[serde(deserialize_with = "number::<_, _, 1, 1_000_000>")]
+    #[serde(skip)]
     pub connections: usize,
+    /// The node warns if its open file limit allows fewer connections than this.
+    #[serde(skip)]
+    pub expected_connections: usize,
     /// Maximum open server-sent event streams.
     #[serde(deserialize_with = "number::<_, _, 0, 1_000_000>")]
     pub streams: usize,
@@ -76,6 +79,17 @@ pub struct CaptchaConfig {
     /// The lowest score to accept. `None` if the service's scores are not reCAPTCHA's.
     #[serde(deserialize_with = "deserialize_score")]
     pub min_score: Option<f64>,
+}
+
+const DEFAULT_CONNECTIONS_MIN: usize = 20_000;
+/// An HTTP/2 connection that has been in use for a while, with its socket in the kernel.
+const BYTES_PER_CONNECTION: u64 = 48 << 10;
+
+/// `memory_bytes` is 0 if it must be detected.
+fn default_connections(memory_bytes: u64) -> usize {
+    let memory_bytes = if memory_bytes > 0 { Some(memory_bytes) } else { platform::current().memory_limit() };
+    let fitting = memory_bytes.unwrap_or(0) / 4 / BYTES_PER_CONNECTION;
+    usize::try_from(fitting).unwrap_or(usize::MAX).clamp(DEFAULT_CONNECTIONS_MIN, 1_000_000)
 }
 
 /// The threshold that Google recommends to start with.
@@ -151,7 +165,13 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
         // connections open longer than a proxy does.
         false => node_limits.client_timeout.max(ConnectionConfig::default().idle_timeout),
     };
+    let configured_connections = match settings.is_set("limits.connections") {
+        true => Some(settings.parse_value("limits.connections", number::<_, _, 1, 1_000_000>)?),
+        false => None,
+    };
     Ok(LimitsConfig {
+        connections: configured_connections.unwrap_or_else(|| default_connections(node_limits.memory_bytes)),
+        expected_connections: configured_connections.unwrap_or(DEFAULT_CONNECTIONS_MIN),
         idle_timeout,
         rate_limits: LimiterConfig {
             per_ip,

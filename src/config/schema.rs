@@ -275,7 +275,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("limits.body_bytes", ByteSize, Fixed("16384"), "a number of bytes from 1024 to 1048576"),
     setting("limits.in_flight", Integer, Fixed("20000"), "a number from 1 to 1000000"),
     setting("limits.request_timeout", Text, Fixed("5s"), "a duration from \"100ms\" to \"60s\""),
-    setting("limits.connections", Integer, Fixed("20000"), "a number from 1 to 1000000"),
+    setting("limits.connections", Integer, Derived("what fits in a quarter of the memory, and at least 20000"), "a number from 1 to 1000000"),
     setting("limits.streams", Integer, Fixed("10000"), "a number from 0 to 1000000"),
     setting("limits.threads", Integer, Fixed("0"), "a number from 1 to 1024, or 0 for one per CPU"),
     setting("limits.memory_bytes", ByteSize, Fixed("0"), "a size like \"4GiB\" or a number of bytes, from 1 MiB to 1024 TiB, or 0 to detect it"),

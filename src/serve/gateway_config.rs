@@ -62,7 +62,10 @@ pub(super) fn build(
             tls,
             worker_runtimes,
             listening_since_us,
-            connections_max: open_file_limit::connection_limit(config.limits.connections),
+            connections_max: open_file_limit::connection_limit(
+                config.limits.connections,
+                config.limits.expected_connections,
+            ),
             shutdown_accept_period: config.limits.drain_notice,
             header_read_timeout: config.limits.client_timeout,
             stalled_response_timeout: config.limits.client_timeout,

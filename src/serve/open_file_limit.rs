@@ -6,13 +6,14 @@ use rustix::process::{Resource, getrlimit};
 /// to peers and the payment provider.
 const RESERVED_FDS: u64 = 1_024;
 
-/// Caps `requested` client connections so that the node can still open its own files.
-pub(super) fn connection_limit(requested: usize) -> usize {
+/// Caps `requested` client connections so that the node can still open its own files. Warns if that leaves
+/// fewer than `expected`.
+pub(super) fn connection_limit(requested: usize, expected: usize) -> usize {
     let Some(open_file_limit) = getrlimit(Resource::Nofile).current else { return requested };
     let allowed = cap_connections(requested, open_file_limit);
-    if allowed < requested {
+    if allowed < expected {
         tracing::warn!(
-            "only {allowed} clients can connect, not the {requested} set by `limits.connections`, because the \
+            "only {allowed} clients can connect, not the {requested} that `limits.connections` allows, because the \
              open file limit is {open_file_limit}; raise it with `ulimit -n` or the service's `LimitNOFILE=`"
         );
     }

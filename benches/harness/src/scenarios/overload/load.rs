@@ -19,7 +19,7 @@ use crate::load::{
 use crate::nodes::production_settings;
 use crate::server::Server;
 
-/// The default of the node setting `limits.connections`.
+/// Always set, because the default of `limits.connections` depends on the machine.
 const DEFAULT_CONNECTION_LIMIT: usize = 20_000;
 /// File descriptors that a node keeps for uses other than client connections.
 const NODE_RESERVED_FDS: usize = 1_024;
@@ -65,7 +65,7 @@ impl ClusterFixture {
         setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit }).unwrap();
         let fd_limit = hard_limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap());
         let limits = [
-            ("FLASHSALE__LIMITS__CONNECTIONS", connection_limit),
+            ("FLASHSALE__LIMITS__CONNECTIONS", connection_limit.or(Some(DEFAULT_CONNECTION_LIMIT))),
             ("FLASHSALE__LIMITS__IN_FLIGHT", in_flight_limit),
         ];
         let limits: Vec<_> =
