@@ -6,7 +6,7 @@ use std::future::{pending, poll_fn};
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsFd, BorrowedFd};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
@@ -102,8 +102,10 @@ struct Connection {
 
 impl Connection {
     async fn serve_tls(&self, stream: DatedStream, tls: &HttpsAcceptor) {
+        // Boxed, as are the stream and the connection, because a future keeps room for whatever it has ever held.
+        let accepting = Box::pin(tls.accept(stream, self.app.connection_config().header_read_timeout));
         let handshake = tokio::select! {
-            handshake = tls.accept(stream, self.app.connection_config().header_read_timeout) => handshake,
+            handshake = accepting => handshake,
             () = wait_for_stop_and_grace_period(&self.stop) => return,
         };
         self.dates.record_handshake();
@@ -156,7 +158,7 @@ impl Connection {
         let config = self.app.connection_config();
         let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity), Arc::clone(&self.dates));
         let io = TokioIo::new(timer.wrap_stream(io, socket_of));
-        let connection = http1::connection_builder(config, timer).serve_connection(io, service);
+        let connection = Box::pin(http1::connection_builder(config, timer).serve_connection(io, service));
         self_wake_filter::wrap_connection(self.drive(connection, pending())).await;
     }
 
@@ -165,7 +167,7 @@ impl Connection {
     /// The connection shuts down gracefully in three cases: its first request does not arrive within the
     /// header read timeout, no request arrives during a whole idle timeout period, or it is evicted to make
     /// room for a new client. It closes immediately if the client stops reading responses.
-    async fn serve_http2(&self, stream: TlsStream<DatedStream>) {
+    async fn serve_http2(&self, stream: Box<TlsStream<DatedStream>>) {
         let has_recent_request = AtomicBool::new(false);
         let connection_state = Http2ConnectionState::new(Arc::clone(&self.activity));
         let service = service_fn(|request: Request<Incoming>| {
@@ -190,8 +192,9 @@ impl Connection {
         });
         let config = self.app.connection_config();
         let (executor, _cancel_guard) = RequestExecutor::new();
-        let connection =
-            http2::connection_builder(config, executor).serve_connection(TokioIo::new(stream), service);
+        let connection = Box::pin(
+            http2::connection_builder(config, executor).serve_connection(TokioIo::new(stream), service),
+        );
         let idle_timeout = async {
             tokio::time::sleep(config.header_read_timeout.min(config.idle_timeout)).await;
             while has_recent_request.swap(false, Ordering::Relaxed) {
@@ -231,11 +234,10 @@ impl Connection {
 
     /// Drives the connection until it closes. Starts a graceful shutdown on `stop` or when `should_close`
     /// completes.
-    async fn drive<C>(&self, connection: C, should_close: impl Future<Output = ()>)
+    async fn drive<C>(&self, mut connection: Pin<Box<C>>, should_close: impl Future<Output = ()>)
     where
         C: GracefulConnection<Error = hyper::Error>,
     {
-        let mut connection = pin!(connection);
         let result = tokio::select! {
             biased;
             result = connection.as_mut() => Some(result),

@@ -6,11 +6,14 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use axum::body::Body;
+use axum::http::header::DATE;
+use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
 use http_body_util::BodyExt;
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper_util::rt::TokioTimer;
+use jiff::fmt::rfc2822::DateTimePrinter;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -43,8 +46,8 @@ pub(super) fn connection_builder(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_send_buf_size(SEND_BUFFER_BYTES)
-        // Pings detect a dead client even while requests are in flight.
-        .keep_alive_interval(config.header_read_timeout);
+        // Pings detect a dead client even while requests are in flight. One that polls is never quiet for this long.
+        .keep_alive_interval(config.idle_timeout);
     builder
 }
 
@@ -76,7 +79,8 @@ impl Http2ConnectionState {
         Arc::clone(self)
     }
 
-    pub(super) fn finish_request(self: Arc<Self>, response: Response) -> Response {
+    pub(super) fn finish_request(self: Arc<Self>, mut response: Response) -> Response {
+        keep_out_of_header_table(response.headers_mut());
         self.activity.record_response(&response);
         // The server may ask to close this connection to make room for a waiting client. Do so only if no
         // event stream is open, because such a stream would keep the connection alive after `GOAWAY`.
@@ -117,6 +121,21 @@ impl Http2ConnectionState {
         tokio::select! {
             () = evicted => {}
             () = self.close_signal.notified() => {}
+        }
+    }
+}
+
+/// Marks the headers that differ in every response. They would otherwise fill the connection's HPACK table, which
+/// takes memory until the connection closes.
+fn keep_out_of_header_table(headers: &mut HeaderMap) {
+    // hyper would add an unmarked date.
+    let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&jiff::Timestamp::now());
+    if let Ok(Ok(date)) = date.map(HeaderValue::try_from) {
+        headers.entry(DATE).or_insert(date);
+    }
+    for (name, value) in headers {
+        if matches!(name.as_str(), "date" | "ratelimit" | "x-request-id") {
+            value.set_sensitive(true);
         }
     }
 }

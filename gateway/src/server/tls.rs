@@ -55,19 +55,19 @@ impl HttpsAcceptor {
         &self,
         stream: DatedStream,
         max_wait: Duration,
-    ) -> Result<TlsStream<DatedStream>, TlsAcceptError> {
+    ) -> Result<Box<TlsStream<DatedStream>>, TlsAcceptError> {
         let time_limit = max_wait.min(HANDSHAKE_TIMEOUT_MAX);
         timeout(time_limit, self.handshake(stream)).await.unwrap_or(Err(TlsAcceptError::Timeout(time_limit)))
     }
 
-    async fn handshake(&self, stream: DatedStream) -> Result<TlsStream<DatedStream>, TlsAcceptError> {
+    async fn handshake(&self, stream: DatedStream) -> Result<Box<TlsStream<DatedStream>>, TlsAcceptError> {
         let mut first_byte = [0];
         // A TLS handshake starts with byte 22; an HTTP request starts with an uppercase letter.
         if stream.tcp.peek(&mut first_byte).await? > 0 && first_byte[0].is_ascii_uppercase() {
             reject_plain_http(stream.tcp).await?;
             return Err(TlsAcceptError::PlainHttp);
         }
-        Ok(self.0.accept(stream).await?)
+        Ok(Box::new(self.0.accept(stream).await?))
     }
 }
 
