@@ -115,12 +115,16 @@ impl Nodes {
         };
         let mut launcher = prepare_cluster(binary, settings);
         let heartbeats = |count: u64| format!("{}ms", count * topology.heartbeat_ms);
-        for (name, value) in [
-            ("FLASHSALE__LIMITS__THREADS", topology.threads_per_node.to_string()),
-            ("FLASHSALE__CLUSTER__HEARTBEAT", heartbeats(1)),
-            ("FLASHSALE__CLUSTER__ELECTION_TIMEOUT_MIN", heartbeats(3)),
-            ("FLASHSALE__CLUSTER__ELECTION_TIMEOUT_MAX", heartbeats(6)),
-        ] {
+        let mut settings = vec![("FLASHSALE__LIMITS__THREADS", topology.threads_per_node.to_string())];
+        // A configured election timeout turns off the failover after a silence.
+        if topology.heartbeat_ms != Topology::default().heartbeat_ms {
+            settings.extend([
+                ("FLASHSALE__CLUSTER__HEARTBEAT", heartbeats(1)),
+                ("FLASHSALE__CLUSTER__ELECTION_TIMEOUT_MIN", heartbeats(3)),
+                ("FLASHSALE__CLUSTER__ELECTION_TIMEOUT_MAX", heartbeats(6)),
+            ]);
+        }
+        for (name, value) in settings {
             launcher.set_env(name, &std::env::var(name).unwrap_or(value));
         }
         Nodes { launcher, topology }

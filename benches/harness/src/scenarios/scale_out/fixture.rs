@@ -254,6 +254,11 @@ impl ClusterFixture {
     }
 
     /// Kills `node`, and sends further admin requests to another node.
+    pub(super) fn freeze(&mut self, node: u16) {
+        self.admin_node = u16::from(node == 0);
+        self.cluster.launcher.pause(u64::from(node) + 1);
+    }
+
     pub(super) fn kill(&mut self, node: u16) {
         self.admin_node = u16::from(node == 0);
         self.cluster.launcher.kill(&[u64::from(node) + 1]);

@@ -4,7 +4,7 @@
 //! cluster being measured.
 
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use clap::{Args, value_parser};
 use serde::Serialize;
@@ -31,6 +31,9 @@ pub(crate) struct Options {
     )]
     #[arg(value_parser = value_parser!(u16).range(1..=4_096))]
     counts: Vec<u16>,
+    /// Freeze the leader instead of killing it, so that its connections stay open.
+    #[arg(long)]
+    freeze: bool,
 }
 
 /// One run of a cluster. CPU and memory are means over the nodes.
@@ -45,14 +48,14 @@ struct ClusterMeasurement {
     failover_ms: f64,
 }
 
-pub(super) fn run(Options { load: options, counts }: &Options, binary: &Path) -> ScenarioReport {
+pub(super) fn run(Options { load: options, counts, freeze }: &Options, binary: &Path) -> ScenarioReport {
     let case = |count| LoadCase { name: format!("batched holds, {count} shards"), rounds: Vec::new() };
     let (mut cases, mut samples): (Vec<LoadCase>, Vec<Vec<ClusterMeasurement>>) =
         counts.iter().map(|count| (case(count), Vec::new())).unzip();
     let mut measurement_order = Vec::from_iter(0..counts.len());
     for _ in 0..options.run.round_count() {
         for &index in &measurement_order {
-            let (sample, round) = measure(options, binary, counts[index]);
+            let (sample, round) = measure(options, binary, counts[index], *freeze);
             // Print each result at once, because a larger count may overload the machine and end the run.
             eprintln!(
                 "{} shards: {:.0} holds/s, {}",
@@ -88,7 +91,12 @@ pub(super) fn run(Options { load: options, counts }: &Options, binary: &Path) ->
     ])
 }
 
-fn measure(options: &LoadOptions, binary: &Path, shard_count: u16) -> (ClusterMeasurement, RoundResult) {
+fn measure(
+    options: &LoadOptions,
+    binary: &Path,
+    shard_count: u16,
+    freezes: bool,
+) -> (ClusterMeasurement, RoundResult) {
     let mut fixture = ClusterFixture::start(
         format!("{shard_count} shards"),
         binary,
@@ -112,12 +120,23 @@ fn measure(options: &LoadOptions, binary: &Path, shard_count: u16) -> (ClusterMe
     };
     assert!(round.attempts > 0, "{shard_count} shards: no hold was granted");
     fixture.wait_until_idle();
+    if freezes {
+        // After signs of overload, followers wait for the election timeout.
+        std::thread::sleep(Duration::from_secs(10));
+    }
     let (elections, leader) = (fixture.count_elections(), fixture.wait_for_leaders()[0].leader());
 
     let killed_at = Instant::now();
-    fixture.kill(leader);
+    if freezes {
+        fixture.freeze(leader);
+    } else {
+        fixture.kill(leader);
+    }
     fixture.reserve_one_of_each(&load.products);
     let failover_ms = killed_at.elapsed().as_secs_f64() * 1e3;
+    if freezes {
+        fixture.kill(leader);
+    }
     fixture.assert_audit_clean();
     let sample = ClusterMeasurement {
         start_seconds: fixture.startup_duration.as_secs_f64(),
