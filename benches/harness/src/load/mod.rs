@@ -10,6 +10,7 @@ mod workload;
 pub(crate) use buyers::{BuyerRequest, Connection, distribute_requests, run_on_each_connection};
 pub(crate) use closed_loop::{HttpClients, sample_response};
 pub(crate) use jwt_issuer::{JWT_AUDIENCE, JWT_ISSUER, TokenIssuer};
+pub(crate) use tls::tls_connector;
 use tokio::runtime::{Builder, Runtime};
 pub(crate) use workload::{Credentials, RequestTemplate, Workload, next_id_number};
 

@@ -10,7 +10,9 @@ use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use tokio_rustls::TlsConnector;
 
 /// A TLS client that does a full handshake every time, as a new buyer would.
-pub(super) static TLS_CONNECTOR: LazyLock<TlsConnector> = LazyLock::new(|| {
+pub(super) static TLS_CONNECTOR: LazyLock<TlsConnector> = LazyLock::new(|| tls_connector("http/1.1"));
+
+pub(crate) fn tls_connector(protocol: &str) -> TlsConnector {
     let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()
@@ -18,9 +20,9 @@ pub(super) static TLS_CONNECTOR: LazyLock<TlsConnector> = LazyLock::new(|| {
         .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate))
         .with_no_client_auth();
     config.resumption = Resumption::disabled();
-    config.alpn_protocols = vec![b"http/1.1".to_vec()];
+    config.alpn_protocols = vec![protocol.into()];
     TlsConnector::from(Arc::new(config))
-});
+}
 
 /// Accepts any certificate, which is safe because the server is a child process on loopback. Verifying
 /// signatures would cost the client more CPU time than the handshake costs the server.

@@ -9,6 +9,7 @@ mod granted_reservations;
 mod history;
 mod instructions;
 mod jwt;
+mod kept_connections;
 mod overload;
 mod pgo_training;
 mod production_overhead;
@@ -56,6 +57,8 @@ pub(crate) enum Scenario {
     Queue(fair_access::cpu::Options),
     /// Compares a queue poll among a million buyers with ES256 tokens and among 3,000.
     Crowd(fair_access::crowd::Options),
+    /// Measures the memory of idle HTTP/2 connections, and the CPU time of a poll on one.
+    Kept(kept_connections::Options),
     /// Measures the leader's CPU time per refusal, if a follower receives the attempt and if the leader does.
     Followers(follower_refusals::Options),
     /// Measures the latency of holds while their shard shuffles a queue, decides a draw or restocks.
@@ -97,6 +100,7 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Crowd(options) => {
             current_thread_runtime().block_on(fair_access::crowd::run(options, binary))
         }
+        Scenario::Kept(options) => current_thread_runtime().block_on(kept_connections::run(options, binary)),
         Scenario::Followers(options) => {
             follower_refusals::run(options, binary).print(&options.common.http.run)
         }
