@@ -20,6 +20,19 @@ fn idle_timeout_defaults_to_the_larger_of_75s_and_client_timeout() {
 }
 
 #[test]
+fn connection_limit_defaults_to_a_share_of_the_memory() {
+    for (limits, expected) in [
+        ("memory_bytes = \"1GiB\"", 20_000),
+        ("memory_bytes = \"24GiB\"", 131_072),
+        ("memory_bytes = \"1024GiB\"", 1_000_000),
+        ("memory_bytes = \"24GiB\"\nconnections = 7", 7),
+    ] {
+        let report = config_report(&config_with_limits(limits), &[]);
+        assert_eq!(find_setting(&report, "limits.connections")["value"], expected, "{limits}");
+    }
+}
+
+#[test]
 fn invalid_idle_timeout_and_captcha_settings_are_rejected() {
     let config_with_captcha_verifier = |extra: &str| {
         config_with_limits(&format!(
