@@ -123,6 +123,7 @@ async fn http2_multiplexes_requests() {
             let response =
                 client.send_request(request.expect("valid request")).await.expect("the server responds");
             assert_eq!((response.status().as_u16(), response.version()), (200, Version::HTTP_2));
+            assert!(response.headers()["date"].as_bytes().ends_with(b" GMT"));
             response.into_body().collect().await.expect("body is readable").to_bytes()
         }
     });
@@ -180,6 +181,33 @@ async fn http2_connection_stays_open_for_idle_timeout_after_a_request() {
     let closed = tokio::time::timeout(Duration::from_secs(20), connection).await.expect("the server closes");
     closed.expect("task does not panic").expect("the connection closes cleanly");
     assert!(sent_at.elapsed() >= idle_timeout, "closed after {:?}", sent_at.elapsed());
+    gateway.server.stop().await;
+}
+
+#[tokio::test]
+async fn http2_connection_is_not_pinged_within_the_idle_timeout() {
+    const PING: u8 = 6;
+    let idle_timeout = Duration::from_secs(2);
+    let config = ConnectionConfig {
+        header_read_timeout: idle_timeout / 2,
+        idle_timeout,
+        ..ConnectionConfig::default()
+    };
+    let gateway = HttpsGateway::start(config).await;
+    let started_at = std::time::Instant::now();
+    let mut stream = gateway.connect(&["h2"]).await.expect("connection succeeds");
+    let preface = &b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..];
+    let settings = b"\0\0\0\x04\0\0\0\0\0";
+    let get_root = b"\0\0\x09\x01\x05\0\0\0\x01\x82\x87\x84\x01\x04shop";
+    stream.write_all(&[preface, settings, get_root].concat()).await.expect("write succeeds");
+    let mut head = [0; 9];
+    while head[3] != PING {
+        stream.read_exact(&mut head).await.expect("a frame");
+        let length = u16::from_be_bytes([head[1], head[2]]);
+        stream.read_exact(&mut vec![0; length.into()]).await.expect("its payload");
+    }
+    assert!(started_at.elapsed() >= idle_timeout, "pinged after {:?}", started_at.elapsed());
+    drop(stream);
     gateway.server.stop().await;
 }
 
