@@ -241,6 +241,42 @@ fn buyer_limit_counts_inflight_proposals() {
 }
 
 #[test]
+fn attempts_that_are_checked_together_count_against_their_own_buyers() {
+    let mut shard = ShardHarness::leader_with_stock(20);
+    shard.reserve("earlier", "dee", "0");
+    shard.flush();
+    shard.commit_all();
+    // The limit per buyer is two.
+    let attempts = [
+        ("1", "ann", 2),
+        ("2", "bob", 2),
+        ("3", "bob", 2),
+        ("4", "dee", 2),
+        ("5", "eve", 3),
+        ("6", "fay", 2),
+    ];
+    let requests = attempts.map(|(key, buyer, quantity)| {
+        let op = shard.reserve_op(buyer, key, quantity);
+        (shard.build_request(op), key)
+    });
+    shard.handle_message(ShardMessage::Requests {
+        arrived_at_us: 0,
+        is_leadership_confirmed: true,
+        requests: requests.into(),
+    });
+    shard.flush();
+    assert_eq!(shard.proposed_batches[0].1.proposals.len(), 2, "the second attempt of bob is parked");
+    shard.commit_all();
+    shard.finish_leadership_check(true);
+    for key in ["1", "2", "6"] {
+        assert!(is_done(shard.replies.get(key), false), "{key}");
+    }
+    for key in ["3", "4", "5"] {
+        assert!(matches!(shard.replies[key], LeaderReply::Refused(Refusal::LimitReached { .. })), "{key}");
+    }
+}
+
+#[test]
 fn duplicate_idempotency_key_shares_result_unless_request_differs() {
     let mut shard = ShardHarness::leader_with_stock(10);
     shard.reserve("a", "ann", "1");
