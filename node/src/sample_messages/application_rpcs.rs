@@ -4,7 +4,7 @@
 
 use engine::command::Reserve;
 use engine::snapshot::{CappedList, MismatchKind, OpenAlarm, OpenAlarms, PaymentMismatch, PaymentStats};
-use engine::view::AlarmCounts;
+use engine::view::{AlarmCounts, Grant};
 use engine::{
     Command, OrderId, PaymentAudit, PaymentTotals, ProductAudit, Query, Refusal, ReservationId,
     ScopedIdempotencyKey, ShardId, ShardResponse, Stock, UnixMillis,
@@ -76,6 +76,23 @@ pub(super) fn samples() -> Vec<FrameSample> {
         ),
         FrameSample::call(call_kind::REFUSE, "call: refuse", forwarded_requests()),
         FrameSample::response("answer with refusals", vec![None, Some(SOLD_OUT)]),
+        FrameSample::call(
+            call_kind::REFUSE,
+            "call: refuse a minimal request",
+            vec![LeaderRequest {
+                is_minimal: engine::OmittedIfDefault(true),
+                ..forwarded_requests().remove(0)
+            }],
+        ),
+        FrameSample::response(
+            "minimal results",
+            [
+                Grant::Hold { reservation: ReservationId([1; 16]), expires_at: NOW },
+                Grant::Order { reservation: ReservationId([1; 16]), order: OrderId([2; 16]) },
+            ]
+            .map(ShardResponse::Grant),
+        ),
+        FrameSample::call(call_kind::IS_LEADER_SILENT, "call: is the leader silent", 300_u64),
         FrameSample::raw(FrameKind::Call, "call: standing", &[call_kind::LEADER_INFO.0]),
         FrameSample::response("answer about standing: leads", leader_info),
         FrameSample::response("answer about standing: does not", None::<LeaderInfoResponse>),
