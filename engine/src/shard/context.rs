@@ -3,10 +3,12 @@
 use super::Shard;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::{InvariantViolation, NO_SLOT, StorageSlot};
+use crate::types::command::Reserve;
 use crate::types::limits::{OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD, RECORD_RETENTION};
 use crate::types::{
     CommandSuccess, Event, EventBlock, EventPayload, IdempotencyFingerprint, Refusal, UnixMillis,
 };
+use crate::{OmittedIfDefault, codec};
 
 pub(crate) struct ApplyContext<'a> {
     pub(crate) shard: &'a mut Shard,
@@ -83,12 +85,7 @@ impl<'a> ApplyContext<'a> {
         if self.events.is_none() && !should_store {
             return;
         }
-        let event = Event {
-            sequence: self.shard.event_sequence,
-            occurred_at: self.shard.now,
-            restore_id: crate::OmittedIfDefault(self.shard.restore_id()),
-            payload: payload(self.shard),
-        };
+        let event = self.newest_event(payload(self.shard));
         if should_store {
             EventBlock::append(&mut self.shard.event_blocks, &event);
             if !self.is_state_machine_v2() {
@@ -97,6 +94,15 @@ impl<'a> ApplyContext<'a> {
         }
         if let Some(events) = &mut self.events {
             events.push(event);
+        }
+    }
+
+    fn newest_event(&self, payload: EventPayload) -> Event {
+        Event {
+            sequence: self.shard.event_sequence,
+            occurred_at: self.shard.now,
+            restore_id: OmittedIfDefault(self.shard.restore_id()),
+            payload,
         }
     }
 
@@ -157,6 +163,32 @@ impl<'a> ApplyContext<'a> {
     pub(crate) fn emit_reservation_event(&mut self, slot: StorageSlot) {
         self.reservation_event_count += 1;
         self.emit(|shard| EventPayload::Reservation(Box::new(shard.reservation_view(slot))));
+    }
+
+    /// Like [`ApplyContext::emit_reservation_event`], for the hold that `command` has just created. If only the
+    /// journal needs the event of a hold without optional fields, it is encoded without a view.
+    pub(crate) fn emit_new_hold_event(&mut self, slot: StorageSlot, command: &Reserve) {
+        const RESERVATION_PAYLOAD: u8 = 2;
+        const NONE: u8 = 0;
+        let hold = self.shard.reservations.at(slot);
+        let is_only_journaled = self.events.is_none()
+            && self.is_state_machine_v2()
+            && self.shard.outbox.has_consumers()
+            && self.shard.event_sequence >= self.shard.journaled_through;
+        if !is_only_journaled || !hold.annotations.is_empty() {
+            return self.emit_reservation_event(slot);
+        }
+        self.reservation_event_count += 1;
+        self.shard.event_sequence += 1;
+        let Shard { event_sequence, now, .. } = *self.shard;
+        let event = (
+            (event_sequence, now, OmittedIfDefault(self.shard.restore_id()), RESERVATION_PAYLOAD),
+            (hold.id, &command.product, &command.buyer, hold.quantity, hold.price(), NONE),
+            (hold.status, hold.created_at, hold.expires_at(), [NONE; 3]),
+        );
+        let view = || EventPayload::Reservation(Box::new(self.shard.reservation_view(slot)));
+        debug_assert_eq!(codec::encode(&event), codec::encode(&self.newest_event(view())));
+        EventBlock::append_encoding(&mut self.shard.event_blocks, event_sequence, now, &event);
     }
 
     pub(crate) fn emit_order_event(&mut self, slot: StorageSlot) {

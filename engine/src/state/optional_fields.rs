@@ -99,6 +99,18 @@ impl Annotations {
         Annotations(stored.map(Box::new))
     }
 
+    #[inline]
+    pub(crate) fn unedited(reference: Option<&MerchantReference>, metadata: &Metadata) -> Annotations {
+        if reference.is_none() && metadata.is_empty() {
+            return Annotations::default();
+        }
+        Annotations::new(reference.cloned(), metadata.clone(), ReservationEdits::default())
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// Returns the part of a reservation's annotations that its order keeps.
     pub(crate) fn for_order(&self) -> Annotations {
         let edits = ReservationEdits {

@@ -28,12 +28,22 @@ impl EventBlock {
     /// Appends `event` to the last of `blocks`, or to a new block if the last block is full or `event` does
     /// not directly follow its last event.
     pub fn append(blocks: &mut Vec<EventBlock>, event: &Event) {
-        let last = blocks.last().filter(|last| last.last_sequence().saturating_add(1) == event.sequence);
+        EventBlock::append_encoding(blocks, event.sequence, event.occurred_at, event);
+    }
+
+    /// Like [`EventBlock::append`], for a value that has the encoding of an event.
+    pub(crate) fn append_encoding(
+        blocks: &mut Vec<EventBlock>,
+        sequence: u64,
+        occurred_at: UnixMillis,
+        event: &impl Encode,
+    ) {
+        let last = blocks.last().filter(|last| last.last_sequence().saturating_add(1) == sequence);
         if last.is_none_or(|last| last.bytes.len() >= FULL_BLOCK_BYTES) {
             // After a full block, more events are likely, so allocate the next block at its full size.
             let bytes = Vec::with_capacity(if last.is_some() { FULL_BLOCK_BYTES + 4096 } else { 1024 });
             blocks.push(EventBlock {
-                first_sequence: event.sequence,
+                first_sequence: sequence,
                 event_count: 0,
                 newest_event_at: UnixMillis(0),
                 bytes,
@@ -46,7 +56,7 @@ impl EventBlock {
         let len = u32::try_from(block.bytes.len() - start - 4).unwrap_or(u32::MAX);
         block.bytes[start..start + 4].copy_from_slice(&len.to_le_bytes());
         block.event_count += 1;
-        block.newest_event_at = event.occurred_at;
+        block.newest_event_at = occurred_at;
     }
 
     pub fn last_sequence(&self) -> u64 {

@@ -10,7 +10,7 @@ use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::shard::lines::Lines;
 use crate::state::access_codes::CodeUse;
-use crate::state::optional_fields::{Annotations, ReservationEdits};
+use crate::state::optional_fields::Annotations;
 use crate::state::product::Product;
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
@@ -32,11 +32,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResul
     let slot = insert_reservation(ctx, command, product_slot, buyer_lookup, StockCounter::Held)?;
     let expires_at = ctx.shard.reservations.at(slot).expires_at();
     ctx.shard.timers.arm(expires_at, slot);
-    ctx.emit_reservation_event(slot);
+    ctx.emit_new_hold_event(slot, command);
     Ok(ctx.result_for_hold_retries(slot, CommandSuccess::Reserved(command.reservation)))
 }
 
 /// Checks a reservation request and its idempotency key. Returns the product's storage index and the buyer.
+#[inline(always)]
 pub(super) fn check_request(
     ctx: &ApplyContext<'_>,
     request: &ReservationAttempt<'_>,
@@ -141,11 +142,7 @@ pub(super) fn insert_reservation(
         created_at: shard.now,
         // Limits on price and quantity keep the amount below 2^53. Saturate in case those limits change.
         amount: price.amount.saturating_mul(u64::from(command.quantity)),
-        annotations: Annotations::new(
-            command.reference.clone(),
-            command.metadata.0.clone(),
-            ReservationEdits::default(),
-        ),
+        annotations: Annotations::unedited(command.reference.as_ref(), &command.metadata),
         product_slot,
         buyer_slot,
         quantity: command.quantity,
