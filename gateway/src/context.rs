@@ -251,7 +251,7 @@ impl HandlerContext {
         deadline: Instant,
         result: BoxFuture<'_, Result<CommandResult, SubmitError>>,
     ) -> Result<CommandOutput, Problem> {
-        let result = with_deadline(deadline, result).await;
+        let result = tokio::time::timeout_at((deadline + DEADLINE_GRACE).into(), result).await;
         let output = self.to_output(shard, result.unwrap_or(Err(SubmitError::OutcomeUnknown)))?;
         self.load_stream_url_key(shard_of_response(&output.response, shard)).await;
         Ok(output)

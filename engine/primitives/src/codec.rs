@@ -55,10 +55,15 @@ impl<T> Deref for OmittedIfDefault<T> {
 }
 
 impl<T: Encode + Default + PartialEq> Encode for OmittedIfDefault<T> {
-    #[inline]
+    #[inline(always)]
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        if self.0 == T::default() { Ok(()) } else { (EXTENSION_MARKER, &self.0).encode(encoder) }
+        if self.0 == T::default() { Ok(()) } else { encode_extension(&self.0, encoder) }
     }
+}
+
+#[inline(never)]
+fn encode_extension<E: Encoder>(value: &impl Encode, encoder: &mut E) -> Result<(), EncodeError> {
+    (EXTENSION_MARKER, value).encode(encoder)
 }
 
 impl<C, T: Decode<C> + Default> Decode<C> for OmittedIfDefault<T> {

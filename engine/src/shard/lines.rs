@@ -48,7 +48,7 @@ impl Shard {
 
 impl ApplyContext<'_> {
     /// Moves the units of all lines, or of none. The caller must freeze the first product on an error.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn move_units(
         &mut self,
         lines: &[(StorageSlot, u32)],

@@ -14,8 +14,7 @@ use std::time::Duration;
 
 use axum::http::header::CONNECTION;
 use axum::http::{HeaderMap, HeaderValue};
-use futures_util::FutureExt;
-
+use futures_util::future::BoxFuture;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -139,8 +138,8 @@ impl Connection {
             let date_us = self.dates.date_request();
             let (head, body) = request.into_parts();
             // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
-            // most connections are idle or streaming.
-            FutureExt::boxed(async move {
+            // most connections are idle or streaming. Allocating first saves a copy of the whole future.
+            let future = Box::write(Box::new_uninit(), async move {
                 if let Some(fetch) = fetch_missing_jwt_key(&self.app, &head.headers) {
                     fetch.await;
                 }
@@ -153,7 +152,8 @@ impl Connection {
                     response.headers_mut().insert(CONNECTION, CONNECTION_CLOSE);
                 }
                 Ok::<_, Infallible>(response.map(SplitBody::new))
-            })
+            });
+            BoxFuture::from(future as Box<dyn Future<Output = _> + Send>)
         });
         let config = self.app.connection_config();
         let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity), Arc::clone(&self.dates));

@@ -86,6 +86,7 @@ impl Segment {
 
 /// Appends the frames of `blocks`, which must be consecutive, to `buffer`.
 pub(super) fn encode_frames(shard: ShardId, mut blocks: &[Arc<EventBlock>], buffer: &mut Vec<u8>) {
+    buffer.reserve(blocks.iter().map(|block| FRAME_HEADER_BYTES + block.bytes.len()).sum());
     while let Some(first) = blocks.first() {
         let (merged, rest) = blocks.split_at(count_fitting_blocks(blocks, MERGED_FRAME_BYTES_MAX));
         let start = buffer.len();

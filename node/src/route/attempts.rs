@@ -38,7 +38,8 @@ impl ShardRouter {
         let Some(secret) = only_product(&attempt).and_then(|it| short_path.secret_if_refused(it, now)) else {
             return self.send_attempt(attempt, options, (arrived_at, now));
         };
-        let attempts: HashedAttempts = Arc::new([with_hash(attempt, secret)]);
+        let scope_hash = attempt.key.scope_hash(&secret.0, &attempt.command);
+        let attempts: HashedAttempts = Arc::new([(attempt, scope_hash)]);
         let refusals = short_path.refuse(Arc::clone(&attempts), now, options.deadline);
         Box::pin(async move {
             let (attempt, _) = &attempts[0];
@@ -151,6 +152,7 @@ fn find_candidates(
     (is_candidate, shard_secret)
 }
 
+#[inline(always)]
 fn with_hash(attempt: KeyedAttempt, secret: ShardSecret) -> (KeyedAttempt, [u8; 16]) {
     let scope_hash = attempt.key.scope_hash(&secret.0, &attempt.command);
     (attempt, scope_hash)

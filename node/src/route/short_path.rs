@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use engine::{KeyedAttempt, ProductId, ProductStatus};
-use futures_util::FutureExt;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -65,7 +64,7 @@ impl ShortPath {
             // The task outlives the sender.
             drop(self.queue.send(Candidates { attempts, queued_at_us: now.since_boot_us, deadline, reply }));
         }
-        refusals.map(Result::unwrap_or_default)
+        async { refusals.await.unwrap_or_default() }
     }
 }
 

@@ -40,13 +40,11 @@ impl PendingClaims {
     }
 
     pub(super) fn acquire(&mut self, claim: &UncommittedStockClaim) {
-        for (key, units) in limit_keys(claim) {
-            *self.claimed_units.entry(key).or_default() += u64::from(units);
-        }
+        for_each_limit(claim, |key, units| *self.claimed_units.entry(key).or_default() += u64::from(units));
     }
 
     pub(super) fn release(&mut self, claim: &UncommittedStockClaim) {
-        for (key, units) in limit_keys(claim) {
+        for_each_limit(claim, |key, units| {
             let Entry::Occupied(mut entry) = self.claimed_units.entry(key) else {
                 panic!("claim released without being acquired");
             };
@@ -54,11 +52,18 @@ impl PendingClaims {
             if *entry.get() == 0 {
                 entry.remove();
             }
-        }
+        });
     }
 }
 
-fn limit_keys(claim: &UncommittedStockClaim) -> impl Iterator<Item = (u64, u32)> {
-    let keys = [claim.product_hash, claim.product_buyer_hash].into_iter().chain(claim.group_buyer_hash);
-    keys.map(|key| (key, claim.units)).chain(claim.more.iter().map(|claim| (claim.hash, claim.units)))
+/// Not an iterator, because a chain costs more than the lookups.
+fn for_each_limit(claim: &UncommittedStockClaim, mut visit: impl FnMut(u64, u32)) {
+    visit(claim.product_hash, claim.units);
+    visit(claim.product_buyer_hash, claim.units);
+    if let Some(hash) = claim.group_buyer_hash {
+        visit(hash, claim.units);
+    }
+    for more in &claim.more {
+        visit(more.hash, more.units);
+    }
 }

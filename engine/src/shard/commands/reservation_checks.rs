@@ -21,6 +21,7 @@ pub(in crate::shard) struct BuyerLookup {
 }
 
 /// Looks up the request's buyer. `hash` is the keyed hash of the buyer's id, if already computed.
+#[inline(always)]
 pub(in crate::shard) fn find_buyer(
     shard: &Shard,
     hash_key: &[u8; 16],
@@ -38,6 +39,7 @@ pub(in crate::shard) fn find_buyer(
 
 /// Validates the request and looks up its product. A refusal from this function takes precedence over one
 /// from [`check_reservable`].
+#[inline(always)]
 pub(in crate::shard) fn find_product(
     shard: &Shard,
     hash_key: &[u8; 16],
@@ -72,6 +74,7 @@ pub(in crate::shard) fn find_product(
 
 /// Runs the checks that come after [`find_product`]: address, total, admission by a queue or draw, sale status, buyer
 /// limits, stock and conflicts.
+#[inline(always)]
 pub(in crate::shard) fn check_reservable(
     shard: &Shard,
     attempt: &ReservationAttempt<'_>,
@@ -100,7 +103,7 @@ pub(in crate::shard) fn check_reservable(
 
 /// Checks the address and the expected total of units that cost `subtotal`. Returns whether the group's rates
 /// give them charges.
-#[inline]
+#[inline(always)]
 pub(super) fn check_total(
     shard: &Shard,
     attempt: &ReservationAttempt<'_>,
@@ -122,7 +125,7 @@ pub(super) fn check_total(
 
 /// Checks that an admitted buyer can take `quantity` more units of the product now. Returns the buyer's allowances
 /// (units left under the purchase limits) for the product and for its product group.
-#[inline]
+#[inline(always)]
 pub(super) fn check_can_take_units(
     shard: &Shard,
     product: StorageSlot,
@@ -136,7 +139,7 @@ pub(super) fn check_can_take_units(
 }
 
 /// Returns the room in a product's stock and quotas, without the units that are owed to a waitlist.
-#[inline]
+#[inline(always)]
 pub(super) fn free_room(shard: &Shard, slot: StorageSlot) -> QuotaRoom {
     let product = shard.products.at(slot);
     let room = product.room();
@@ -147,7 +150,7 @@ pub(super) fn free_room(shard: &Shard, slot: StorageSlot) -> QuotaRoom {
     }
 }
 
-#[inline]
+#[inline(always)]
 pub(in crate::shard) fn check_room(
     QuotaRoom { available, unsold }: QuotaRoom,
     quantity: u32,
@@ -159,7 +162,7 @@ pub(in crate::shard) fn check_room(
 }
 
 /// Checks the buyer's limits for the product and for its group, and returns both allowances.
-#[inline]
+#[inline(always)]
 pub(in crate::shard) fn check_limits(
     shard: &Shard,
     product: StorageSlot,
@@ -177,7 +180,7 @@ pub(super) fn check_expected_amount(expected: u64, amount: u64) -> Result<(), Re
     if expected == amount { Ok(()) } else { Err(Refusal::AmountMismatch { amount }) }
 }
 
-#[inline]
+#[inline(always)]
 pub(in crate::shard) fn check_sale_open(shard: &Shard, product: StorageSlot) -> Result<(), Refusal> {
     let product = shard.products.at(product);
     let terms = &product.terms;
@@ -194,6 +197,7 @@ pub(in crate::shard) fn check_sale_open(shard: &Shard, product: StorageSlot) -> 
 }
 
 /// Returns how many more units of the product the buyer may reserve, or refuses if the request exceeds that.
+#[inline(always)]
 pub(super) fn check_product_allowance(
     shard: &Shard,
     quantity: u32,
@@ -207,6 +211,17 @@ pub(super) fn check_product_allowance(
     if allowance >= u64::from(quantity) {
         return Ok(allowance);
     }
+    Err(product_limit_refusal(shard, product, buyer, limit))
+}
+
+#[cold]
+fn product_limit_refusal(
+    shard: &Shard,
+    product: StorageSlot,
+    buyer: Option<StorageSlot>,
+    limit: u32,
+) -> Refusal {
+    let usage_key = shard.purchase_limit_key(product);
     let id = &shard.products.at(product).id;
     let has_line =
         |&hold: &_| shard.reservations.at(hold).annotations.more_lines().iter().any(|it| it.product == *id);
@@ -220,15 +235,16 @@ pub(super) fn check_product_allowance(
             .live_reservations_of_product(buyer, usage_key)
             .chain(carts.into_iter().flatten().filter(has_line))
     });
-    Err(Refusal::LimitReached {
+    Refusal::LimitReached {
         limit,
         is_group_limit: false,
         live_reservations: hold_ids_for_refusal(shard, holds),
-    })
+    }
 }
 
 /// Like [`check_product_allowance`], but for the product group's limit. Returns `None` if there is no such
 /// limit.
+#[inline(always)]
 pub(super) fn check_group_allowance(
     shard: &Shard,
     quantity: u32,
@@ -250,6 +266,7 @@ pub(super) fn check_group_allowance(
     })
 }
 
+#[cold]
 fn hold_ids_for_refusal(shard: &Shard, holds: impl Iterator<Item = StorageSlot>) -> Vec<ReservationId> {
     holds.take(LISTED_HOLDS_MAX).map(|slot| shard.reservations.at(slot).id).collect()
 }
@@ -257,6 +274,7 @@ fn hold_ids_for_refusal(shard: &Shard, holds: impl Iterator<Item = StorageSlot>)
 /// Checks that the request's reservation id and order id are unused. If the request asks for an immediate
 /// order, also checks that the product needs no payment, or that the payment provider can charge a payment
 /// method given in the request.
+#[inline(always)]
 pub(super) fn check_conflicts(
     shard: &Shard,
     attempt: &ReservationAttempt<'_>,
