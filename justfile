@@ -33,7 +33,7 @@ up *args:
 
 # Runs seeded fault simulations: `just simulate --seeds 1000`.
 simulate *args:
-    cargo run --release -p simulation -- run {{args}}
+    CARGO_PROFILE_RELEASE_LTO=off cargo run --release -p simulation -- run {{args}}
 
 # Compares the server with its baselines: `just compare table`, `just compare batch --quick`.
 compare *args:
