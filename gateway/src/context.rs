@@ -33,7 +33,7 @@ use crate::sale_page::SalePageState;
 use crate::server::request_date_us;
 use crate::stream_ticket::{StreamTicketKeys, StreamUrlSigner};
 use crate::streams::StreamHub;
-use crate::{operator_change, time};
+use crate::{lazy_timer, operator_change, time};
 
 /// Extra time that a backend call gets after its deadline. Backends enforce deadlines themselves; this
 /// catches one that hangs.
@@ -251,7 +251,7 @@ impl HandlerContext {
         deadline: Instant,
         result: BoxFuture<'_, Result<CommandResult, SubmitError>>,
     ) -> Result<CommandOutput, Problem> {
-        let result = tokio::time::timeout_at((deadline + DEADLINE_GRACE).into(), result).await;
+        let result = lazy_timer::timeout_at((deadline + DEADLINE_GRACE).into(), result).await;
         let output = self.to_output(shard, result.unwrap_or(Err(SubmitError::OutcomeUnknown)))?;
         self.load_stream_url_key(shard_of_response(&output.response, shard)).await;
         Ok(output)

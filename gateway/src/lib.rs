@@ -28,6 +28,7 @@ mod identity;
 mod ids;
 mod json;
 mod lanes;
+mod lazy_timer;
 mod limits;
 mod list_query;
 mod metrics;

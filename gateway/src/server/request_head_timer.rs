@@ -11,7 +11,7 @@ use std::os::fd::BorrowedFd;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use hyper::rt::{Sleep, Timer};
@@ -20,10 +20,10 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::arrival::RequestDates;
 use super::eviction::ConnectionActivity;
 use super::socket;
+use crate::lazy_timer::LazyTimer;
 use crate::server::ConnectionConfig;
 
-/// The timer of one connection. Clones share one tokio timer, because moving its deadline is cheaper than
-/// registering a new timer for each request.
+/// The timer of one connection. Clones share it.
 #[derive(Clone)]
 pub(super) struct RequestHeadTimer(Arc<TimerState>);
 
@@ -39,27 +39,7 @@ struct TimerState {
 
 struct PhaseDeadline {
     phase: ConnectionPhase,
-    at: tokio::time::Instant,
-    /// It may end before `at`, so that a request need not move it.
-    sleep: Pin<Box<tokio::time::Sleep>>,
-}
-
-impl PhaseDeadline {
-    fn set(&mut self, at: tokio::time::Instant) {
-        self.at = at;
-        if at < self.sleep.deadline() {
-            self.sleep.as_mut().reset(at);
-        }
-    }
-
-    fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        ready!(self.sleep.as_mut().poll(context));
-        if self.at <= self.sleep.deadline() {
-            return Poll::Ready(());
-        }
-        self.sleep.as_mut().reset(self.at);
-        self.sleep.as_mut().poll(context)
-    }
+    timer: LazyTimer,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,8 +59,8 @@ impl RequestHeadTimer {
         dates: Arc<RequestDates>,
     ) -> RequestHeadTimer {
         let ConnectionConfig { header_read_timeout, idle_timeout, .. } = *config;
-        let sleep = Box::pin(tokio::time::sleep(header_read_timeout));
-        let deadline = Mutex::new(PhaseDeadline { phase: ConnectionPhase::New, at: sleep.deadline(), sleep });
+        let timer = LazyTimer::new(tokio::time::Instant::now() + header_read_timeout);
+        let deadline = Mutex::new(PhaseDeadline { phase: ConnectionPhase::New, timer });
         let has_received_bytes = AtomicBool::new(false);
         RequestHeadTimer(Arc::new(TimerState {
             header_read_timeout,
@@ -112,7 +92,7 @@ impl RequestHeadTimer {
             deadline.phase = ConnectionPhase::ReadingHead;
         } else {
             deadline.phase = ConnectionPhase::Idle;
-            deadline.set(idle_deadline);
+            deadline.timer.set(idle_deadline);
             self.0.has_received_bytes.store(false, Ordering::Relaxed);
             self.0.dates.record_http1_idle();
         }
@@ -155,9 +135,9 @@ impl Future for RequestHeadTimer {
         let mut deadline = self.lock_deadline();
         if deadline.phase == ConnectionPhase::Idle && self.0.has_received_bytes.load(Ordering::Relaxed) {
             deadline.phase = ConnectionPhase::ReadingHead;
-            deadline.set(tokio::time::Instant::now() + self.0.header_read_timeout);
+            deadline.timer.set(tokio::time::Instant::now() + self.0.header_read_timeout);
         }
-        deadline.poll(context)
+        deadline.timer.poll(context)
     }
 }
 
