@@ -154,6 +154,7 @@ async fn stale_pre_vote_is_denied_without_election() {
     cluster.write(&payload("one")).await;
     let leader = cluster.wait_for_leader().await;
     let stale_node = (1..=3).find(|&node| node != leader).unwrap();
+    cluster.wait_until_applied(stale_node, &[payload("one")]).await;
     let persistent_state = cluster.stop_node(stale_node).await;
     cluster.write(&payload("two")).await;
     let term = cluster.nodes[&leader].raft.metrics().borrow_watched().current_term;
