@@ -73,6 +73,14 @@ impl Shop {
         wait_until(&format!("{count} confirmations are {outcome}"), TIMEOUT, has_count).await;
     }
 
+    async fn wait_for_empty_journal(&self) {
+        // The journal is also empty before its first write, so wait for the acknowledgement first.
+        for metric in ["flashsale_sink_lag_events", "flashsale_journal_bytes"] {
+            let is_zero = async || self.cluster.api.metric_sum(1, metric, "").await == Some(0);
+            wait_until(&format!("{metric} is 0"), TIMEOUT, is_zero).await;
+        }
+    }
+
     /// A restart makes every mail that was set aside due.
     async fn restart(&mut self) {
         self.cluster.kill(&[1]);
@@ -93,8 +101,7 @@ async fn refused_mail_is_set_aside_and_outlasts_its_event() {
     }
     shop.smtp.wait_until("the later mails leave", |state| state.mails_to("later").len() == 20).await;
     shop.wait_for_count("rejected", 1).await;
-    let is_empty = async || shop.cluster.api.metric_sum(1, "flashsale_journal_bytes", "").await == Some(0);
-    wait_until("the journal has dropped the events", TIMEOUT, is_empty).await;
+    shop.wait_for_empty_journal().await;
 
     shop.smtp.set_faults(&[]);
     shop.restart().await;
@@ -147,9 +154,8 @@ async fn slow_reply_to_a_retry_holds_up_no_other_retry() {
     for email in ["slow1@example.org", "slow2@example.org", "ann@example.org"] {
         shop.order(email).await;
     }
-    let is_empty = async || shop.cluster.api.metric_sum(1, "flashsale_journal_bytes", "").await == Some(0);
     shop.smtp.wait_for_mail("ann@", CONFIRMATION).await;
-    wait_until("the refused mails are set aside", TIMEOUT, is_empty).await;
+    shop.wait_for_empty_journal().await;
     shop.smtp.set_faults(&[("slow", Fault::SlowReply)]);
     shop.restart().await;
     shop.smtp
