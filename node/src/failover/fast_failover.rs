@@ -172,7 +172,7 @@ fn remaining_grace_period(
 }
 
 /// Releases the dead leader's lease, then takes turns with the other followers to start elections, until a
-/// leader is elected or the normal election timeout expires.
+/// leader is elected or a normal election is due.
 async fn fail_over(
     replica: &Replica,
     contact: LeaderContact,
@@ -197,10 +197,12 @@ async fn fail_over(
     let stagger = |count| CANDIDATE_STAGGER * u32::try_from(count).unwrap_or(u32::MAX);
     let mut ticks =
         interval_at(Instant::now() + FIRST_CANDIDATE_DELAY + stagger(rank), stagger(candidates.len()));
+    // Detecting a silence takes most of the election timeout, and each candidate needs a turn.
+    let time_left = election_timeout.saturating_sub(contact.received_at.elapsed());
+    let give_up_at = Instant::now() + time_left.max(FIRST_CANDIDATE_DELAY + stagger(candidates.len()));
     loop {
         ticks.tick().await;
-        let is_over =
-            contact.received_at.elapsed() >= election_timeout || last_contact(raft).await? != Some(contact);
+        let is_over = Instant::now() >= give_up_at || last_contact(raft).await? != Some(contact);
         if is_over || !may_elect() {
             return Ok(());
         }
