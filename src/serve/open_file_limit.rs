@@ -16,6 +16,12 @@ pub(super) fn connection_limit(requested: usize, expected: usize) -> usize {
             "only {allowed} clients can connect, not the {requested} that `limits.connections` allows, because the \
              open file limit is {open_file_limit}; raise it with `ulimit -n` or the service's `LimitNOFILE=`"
         );
+    } else if allowed < requested {
+        tracing::info!(
+            connections = allowed,
+            open_file_limit,
+            "the open file limit caps `limits.connections`"
+        );
     }
     allowed
 }

@@ -4,6 +4,7 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::header::DATE;
@@ -32,6 +33,8 @@ const STREAM_WINDOW_BYTES: u32 = 64 * 1024;
 const CONNECTION_WINDOW_BYTES: u32 = CONCURRENT_STREAMS_MAX * STREAM_WINDOW_BYTES;
 /// Maximum buffered bytes per response.
 const SEND_BUFFER_BYTES: usize = 64 * 1024;
+/// Longer than the time between two polls of a sale page.
+const PING_INTERVAL_MAX: Duration = Duration::from_secs(75);
 
 /// Returns a connection builder that runs requests on `executor`.
 pub(super) fn connection_builder(
@@ -46,8 +49,8 @@ pub(super) fn connection_builder(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_send_buf_size(SEND_BUFFER_BYTES)
-        // Pings detect a dead client even while requests are in flight. One that polls is never quiet for this long.
-        .keep_alive_interval(config.idle_timeout);
+        // Pings detect a dead client even while requests are in flight.
+        .keep_alive_interval(config.idle_timeout.min(PING_INTERVAL_MAX));
     builder
 }
 
