@@ -80,13 +80,18 @@ async fn order_gift(client: &SimClient, gift: &SimProduct) {
     }
 }
 
-/// Panics if an acknowledged revocation is not listed.
+/// Checks that an acknowledged revocation is listed.
 async fn revoke_token(client: &SimClient, shard: ShardId) {
     let token = u128::from(client.rng.next_u64()).to_le_bytes();
     if submit_recorded(client, shard, Command::Revoke(token, None)).await.is_some()
         && let Some(ShardResponse::Revocations(revoked)) = read(client, shard, Query::Revocations).await
+        && !revoked.iter().any(|it| it.credential == token)
     {
-        assert!(revoked.iter().any(|it| it.credential == token), "a revoked token is not listed");
+        client
+            .env
+            .checker
+            .borrow_mut()
+            .report_violation("linearizability (I9): a revoked token is not listed".to_owned());
     }
 }
 
