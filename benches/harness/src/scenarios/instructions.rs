@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, ExitCode};
 
 use clap::{Args, ValueEnum};
 use cluster::Product;
@@ -30,7 +30,7 @@ pub(crate) struct Options {
     #[arg(value_enum, default_values_t = [Case::Refusal, Case::BatchedRefusal, Case::Hold, Case::BatchedHold])]
     cases: Vec<Case>,
     #[command(flatten)]
-    pub(crate) run: RunOptions,
+    run: RunOptions,
     /// Attempts in a round. A round of fixed length would let the machine's speed decide how far the state grows.
     #[arg(long, default_value_t = 10_000, default_value_if("quick", "true", "200"))]
     attempts: u64,
@@ -40,6 +40,9 @@ pub(crate) struct Options {
     /// Keep the profile of each case's last round in this directory, for callgrind_annotate.
     #[arg(long, value_name = "DIR")]
     profiles: Option<PathBuf>,
+    /// Fail if a count exceeds its budget. Give one for each case, in the same order.
+    #[arg(long, value_delimiter = ',')]
+    budgets: Vec<u32>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -78,7 +81,12 @@ impl Case {
     }
 }
 
-pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
+pub(crate) fn run(options: &Options, binary: &Path) -> ExitCode {
+    if !options.budgets.is_empty() && options.budgets.len() != options.cases.len() {
+        eprintln!("compare: --budgets needs {} numbers, one for each case", options.cases.len());
+        return ExitCode::FAILURE;
+    }
+    let mut exit_code = ExitCode::SUCCESS;
     let counts = count_cases(options, "flashsale", binary);
     let other_counts = options.against.as_ref().map(|other| count_cases(options, "against", other));
     let mut report = ScenarioReport {
@@ -100,9 +108,14 @@ pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
             let figures = format!("{median} ÷ {other} instructions");
             report.ratio_rows.push(RatioRow { measurement: name, figures, ratio });
         }
+        if let Some(&budget) = options.budgets.get(index).filter(|&&budget| figures[1] > f64::from(budget)) {
+            report.text += &format!(", over its budget of {}", format_thousands(budget.into()));
+            exit_code = ExitCode::FAILURE;
+        }
         report.text += "\n";
     }
-    report
+    report.print(&options.run);
+    exit_code
 }
 
 /// Returns the instructions per attempt in each round of each case.

@@ -95,7 +95,7 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
         Scenario::Carts(options) => carts::run(options, binary).print(&options.common.http.run),
         Scenario::Builds(options) => builds::run(options, binary).print(&options.common.http.run),
-        Scenario::Instructions(options) => instructions::run(options, binary).print(&options.run),
+        Scenario::Instructions(options) => return instructions::run(options, binary),
         Scenario::Queue(options) => current_thread_runtime().block_on(fair_access::cpu::run(options, binary)),
         Scenario::Crowd(options) => {
             current_thread_runtime().block_on(fair_access::crowd::run(options, binary))
