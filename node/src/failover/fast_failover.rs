@@ -5,7 +5,8 @@
 //! node) and start elections in priority order. A host that is down or partitioned does not refuse
 //! connections. It counts as gone once a quorum finds it [silent](super::silence).
 //!
-//! The first case needs both signals, because either alone can mislead: a firewall may refuse connections to a
+//! An exit needs the refusal and the missed heartbeats, because either alone can mislead: a
+//! firewall may refuse connections to a
 //! running leader, and a busy leader may send heartbeats late. A mistake does little harm. If only a minority
 //! of followers is mistaken, their Pre-Vote fails and nothing changes. If a quorum cannot hear the leader,
 //! that leader could not serve requests anyway.
@@ -52,7 +53,10 @@ pub(crate) async fn run_fast_failover(
     draining: CancellationToken,
     stop: CancellationToken,
 ) {
-    let (replicas, peers, silent_leaders, draining) = (&replicas, &peers, &silent_leaders, &draining);
+    let replicas = &replicas;
+    let peers = &peers;
+    let silent_leaders = &silent_leaders;
+    let draining = &draining;
     let monitors = replicas.run_for_each(|replica| async move {
         let may_elect = || !draining.is_cancelled() && replicas.get_serving(replica.shard).is_some();
         let exit = monitor_exit(&replica, peers.watch_refused_dials(), &may_elect);
