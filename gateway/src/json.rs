@@ -59,11 +59,11 @@ pub(crate) fn write_unescaped(json: &mut Vec<u8>, text: &[u8]) {
     json.push(b'"');
 }
 
-/// Serializes `value` into a reused thread-local buffer and returns a copy of exactly the right size.
 pub(crate) fn to_json_bytes(value: &impl Serialize) -> serde_json::Result<Bytes> {
     collect_json(|json| serde_json::to_writer(json, value))
 }
 
+/// Runs `write` on a reused thread-local buffer, and returns a copy of exactly the right size.
 pub(crate) fn collect_json(
     write: impl FnOnce(&mut Vec<u8>) -> serde_json::Result<()>,
 ) -> serde_json::Result<Bytes> {

@@ -305,7 +305,7 @@ fn deserialize_attempt(json: &str, body_bytes_max: usize) -> Option<(BatchItem<'
 }
 
 /// Like [`deserialize_attempt`] at a fraction of its cost, for an attempt with only the required fields and without
-/// escapes.
+/// escapes, spaces or `!` in its strings.
 #[inline]
 fn scan_plain_attempt(json: &str) -> Option<(PlainAttempt<'_>, usize)> {
     let mut product = None;
