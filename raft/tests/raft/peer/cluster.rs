@@ -48,6 +48,13 @@ impl Cluster {
         let members: BTreeMap<NodeId, BasicNode> =
             cluster.addresses.iter().map(|(&id, address)| (id, BasicNode::new(address))).collect();
         cluster.nodes[&1].raft.initialize(members).await.unwrap();
+        // A node can follow a leader before it has the first entry. Without that entry it would never stand for election.
+        for node in cluster.nodes.values() {
+            wait_until("the node knows the voters", async || {
+                node.raft.metrics().borrow_watched().last_applied.is_some()
+            })
+            .await;
+        }
         cluster
     }
 
