@@ -7,7 +7,7 @@ use bincode::{Decode, Encode};
 use siphasher::sip128::SipHasher24;
 use smol_str::SmolStr;
 
-use super::command::Command;
+use super::command::{Command, Reserve};
 use super::decode;
 use super::id::{OrderId, ReservationId};
 
@@ -54,7 +54,7 @@ pub trait KeyScope: Clone {
 
 impl KeyScope for ScopedIdempotencyKey {
     fn scope_hash(&self, hash_key: &[u8; 16], _: &Command) -> [u8; 16] {
-        hash_scope(hash_key, &self.principal, [&self.route], &self.key)
+        hash_scope(hash_key, &self.principal, [&self.route, "", ""], &self.key)
     }
 }
 
@@ -73,22 +73,38 @@ impl KeyScope for AttemptKey {
     }
 }
 
-fn hash_scope<const N: usize>(hash_key: &[u8; 16], principal: &str, route: [&str; N], key: &str) -> [u8; 16] {
-    // Concatenate the parts before hashing, because the hasher is slow on short writes.
-    let mut bytes = Vec::with_capacity(256);
-    push_with_length(&mut bytes, [principal]);
-    push_with_length(&mut bytes, route);
-    push_with_length(&mut bytes, [key]);
-    keyed_hash(hash_key, &bytes)
+#[inline(always)]
+fn hash_scope(hash_key: &[u8; 16], principal: &str, route: [&str; 3], key: &str) -> [u8; 16] {
+    let length = |length: usize| (length as u64).to_le_bytes();
+    let [start, middle, end] = route.map(str::as_bytes);
+    hash_pieces(
+        hash_key,
+        [
+            &length(principal.len()),
+            principal.as_bytes(),
+            &length(start.len() + middle.len() + end.len()),
+            start,
+            middle,
+            end,
+            &length(key.len()),
+            key.as_bytes(),
+        ],
+    )
 }
 
-#[inline]
-fn push_with_length<const N: usize>(bytes: &mut Vec<u8>, pieces: [&str; N]) {
-    let length: usize = pieces.iter().map(|piece| piece.len()).sum();
-    bytes.extend_from_slice(&(length as u64).to_le_bytes());
-    for piece in pieces {
-        bytes.extend_from_slice(piece.as_bytes());
+/// Concatenates the pieces first, because the hasher is slow on short writes.
+#[inline(always)]
+fn hash_pieces<const N: usize>(hash_key: &[u8; 16], pieces: [&[u8]; N]) -> [u8; 16] {
+    let mut buffer = [0; 192];
+    let mut length = 0;
+    for piece in &pieces {
+        let Some(target) = buffer.get_mut(length..length + piece.len()) else {
+            return keyed_hash(hash_key, &Vec::from(pieces).concat());
+        };
+        target.copy_from_slice(piece);
+        length += piece.len();
     }
+    keyed_hash(hash_key, &buffer[..length])
 }
 
 /// The hashes of a [`ScopedIdempotencyKey`] and of the request sent with it. They use 128-bit SipHash-2-4
@@ -125,16 +141,48 @@ impl IdempotencyFingerprint {
 }
 
 fn hash_request(hash_key: &[u8; 16], command: &Command) -> [u8; 16] {
+    hash_plain_hold(hash_key, command).unwrap_or_else(|| hash_any_request(hash_key, command))
+}
+
+fn hash_any_request(hash_key: &[u8; 16], command: &Command) -> [u8; 16] {
     let mut bytes = Vec::with_capacity(256);
-    if matches!(command, Command::Reserve(reserve) if reserve.extras.is_none()) {
-        // Only the ids after the tag need blanking, which is cheaper in the bytes than in a copy of the command.
-        crate::codec::encode_into(command, &mut bytes);
-        bytes[1..=size_of::<(ReservationId, OrderId)>()].fill(0);
-        debug_assert_eq!(bytes, crate::codec::encode(&command.normalized_for_fingerprint())[1..]);
-    } else {
-        crate::codec::encode_into(&command.normalized_for_fingerprint(), &mut bytes);
-    }
+    crate::codec::encode_into(&command.normalized_for_fingerprint(), &mut bytes);
     keyed_hash(hash_key, &bytes)
+}
+
+/// Like [`hash_any_request`], without a copy of the command and an encoder. Returns `None` if the command has an
+/// optional field, or a number that takes more than one byte.
+fn hash_plain_hold(hash_key: &[u8; 16], command: &Command) -> Option<[u8; 16]> {
+    const RESERVE_TAG: u8 = 7;
+    const NO_REFERENCE: u8 = 0;
+    let Command::Reserve(reserve) = command else { return None };
+    let Reserve {
+        reservation: _,
+        order: _,
+        product,
+        buyer,
+        quantity,
+        metadata,
+        reference,
+        extras,
+        order_immediately,
+    } = reserve;
+    if !metadata.is_empty() || reference.is_some() || extras.is_some() {
+        return None;
+    }
+    let byte = |number: usize| u8::try_from(number).ok().filter(|&byte| byte < decode::U16_TAG);
+    Some(hash_pieces(
+        hash_key,
+        [
+            &[RESERVE_TAG],
+            &[0; size_of::<(ReservationId, OrderId)>()],
+            &[byte(product.len())?],
+            product.as_bytes(),
+            &[byte(buyer.len())?],
+            buyer.as_bytes(),
+            &[byte(*quantity as usize)?, NO_REFERENCE, u8::from(*order_immediately)],
+        ],
+    ))
 }
 
 pub(crate) fn keyed_hash(hash_key: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
@@ -144,7 +192,7 @@ pub(crate) fn keyed_hash(hash_key: &[u8; 16], bytes: &[u8]) -> [u8; 16] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::command::{Pay, Purchase, Reserve};
+    use crate::types::command::{Pay, Purchase};
     use crate::types::id::ShardId;
     use crate::types::saga::PaymentParams;
 
@@ -209,6 +257,18 @@ mod tests {
             IdempotencyFingerprint::new(&[7; 16], &scoped_key("k"), &reserve_command(1, 1));
         let hashes = [scope_hash, request_hash].map(|hash| format!("{:032x}", u128::from_be_bytes(hash)));
         assert_eq!(hashes, ["cb1b690b4aeefbeb2d6e4f598b45ebed", "f236cf14b40950d5e49e011579b105a9"]);
+    }
+
+    #[test]
+    fn request_hash_is_that_of_the_encoding_at_every_length() {
+        for length in 1..=255 {
+            for (quantity, order_immediately) in [(1, false), (250, true), (251, false)] {
+                let Command::Reserve(hold) = reserve_command(1, quantity) else { panic!("not a hold") };
+                let buyer = "b".repeat(length).parse().expect("valid id");
+                let command = Command::Reserve(Reserve { buyer, order_immediately, ..hold });
+                assert_eq!(hash_request(&[7; 16], &command), hash_any_request(&[7; 16], &command));
+            }
+        }
     }
 
     #[test]
