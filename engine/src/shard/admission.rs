@@ -20,6 +20,7 @@ impl Shard {
     /// Returns the result recorded for an idempotency key, or [`Refusal::KeyReused`] if the key was used for
     /// a different request. The leader may return `KeyReused` without proposing the command. Applying the
     /// command might give another refusal first, such as an invalid field, but either answer is correct.
+    #[inline(always)]
     pub fn lookup_idempotency_key(
         &self,
         key: &IdempotencyFingerprint,

@@ -216,10 +216,13 @@ impl<'a> ApplyContext<'a> {
         if buyer_slot != NO_SLOT && self.check_buyer_idempotency_key_limit(Some(buyer_slot)).is_err() {
             return;
         }
-        if let IdempotencyTarget::Reservation(slot) = target {
+        let kind = result_kind(success);
+        // A new hold is live, so it has no retention yet.
+        if let IdempotencyTarget::Reservation(slot) = target
+            && kind != ResultKind::Reserved
+        {
             self.extend_retention(slot);
         }
-        let kind = result_kind(success);
         let subject = if kind == ResultKind::StoredInFull {
             self.shard.idempotency.store_result(success.clone())
         } else {

@@ -74,7 +74,7 @@ impl ApplyContext<'_> {
     ///
     /// Normally this is `compact_result`, and a retry rebuilds the response from the hold's original values.
     /// Those values are outdated if the hold was edited, so in that case the complete current view is stored.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn result_for_hold_retries(
         &self,
         slot: StorageSlot,

@@ -18,6 +18,7 @@ use crate::types::{AccountName, ReservationId, UnixMillis};
 
 impl Shard {
     /// Returns the key under which a buyer's units of `product` are counted against the per-buyer limits.
+    #[inline(always)]
     pub(crate) fn purchase_limit_key(&self, product: StorageSlot) -> UsageKey {
         UsageKey { group: self.products.at(product).group_number, product }
     }
@@ -269,6 +270,7 @@ impl Shard {
         record.digest(result_object_digest, owner_hash)
     }
 
+    #[inline(always)]
     fn reservation_digest(&self, reservation: &Reservation) -> u64 {
         let product_hash = self.products.at(reservation.product_slot).id_hash;
         reservation.digest(product_hash, self.buyers.hash(reservation.buyer_slot))

@@ -88,7 +88,7 @@ impl Shard {
     }
 
     /// Returns the charges for units that cost `subtotal`, or `None` if the product's group has no rates.
-    #[inline]
+    #[inline(always)]
     pub(super) fn quote(
         &self,
         product: StorageSlot,

@@ -113,6 +113,17 @@ impl<T> PageDirectory<T> {
     }
 }
 
+/// Like [`Arc::make_mut`], whose stack frame has room for a copy even if it makes none.
+#[inline(always)]
+fn make_mut<T: Clone>(shared: &mut Arc<T>) -> &mut T {
+    #[cold]
+    #[inline(never)]
+    fn copy<T: Clone>(shared: &mut Arc<T>) -> &mut T {
+        Arc::make_mut(shared)
+    }
+    if shared.is_unique() { Arc::get_mut(shared).expect("it is unique") } else { copy(shared) }
+}
+
 fn is_shared<T>([old, new]: [Option<&Arc<T>>; 2]) -> bool {
     match (old, new) {
         (Some(old), Some(new)) => Arc::ptr_eq(old, new),
@@ -124,8 +135,8 @@ impl<T: Clone> PageDirectory<T> {
     /// Returns a page for writing. Copies the page and its group's pointers if a snapshot shares them.
     pub(crate) fn get_mut(&mut self, page_number: usize) -> Option<&mut Page<T>> {
         let index = page_number + self.head_offset;
-        let group = Arc::make_mut(self.groups.get_mut(index / PAGES_PER_GROUP)?);
-        group.pages[index % PAGES_PER_GROUP].as_mut().map(Arc::make_mut)
+        let group = make_mut(self.groups.get_mut(index / PAGES_PER_GROUP)?);
+        group.pages[index % PAGES_PER_GROUP].as_mut().map(make_mut)
     }
 }
 

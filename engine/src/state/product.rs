@@ -242,6 +242,7 @@ impl Products {
         self.by_id.get(id).copied()
     }
 
+    #[inline(always)]
     pub(crate) fn at(&self, slot: StorageSlot) -> &Product {
         self.records.at(slot)
     }

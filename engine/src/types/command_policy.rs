@@ -63,7 +63,14 @@ impl<'a> PaymentStart<'a> {
 impl Command {
     /// Returns the state machine version that this command requires. The command must not be proposed or sent
     /// to another node until that version is active.
+    #[inline(always)]
     pub fn required_state_machine_version(&self) -> u16 {
+        // Every attempt asks several times, and the match costs more than the answer.
+        let Command::Reserve(reserve) = self else { return self.required_version_of_any_command() };
+        reserve.required_state_machine_version()
+    }
+
+    fn required_version_of_any_command(&self) -> u16 {
         match self {
             Command::Reserve(reserve) => reserve.required_state_machine_version(),
             Command::Purchase(purchase) => purchase

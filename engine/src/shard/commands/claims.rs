@@ -93,6 +93,7 @@ fn hash_of(kind: u64, number: u32) -> u64 {
 
 impl UncommittedStockClaim {
     /// `group` is the product group's number, or `None` if the product sets no per-buyer limit for its group.
+    #[inline(always)]
     pub(super) fn new(
         units: u32,
         product: StorageSlot,
