@@ -62,12 +62,18 @@ impl Shard {
     }
 
     /// Like [`Shard::response`], but a new hold or order usually gets only a [`Grant`].
-    pub fn minimal_response(&self, success: &CommandSuccess) -> ShardResponse {
-        self.grant(success).map_or_else(|| self.response(success), ShardResponse::Grant)
+    ///
+    /// Keep `cursor` between the outcomes of a batch. Its holds are mostly stored in a row, which saves their lookups.
+    pub fn minimal_response(&self, success: &CommandSuccess, cursor: &mut u32) -> ShardResponse {
+        self.grant(success, cursor).map_or_else(|| self.response(success), ShardResponse::Grant)
     }
 
-    fn grant(&self, success: &CommandSuccess) -> Option<Grant> {
-        let find = |id| Some(self.reservations.at(self.reservations.find(id)?));
+    fn grant(&self, success: &CommandSuccess, cursor: &mut StorageSlot) -> Option<Grant> {
+        let mut find = |id| {
+            let (slot, reservation) = self.reservations.find_from(*cursor, id)?;
+            *cursor = slot + 1;
+            Some(reservation)
+        };
         match *success {
             CommandSuccess::Reserved(reservation) => {
                 Some(Grant::Hold { reservation, expires_at: find(reservation)?.before_edits().expires_at() })

@@ -153,6 +153,18 @@ impl Reservations {
         self.index.find(hashing::hash_random_bits(id.random_bits()), |slot| self.records.at(slot).id == id)
     }
 
+    /// Like [`Reservations::find`], but tries the slot `guess` before the index.
+    pub(crate) fn find_from(
+        &self,
+        guess: StorageSlot,
+        id: ReservationId,
+    ) -> Option<(StorageSlot, &Reservation)> {
+        match self.records.get(guess) {
+            Some(reservation) if reservation.id == id => Some((guess, reservation)),
+            _ => self.find(id).map(|slot| (slot, self.at(slot))),
+        }
+    }
+
     pub(crate) fn prefetch(&self, ids: impl Iterator<Item = ReservationId>) {
         self.index.prefetch(ids.map(|id| hashing::hash_random_bits(id.random_bits())));
     }

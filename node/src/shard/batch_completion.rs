@@ -30,7 +30,10 @@ impl<R> LeaderState<R> {
         let proposals = &inflight.batch.batch.proposals;
         // Release the units claimed by the batch in a separate pass, so that the CPU can overlap the cache
         // misses.
-        inflight.metas.iter().for_each(|meta| self.release_claim(meta));
+        for meta in &inflight.metas {
+            self.release_claim(meta);
+        }
+        let mut cursor = 0;
         for (index, ((proposal, meta), outcome)) in
             proposals.iter().zip(inflight.metas).zip(outcomes).enumerate()
         {
@@ -77,7 +80,7 @@ impl<R> LeaderState<R> {
             };
             for (position, waiter) in waiters.into_iter().enumerate() {
                 let response = if waiter.is_minimal {
-                    engine.minimal_response(success)
+                    engine.minimal_response(success, &mut cursor)
                 } else {
                     engine.response(success)
                 };

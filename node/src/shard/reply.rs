@@ -99,14 +99,16 @@ impl ReplyTo {
 
 impl Drop for ReplyTo {
     fn drop(&mut self) {
-        self.complete(LeaderReply::Unknown);
+        if self.0.is_some() {
+            self.complete(LeaderReply::Unknown);
+        }
     }
 }
 
 impl BatchReplies {
     fn new(count: usize, on_complete: OnComplete) -> Arc<BatchReplies> {
         let state = BatchState {
-            replies: vec![LeaderReply::Unknown; count],
+            replies: (0..count).map(|_| LeaderReply::Unknown).collect(),
             missing_count: count,
             on_complete: Some(on_complete),
         };
