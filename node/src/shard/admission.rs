@@ -42,7 +42,6 @@ impl<R> LeaderState<R> {
         // deposed without knowing it. Also, that batch may still commit, although this node no longer tracks
         // its idempotency keys.
         self.is_leadership_confirmed = is_leadership_confirmed && !self.is_backing_off;
-        self.queued_commands.reserve(request_count);
         let now = self.now(ctx.clock_reading);
         let mut check = AttemptCheck::new(engine);
         let mut remaining_requests = requests.into_iter();
@@ -51,9 +50,13 @@ impl<R> LeaderState<R> {
                 &remaining_requests.as_slice()[..remaining_requests.len().min(PREFETCH_LOOKUP_COUNT)];
             let commands = window.iter().filter_map(|(request, _)| keyed_command(request));
             let mut buyer_hashes = engine.prefetch(commands).into_iter();
-            for (request, reply_to) in remaining_requests.by_ref().take(PREFETCH_LOOKUP_COUNT) {
-                let buyer_hash = keyed_command(&request).and_then(|_| buyer_hashes.next()?);
-                match self.validate(now, &request) {
+            for _ in 0..window.len() {
+                // A request is large, so it is read in place and moved once.
+                let (request, _) = &remaining_requests.as_slice()[0];
+                let buyer_hash = keyed_command(request).and_then(|_| buyer_hashes.next()?);
+                let validated = self.validate(now, request);
+                let (request, reply_to) = remaining_requests.next().expect("it is in the window");
+                match validated {
                     Ok(now) => self.admit(&mut check, ctx, request, buyer_hash, now, reply_to),
                     Err(reason) => ctx.reply(reply_to, LeaderReply::NotExecuted(reason)),
                 }
@@ -90,38 +93,33 @@ impl<R> LeaderState<R> {
     ) {
         let engine = check.shard();
         let waiter = Waiter { reply_to, deadline: request.not_after, is_minimal: *request.is_minimal };
-        match request.op {
+        let proposal = match request.op {
             ShardOp::Query(query) => {
-                self.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)))
-            }
-            ShardOp::Command(..) if !engine.is_initialized() => {
-                ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
-            }
-            ShardOp::Command(command, key)
-                if command.required_state_machine_version() > engine.state_machine_version() =>
-            {
-                self.refuse(ctx, key.as_ref(), smallvec![waiter], &Refusal::NotReady);
+                return self.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)));
             }
             ShardOp::Command(command, key_fingerprint) => {
-                // A command on a queue, waitlist or draw may change nothing, for example if the buyer has
-                // already joined. Such a command is answered like a query.
-                if let (Command::Access(access_command), None) = (command.unrecorded(), &key_fingerprint)
-                    && let Some(result) = engine.answer_without_log_entry(access_command)
-                {
-                    return self.reply_when_confirmed(ctx, waiter, query_reply(result));
-                }
-                if let Some((waiter, has_payment_slot)) = self.check_duplicates_and_load(
-                    engine,
-                    ctx,
-                    &command,
-                    key_fingerprint.as_ref(),
-                    (now, request.sent_at),
-                    waiter,
-                ) {
-                    let proposal = Proposal { command, key_fingerprint, not_after: waiter.deadline };
-                    self.enqueue_or_park(check, ctx, proposal, buyer_hash, waiter, has_payment_slot);
-                }
+                Proposal { command, key_fingerprint, not_after: waiter.deadline }
             }
+        };
+        let command = &proposal.command;
+        let key = proposal.key_fingerprint.as_ref();
+        if !engine.is_initialized() {
+            return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
+        }
+        if command.required_state_machine_version() > engine.state_machine_version() {
+            return self.refuse(ctx, key, smallvec![waiter], &Refusal::NotReady);
+        }
+        // A command on a queue, waitlist or draw may change nothing, for example if the buyer has already joined.
+        // Such a command is answered like a query.
+        if let (Command::Access(access_command), None) = (command.unrecorded(), key)
+            && let Some(result) = engine.answer_without_log_entry(access_command)
+        {
+            return self.reply_when_confirmed(ctx, waiter, query_reply(result));
+        }
+        if let Some((waiter, has_payment_slot)) =
+            self.check_duplicates_and_load(engine, ctx, command, key, (now, request.sent_at), waiter)
+        {
+            self.enqueue_or_park(check, ctx, proposal, buyer_hash, waiter, has_payment_slot);
         }
     }
 
@@ -151,7 +149,7 @@ impl<R> LeaderState<R> {
         // During a memory shortage, shed only the reservation requests that would succeed. A refused request
         // uses no memory, so it gets its usual refusal.
         let would_succeed = |attempt| engine.check_reservation_attempt(attempt, key.is_some()).is_ok();
-        let is_overloaded = self.queued_commands.len() >= QUEUED_COMMANDS_MAX
+        let is_overloaded = self.queued_commands.proposals().len() >= QUEUED_COMMANDS_MAX
             || (self.parked_requests.is_full() && command.reservation_attempt().is_some())
             || (self.memory_allowance.is_used_up()
                 && (command.reservation_attempt().is_some_and(would_succeed) || is_access_join(command)));
@@ -203,8 +201,8 @@ impl<R> LeaderState<R> {
                 return self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
             }
             let claim = outgoing_claim(engine, &proposal.command);
-            let pending = self.register_waiter(proposal, waiter, has_payment_slot);
-            return self.enqueue(pending, claim);
+            let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
+            return self.enqueue(proposal, ProposalMeta { claim, ..meta });
         };
         let product = &reservation_attempt.reserve.product;
         match check.check(reservation_attempt, proposal.key_fingerprint.is_some(), buyer_hash) {
@@ -219,13 +217,13 @@ impl<R> LeaderState<R> {
                     || !self.parked_requests.has_product(engine.competing_product(product)))
                     && self.stock_claims.allows(&availability) =>
             {
-                let pending = self.register_waiter(proposal, waiter, has_payment_slot);
-                self.enqueue(pending, Some(availability.claim));
+                let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
+                self.enqueue(proposal, ProposalMeta { claim: Some(availability.claim), ..meta });
             }
             Ok(_) | Err(_) => {
                 let product = engine.competing_product(product).clone();
-                let pending = self.register_waiter(proposal, waiter, has_payment_slot);
-                self.parked_requests.park(product, pending);
+                let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
+                self.parked_requests.park(product, PendingProposal { proposal, meta });
             }
         }
     }
@@ -310,10 +308,10 @@ impl<R> LeaderState<R> {
     #[inline(always)]
     fn register_waiter(
         &mut self,
-        proposal: Proposal,
+        proposal: &Proposal,
         waiter: Waiter<R>,
         has_payment_slot: bool,
-    ) -> PendingProposal<R> {
+    ) -> ProposalMeta<R> {
         let mut meta = ProposalMeta {
             waiter: None,
             claim: None,
@@ -330,7 +328,7 @@ impl<R> LeaderState<R> {
             }
             None => meta.waiter = Some(waiter),
         }
-        PendingProposal { proposal, meta }
+        meta
     }
 }
 

@@ -11,7 +11,7 @@ use raft::types::LogId;
 use tracing::warn;
 
 use super::clock::{ClockReading, LogTimeEstimate, NodeClockReport};
-use super::inflight_batches::{PendingProposal, ProposalMeta};
+use super::inflight_batches::ProposalMeta;
 use super::inflight_keys::Waiter;
 use super::leader_clock::LeaderClockEstimate;
 use super::leader_info::LeaderInfo;
@@ -252,22 +252,17 @@ impl<R> ShardCore<R> {
         else {
             return;
         };
-        if !leader.inflight_batches.is_empty() || !leader.queued_commands.is_empty() {
+        if !leader.inflight_batches.is_empty() || !leader.queued_commands.proposals().is_empty() {
             return;
         }
         for init in self.engine.init_commands(self.seeds.shard_secret.0) {
-            leader.enqueue(
-                PendingProposal {
-                    proposal: Proposal::new(init),
-                    meta: ProposalMeta {
-                        waiter: None,
-                        claim: None,
-                        arrived_at_us: reading.since_boot_us,
-                        has_payment_slot: false,
-                    },
-                },
-                None,
-            );
+            let meta = ProposalMeta {
+                waiter: None,
+                claim: None,
+                arrived_at_us: reading.since_boot_us,
+                has_payment_slot: false,
+            };
+            leader.enqueue(Proposal::new(init), meta);
         }
     }
 

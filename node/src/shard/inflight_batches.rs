@@ -1,6 +1,6 @@
 //! Batches that were proposed to Raft and whose outcome is not known yet. Each is identified by a nonce.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use engine::{Proposal, UncommittedStockClaim};
@@ -16,6 +16,39 @@ pub(super) const INFLIGHT_BATCHES_MAX: usize = 4;
 pub(super) struct PendingProposal<R> {
     pub(super) proposal: Proposal,
     pub(super) meta: ProposalMeta<R>,
+}
+
+/// The commands that wait for a batch. They are split as a batch needs them, which saves copies.
+pub(super) struct CommandQueue<R> {
+    proposals: VecDeque<Proposal>,
+    metas: VecDeque<ProposalMeta<R>>,
+}
+
+impl<R> CommandQueue<R> {
+    pub(super) fn new() -> CommandQueue<R> {
+        CommandQueue { proposals: VecDeque::new(), metas: VecDeque::new() }
+    }
+
+    pub(super) fn proposals(&self) -> &VecDeque<Proposal> {
+        &self.proposals
+    }
+
+    #[inline(always)]
+    pub(super) fn push(&mut self, proposal: Proposal, meta: ProposalMeta<R>) {
+        self.proposals.push_back(proposal);
+        self.metas.push_back(meta);
+    }
+
+    pub(super) fn take_first(&mut self, count: usize) -> (Vec<Proposal>, Vec<ProposalMeta<R>>) {
+        #[cfg(feature = "injected-bugs")]
+        if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NewestFirst) {
+            return (
+                self.proposals.drain(..count).rev().collect(),
+                self.metas.drain(..count).rev().collect(),
+            );
+        }
+        (self.proposals.drain(..count).collect(), self.metas.drain(..count).collect())
+    }
 }
 
 /// Leader-local data attached to a proposal until it completes.
@@ -90,13 +123,5 @@ impl<R> InflightBatches<R> {
     pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
         let by_nonce = std::mem::take(&mut self.by_nonce);
         by_nonce.into_values().flat_map(|inflight| inflight.metas).filter_map(|meta| meta.waiter).collect()
-    }
-}
-
-/// Reverses the batch if the `NewestFirst` bug is enabled. The bug is deliberate: tests must detect it.
-#[cfg(feature = "injected-bugs")]
-pub(super) fn maybe_inject_reordering<R>(batch: &mut [PendingProposal<R>]) {
-    if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NewestFirst) {
-        batch.reverse();
     }
 }

@@ -1,18 +1,12 @@
 //! Volatile state of a shard's leader, dropped when its term ends.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use engine::{
-    Batch, DurationMillis, IdempotencyFingerprint, Proposal, Refusal, Shard, UncommittedStockClaim,
-    UnixMillis, limits,
-};
+use engine::{Batch, DurationMillis, IdempotencyFingerprint, Proposal, Refusal, Shard, UnixMillis, limits};
 
 use super::clock::{ClockReading, LogClock, NodeClockReport};
 use super::idempotency_key_fence::IdempotencyKeyFence;
-#[cfg(feature = "injected-bugs")]
-use super::inflight_batches;
-use super::inflight_batches::{InflightBatches, PendingProposal, ProposalMeta};
+use super::inflight_batches::{CommandQueue, InflightBatches, PendingProposal, ProposalMeta};
 use super::inflight_keys::{InflightKeys, Waiter, Waiters};
 use super::leadership_confirm_queue::{PendingReply, UnconfirmedReplies};
 use super::message::{CoreContext, ShardAction};
@@ -38,7 +32,7 @@ pub(super) struct LeaderState<R> {
     /// newest log entry, which is known only once `is_ready` is set. The readings wait here until then.
     pending_node_times: Option<(ClockReading, Vec<NodeClockReport>)>,
     /// Commands waiting for the next batch.
-    pub(super) queued_commands: VecDeque<PendingProposal<R>>,
+    pub(super) queued_commands: CommandQueue<R>,
     pub(super) inflight_batches: InflightBatches<R>,
     /// Requests that are held back (parked) until it is known whether there is stock for them.
     pub(super) parked_requests: ParkedRequests<R>,
@@ -81,7 +75,7 @@ impl<R> LeaderState<R> {
             clock: None,
             clock_spread: DurationMillis(0),
             pending_node_times: None,
-            queued_commands: VecDeque::new(),
+            queued_commands: CommandQueue::new(),
             inflight_batches: InflightBatches::new(first_nonce),
             parked_requests: ParkedRequests::new(next_parked_sequence),
             stock_claims: PendingClaims::default(),
@@ -115,7 +109,7 @@ impl<R> LeaderState<R> {
 
     /// Returns the number of queued or parked commands.
     pub(super) fn backlog_len(&self) -> usize {
-        self.queued_commands.len() + self.parked_requests.len()
+        self.queued_commands.proposals().len() + self.parked_requests.len()
     }
 
     /// Returns the time on `clock`, or `None` until the leader is ready and the clock is anchored.
@@ -205,6 +199,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Removes and returns the callers that wait for the result of `proposal`.
+    #[inline(always)]
     pub(super) fn take_waiters(&mut self, proposal: &Proposal, meta: ProposalMeta<R>) -> Waiters<R> {
         match &proposal.key_fingerprint {
             Some(key) => self.inflight_keys.remove(key),
@@ -212,17 +207,20 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Queues `pending` for the next batch, and sets aside the units in `claim` for it.
+    /// Queues `proposal` for the next batch, and sets aside the units of its claim.
     #[inline(always)]
-    pub(super) fn enqueue(&mut self, mut pending: PendingProposal<R>, claim: Option<UncommittedStockClaim>) {
-        claim.iter().for_each(|claim| self.stock_claims.acquire(claim));
-        pending.meta.claim = claim;
-        self.memory_allowance.charge(&pending.proposal.command);
-        self.queued_commands.push_back(pending);
+    pub(super) fn enqueue(&mut self, proposal: Proposal, meta: ProposalMeta<R>) {
+        if let Some(claim) = &meta.claim {
+            self.stock_claims.acquire(claim);
+        }
+        self.memory_allowance.charge(&proposal.command);
+        self.queued_commands.push(proposal, meta);
     }
 
     pub(super) fn release_claim(&mut self, meta: &ProposalMeta<R>) {
-        meta.claim.iter().for_each(|claim| self.stock_claims.release(claim));
+        if let Some(claim) = &meta.claim {
+            self.stock_claims.release(claim);
+        }
     }
 
     /// Releases the capacity that was reserved for `proposal` in the queue of payment provider calls, if any.
@@ -262,11 +260,8 @@ impl<R> LeaderState<R> {
             }
             return;
         }
-        while !self.queued_commands.is_empty() && self.inflight_batches.has_capacity() {
-            let count = self.next_batch_len();
-            #[cfg(feature = "injected-bugs")]
-            inflight_batches::maybe_inject_reordering(&mut self.queued_commands.make_contiguous()[..count]);
-            self.propose(engine, ctx, now, count);
+        while !self.queued_commands.proposals().is_empty() && self.inflight_batches.has_capacity() {
+            self.propose(engine, ctx, now, self.next_batch_len());
         }
         if should_advance_time && self.inflight_batches.is_empty() {
             self.propose(engine, ctx, now, 0);
@@ -276,8 +271,8 @@ impl<R> LeaderState<R> {
     /// Returns how many queued commands fit in one batch, at least one.
     fn next_batch_len(&self) -> usize {
         let mut weight = 0;
-        let fitting = self.queued_commands.iter().take_while(|pending| {
-            weight += log_entry::command_weight(&pending.proposal.command);
+        let fitting = self.queued_commands.proposals().iter().take_while(|proposal| {
+            weight += log_entry::command_weight(&proposal.command);
             weight <= self.batch_weight_max
         });
         fitting.count().max(1)
@@ -286,8 +281,7 @@ impl<R> LeaderState<R> {
     /// Proposes the first `count` queued commands as one batch.
     fn propose(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>, now: UnixMillis, count: usize) {
         let nonce = self.inflight_batches.next_nonce();
-        let (proposals, metas): (Vec<Proposal>, Vec<ProposalMeta<R>>) =
-            self.queued_commands.drain(..count).map(|pending| (pending.proposal, pending.meta)).unzip();
+        let (proposals, metas) = self.queued_commands.take_first(count);
         let arrival_times: Vec<u64> = metas.iter().map(|meta| meta.arrived_at_us).collect();
         ctx.record_queue_latency(&arrival_times);
         let command_count = proposals.len();
@@ -310,7 +304,7 @@ impl<R> LeaderState<R> {
     /// Replies to callers whose deadline has passed, and drops expired commands that were not yet proposed.
     pub(super) fn time_out_requests(&mut self, ctx: &mut CoreContext<'_, R>) {
         let Some(now) = self.now(ctx.clock_reading) else { return };
-        let mut expired = self.take_queued(|pending| pending.proposal.not_after < now);
+        let mut expired = self.take_queued(|proposal| proposal.not_after < now);
         expired.append(&mut self.parked_requests.take_expired(now));
         ctx.record_queue_latency(
             &expired.iter().map(|pending| pending.meta.arrived_at_us).collect::<Vec<_>>(),
@@ -329,14 +323,20 @@ impl<R> LeaderState<R> {
         }
     }
 
-    fn take_queued(&mut self, predicate: impl Fn(&PendingProposal<R>) -> bool) -> Vec<PendingProposal<R>> {
-        if !self.queued_commands.iter().any(&predicate) {
+    fn take_queued(&mut self, predicate: impl Fn(&Proposal) -> bool) -> Vec<PendingProposal<R>> {
+        if !self.queued_commands.proposals().iter().any(&predicate) {
             return Vec::new();
         }
-        let (removed, rest): (Vec<PendingProposal<R>>, _) =
-            std::mem::take(&mut self.queued_commands).into_iter().partition(predicate);
-        self.queued_commands = rest.into();
-        removed.iter().for_each(|pending| self.release_claim(&pending.meta));
+        let (proposals, metas) = self.queued_commands.take_first(self.queued_commands.proposals().len());
+        let mut removed = Vec::new();
+        for (proposal, meta) in proposals.into_iter().zip(metas) {
+            if predicate(&proposal) {
+                self.release_claim(&meta);
+                removed.push(PendingProposal { proposal, meta });
+            } else {
+                self.queued_commands.push(proposal, meta);
+            }
+        }
         removed
     }
 

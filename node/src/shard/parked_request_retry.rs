@@ -37,7 +37,8 @@ impl<R> LeaderState<R> {
                 match decision {
                     UnparkDecision::Propose(claim) => {
                         if !has_multiple_lanes || self.try_admit_unparked(engine, ctx, &mut pending) {
-                            self.enqueue(pending, claim);
+                            pending.meta.claim = claim;
+                            self.enqueue(pending.proposal, pending.meta);
                         } else {
                             decided_arrival_times.push(pending.meta.arrived_at_us);
                             self.reject(ctx, pending, NotExecutedReason::Overloaded);

@@ -57,6 +57,7 @@ impl PendingClaims {
 }
 
 /// Not an iterator, because a chain costs more than the lookups.
+#[inline(always)]
 fn for_each_limit(claim: &UncommittedStockClaim, mut visit: impl FnMut(u64, u32)) {
     visit(claim.product_hash, claim.units);
     visit(claim.product_buyer_hash, claim.units);
