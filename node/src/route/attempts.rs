@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use engine::{AttemptKey, CommandResult, KeyScope, KeyedAttempt, ShardId, SubmitError};
 use futures_util::future::{BoxFuture, join};
+use smallvec::SmallVec;
 use tokio::time::{Instant, timeout_at};
 
 use super::router::ShardRouter;
@@ -43,7 +44,7 @@ impl ShardRouter {
         let refusals = short_path.refuse(Arc::clone(&attempts), now, options.deadline);
         Box::pin(async move {
             let (attempt, _) = &attempts[0];
-            let Some(refusal) = refusals.await.pop().flatten() else {
+            let Ok(Ok([Some(refusal)])) = refusals.await.map(SmallVec::into_inner) else {
                 return self.send_attempt(attempt.clone(), options, (arrived_at, ClockReading::now())).await;
             };
             self.refusal_counts.count([(&attempt.command, &refusal)]);
@@ -91,7 +92,10 @@ impl ShardRouter {
         let attempts: HashedAttempts = attempts.into_iter().map(|it| with_hash(it, secret)).collect();
         let short_path = self.short_path(options.shard);
         let refusals = short_path.refuse(Arc::clone(&attempts), now, options.deadline);
-        let mut refusals = timeout_at(options.deadline, refusals).await.unwrap_or_default();
+        let mut refusals = match timeout_at(options.deadline, refusals).await {
+            Ok(Ok(refusals)) => refusals.into_vec(),
+            _ => Vec::new(),
+        };
         refusals.resize(attempts.len(), None);
 
         let decided = || attempts.iter().zip(&refusals);

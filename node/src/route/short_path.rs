@@ -17,7 +17,7 @@ use crate::product_cache::ProductCache;
 use crate::shard::clock::ClockReading;
 use crate::shard::inbox::InternalWork;
 use crate::shard::request::{LeaderTerm, ShardSecret};
-use crate::shard::short_path::{Candidates, HashedAttempts, Refusals, UnsentRefusals};
+use crate::shard::short_path::{Candidates, HashedAttempts, RequestRefusals, UnsentRefusals};
 
 /// The short path to one shard.
 pub(super) struct ShortPath {
@@ -51,20 +51,20 @@ impl ShortPath {
         can_refuse.then_some(leader.idempotency_hash_secret)
     }
 
-    /// Queues `attempts`, and returns their confirmed refusals. There are none if the queue is full.
+    /// Queues `attempts`, and returns a channel for their confirmed refusals. It closes if there are none.
     pub(super) fn refuse(
         &self,
         attempts: HashedAttempts,
         now: ClockReading,
         deadline: Instant,
-    ) -> impl Future<Output = Refusals> + use<> {
+    ) -> oneshot::Receiver<RequestRefusals> {
         let (reply, refusals) = oneshot::channel();
         if self.queued_count.load(Ordering::Relaxed) < QUEUE_CAPACITY {
             self.queued_count.fetch_add(attempts.len(), Ordering::Relaxed);
             // The task outlives the sender.
             drop(self.queue.send(Candidates { attempts, queued_at_us: now.since_boot_us, deadline, reply }));
         }
-        async { refusals.await.unwrap_or_default() }
+        refusals
     }
 }
 
@@ -83,7 +83,8 @@ async fn decide_queued(
     let mut rounds = JoinSet::new();
     while let Some(first) = queue.recv().await {
         let mut attempt_count = first.attempts.len();
-        let mut requests = vec![first];
+        let mut requests = Vec::with_capacity(REQUESTS_PER_CALL_MAX.min(1 + queue.len()));
+        requests.push(first);
         while attempt_count < REQUESTS_PER_CALL_MAX
             && let Ok(request) = queue.try_recv()
         {

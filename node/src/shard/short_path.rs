@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use engine::{AttemptCheck, Command, KeyedAttempt, PREFETCH_LOOKUP_COUNT, Refusal, Shard};
+use smallvec::SmallVec;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -17,6 +18,9 @@ use super::stock_lane_shortage::is_lane_short;
 /// The refusal of each attempt, if it has one. Missing entries at the end are `None`.
 pub type Refusals = Vec<Option<Refusal>>;
 
+/// The [`Refusals`] of one HTTP request, which mostly has one attempt.
+pub(crate) type RequestRefusals = SmallVec<[Option<Refusal>; 1]>;
+
 /// Attempts, each with the `scope_hash` of its key. The sender keeps a reference for the full path.
 pub(crate) type HashedAttempts = Arc<[(KeyedAttempt, [u8; 16])]>;
 
@@ -26,7 +30,7 @@ pub struct Candidates {
     /// A [`ClockReading::since_boot_us`].
     pub(crate) queued_at_us: u64,
     pub(crate) deadline: Instant,
-    pub(crate) reply: oneshot::Sender<Refusals>,
+    pub(crate) reply: oneshot::Sender<RequestRefusals>,
 }
 
 /// One or more requests that may be refused by their key's hash.
@@ -105,7 +109,7 @@ impl<R> LeaderState<R> {
 }
 
 /// Refusals that are decided, but not sent. Dropping them sends their attempts on the full path.
-pub(crate) struct UnsentRefusals(Vec<(oneshot::Sender<Refusals>, Refusals)>);
+pub(crate) struct UnsentRefusals(Vec<(oneshot::Sender<RequestRefusals>, RequestRefusals)>);
 
 impl UnsentRefusals {
     /// Distributes `refusals` over `requests`. A request without any is released at once.
@@ -113,7 +117,10 @@ impl UnsentRefusals {
         let mut refusals = refusals.into_iter();
         let mut unsent = Vec::with_capacity(requests.len());
         for request in requests {
-            let own: Refusals = refusals.by_ref().take(request.attempts.len()).collect();
+            let own = match request.attempts.len() {
+                1 => SmallVec::from_buf([refusals.next().flatten()]),
+                count => SmallVec::from_vec(refusals.by_ref().take(count).collect()),
+            };
             if own.iter().any(Option::is_some) {
                 unsent.push((request.reply, own));
             }
