@@ -139,9 +139,15 @@ impl App {
                         && let Some(product) = routes::product_to_reserve(&head)
                     {
                         let client = admission.client;
-                        response = self
-                            .run(&request_id, pin!(fast_path.reserve(product, client, &headers, &mut body)))
-                            .await;
+                        let started_at = Instant::now();
+                        let mut slot = None;
+                        {
+                            let handler =
+                                pin!(fast_path.reserve(product, client, &headers, &mut body, started_at));
+                            self.run(&request_id, handler, &mut slot).await;
+                        }
+                        response = slot.unwrap_or_else(|| Problem::internal().into_response());
+                        fast_path.observe_reserve(&response, started_at);
                         self.release(admission, &mut response);
                         drain(&mut body).await;
                     } else {
@@ -150,7 +156,9 @@ impl App {
                         if admission.span.is_some() {
                             handler = Box::pin(telemetry::traces::in_span(admission.span.take(), handler));
                         }
-                        response = self.run(&request_id, handler).await;
+                        let mut slot = None;
+                        self.run(&request_id, handler, &mut slot).await;
+                        response = slot.unwrap_or_else(|| Problem::internal().into_response());
                         self.release(admission, &mut response);
                         if let Some(mut unread) = unread {
                             drain(&mut unread).await;
@@ -198,16 +206,19 @@ impl App {
         Ok(Admission { client, quota, span, _permit })
     }
 
-    /// Runs a handler with its request id, and turns a panic into a response.
+    /// Runs a handler with its request id. Its response goes to `slot`, because each layer here would copy a return
+    /// value. A panic leaves `slot` empty.
     fn run(
         &self,
         request_id: &RequestId,
         mut handler: impl Future<Output = Response> + Unpin,
-    ) -> impl Future<Output = Response> {
+        slot: &mut Option<Response>,
+    ) -> impl Future<Output = ()> {
         request_id.scope(poll_fn(move |context| {
-            catch_unwind(AssertUnwindSafe(|| handler.poll_unpin(context))).unwrap_or_else(|panic| {
+            let poll = || handler.poll_unpin(context).map(|response| *slot = Some(response));
+            catch_unwind(AssertUnwindSafe(poll)).unwrap_or_else(|panic| {
                 self.report_panic(&*panic);
-                Poll::Ready(Problem::internal().into_response())
+                Poll::Ready(())
             })
         }))
     }

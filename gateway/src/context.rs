@@ -25,7 +25,7 @@ use crate::bot_challenge::ChallengeEnforcer;
 use crate::download::Downloads;
 use crate::identity::Credential;
 use crate::identity::{Authenticator, Role};
-use crate::limits::{BatchCapacity, Limiter, SignInLimit, WrongCodeLimit};
+use crate::limits::{BatchCapacity, Limiter, ShardPermit, SignInLimit, WrongCodeLimit};
 use crate::metrics::Metrics;
 use crate::problem::Problem;
 use crate::product_group_status_cache::GroupStatusCache;
@@ -132,7 +132,7 @@ impl HandlerContext {
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         let submission = self.build_submission(shard, command, scoped_key, deadline);
-        self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission))
+        self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission), None)
     }
 
     /// Like [`HandlerContext::submit`], with an explicit [`CommandSubmission::date_us`]. A handler that repeats
@@ -148,7 +148,7 @@ impl HandlerContext {
             date_us,
             ..self.build_submission(shard, command, Some(scoped_key), deadline)
         };
-        self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission))
+        self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission), None)
     }
 
     /// Like [`HandlerContext::submit`], for a caller that needs no response but must tell refusals apart.
@@ -220,7 +220,12 @@ impl HandlerContext {
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
         let submission = self.build_submission(shard, command, scoped_key, deadline);
-        self.await_command_output(shard, deadline, self.backend.shard_client.submit_for_order(submission))
+        self.await_command_output(
+            shard,
+            deadline,
+            self.backend.shard_client.submit_for_order(submission),
+            None,
+        )
     }
 
     fn build_submission(
@@ -245,11 +250,13 @@ impl HandlerContext {
         deadline.checked_sub(self.request_timeout).unwrap_or(deadline)
     }
 
+    /// Holds the permit until the result has arrived.
     pub(crate) async fn await_command_output(
         &self,
         shard: ShardId,
         deadline: Instant,
         result: BoxFuture<'_, Result<CommandResult, SubmitError>>,
+        _permit: Option<ShardPermit<'_>>,
     ) -> Result<CommandOutput, Problem> {
         let result = lazy_timer::timeout_at((deadline + DEADLINE_GRACE).into(), result).await;
         let output = self.to_output(shard, result.unwrap_or(Err(SubmitError::OutcomeUnknown)))?;

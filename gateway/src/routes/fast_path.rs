@@ -46,20 +46,23 @@ impl FastPath {
         }
     }
 
-    /// Handles a request that [`product_to_reserve`] has matched.
-    pub(crate) async fn reserve(
+    /// Handles a request that [`product_to_reserve`] has matched. The caller must then call
+    /// [`FastPath::observe_reserve`]: a future around this one would copy it, and the response.
+    #[inline(always)]
+    pub(crate) fn reserve(
         &self,
         product: ProductId,
         client_ip: Option<IpAddr>,
         headers: &ScannedHeaders<'_>,
         body: &mut impl RequestBody,
-    ) -> Response {
-        let started_at = Instant::now();
+        started_at: Instant,
+    ) -> impl Future<Output = Response> {
         let deadline = started_at + self.context.request_timeout;
-        let response =
-            reservations::reserve(&self.context, product, headers, body, client_ip, deadline).await;
+        reservations::reserve(&self.context, product, headers, body, client_ip, deadline)
+    }
+
+    pub(crate) fn observe_reserve(&self, response: &Response, started_at: Instant) {
         self.reserve_metrics.observe(response.status(), started_at.elapsed());
-        response
     }
 
     /// Handles a request that [`queue_to_join_or_poll`] has matched.

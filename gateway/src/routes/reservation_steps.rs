@@ -12,7 +12,8 @@ use engine::view::ReservationStatus;
 use engine::{
     BuyerId, Command, KeyedAttempt, OmittedIfDefault, OrderId, PaymentMode, ProductId, ReservationId, ShardId,
 };
-use futures_util::future::Either;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, Either, ready};
 use telemetry::traces::Span;
 use utoipa::openapi::path::Parameter;
 
@@ -185,7 +186,7 @@ pub(super) fn submit_attempt(
     deadline: Instant,
 ) -> impl Future<Output = Result<CommandOutput, Problem>> {
     let Some(code) = attempt.fields.access_code.take() else {
-        return Either::Left(submit_to_shard(context, attempt, key, deadline));
+        return submit_to_shard(context, attempt, key, deadline);
     };
     // Boxed so that it does not enlarge the future of an attempt without a code.
     Either::Right(Box::pin(async move {
@@ -203,16 +204,16 @@ fn submit_to_shard(
     attempt: ReservationAttempt,
     key: IdempotencyKey,
     deadline: Instant,
-) -> impl Future<Output = Result<CommandOutput, Problem>> {
+) -> Either<impl Future<Output = Result<CommandOutput, Problem>>, BoxFuture<'_, Result<CommandOutput, Problem>>>
+{
     let shard = attempt.shard;
-    let permit =
-        context.limiter.acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard));
-    // Started here, so that the future does not store the attempt.
-    let started =
-        permit.map(|permit| (permit, context.start_attempt(shard, attempt.with_key(key), deadline)));
-    async move {
-        let (_permit, result) = started?;
-        context.await_command_output(shard, deadline, result).await
+    match context.limiter.acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard)) {
+        Ok(permit) => {
+            // Started here, so that the future does not store the attempt.
+            let result = context.start_attempt(shard, attempt.with_key(key), deadline);
+            Either::Left(context.await_command_output(shard, deadline, result, Some(permit)))
+        }
+        Err(problem) => Either::Right(ready(Err(problem)).boxed()),
     }
 }
 
