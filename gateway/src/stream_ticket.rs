@@ -303,9 +303,14 @@ mod tests {
 
     /// Signs and verifies tickets that are bound to no credential.
     impl StreamTicketKeys {
-        fn issue(&self, subject: StreamTicketSubject<'_>, audience: ResponseAudience) -> Option<String> {
+        fn issue(
+            &self,
+            subject: StreamTicketSubject<'_>,
+            audience: ResponseAudience,
+            flags: u8,
+        ) -> Option<String> {
             let grant = Grant { audience, credential: Credential::Irrevocable };
-            self.append_ticket(String::new(), subject, grant, time::now().after(URL_TICKET_TTL), SIPHASH_FLAG)
+            self.append_ticket(String::new(), subject, grant, time::now().after(URL_TICKET_TTL), flags)
         }
 
         fn audience(&self, subject: StreamTicketSubject<'_>, ticket: &str) -> Option<ResponseAudience> {
@@ -322,8 +327,9 @@ mod tests {
     fn ticket_is_bound_to_subject_and_key() {
         let phone = "phone".parse().expect("an id");
         let stock = StreamTicketSubject::Stock(&phone);
-        for audience in [ResponseAudience::Buyer, ResponseAudience::Observer] {
-            let ticket = keys_from_byte(7).issue(reservation_subject(1), audience).expect("a ticket");
+        let audiences = [ResponseAudience::Buyer, ResponseAudience::Observer];
+        for (audience, flags) in audiences.into_iter().flat_map(|it| [(it, 0), (it, SIPHASH_FLAG)]) {
+            let ticket = keys_from_byte(7).issue(reservation_subject(1), audience, flags).expect("a ticket");
             assert_eq!(keys_from_byte(7).audience(reservation_subject(1), &ticket), Some(audience));
             assert_eq!(keys_from_byte(7).audience(reservation_subject(2), &ticket), None);
             assert_eq!(keys_from_byte(7).audience(stock, &ticket), None);
@@ -340,6 +346,9 @@ mod tests {
         for (subject, ticket) in [
             (StreamTicketSubject::Stock(&phone), "AQAAA7ssw9gA6hX_cpJX346hm5gkVaCvDQ"),
             (StreamTicketSubject::Reservation(id), "AQAAA7ssw9gAlLdO3keef6lWrzul6Gxeiw"),
+            // Signed with OpenSSL's SipHash.
+            (StreamTicketSubject::Stock(&phone), "AwAAA7ssw9gA058PLD-Cfk8t4cEU4U93RA"),
+            (StreamTicketSubject::Reservation(id), "AwAAA7ssw9gAUUtQFSRJz-vzigDg09Mctg"),
         ] {
             assert_eq!(keys_from_byte(7).audience(subject, ticket), Some(ResponseAudience::Buyer));
         }
@@ -368,20 +377,26 @@ mod tests {
     #[test]
     fn tampered_or_truncated_ticket_is_rejected() {
         let keys = keys_from_byte(7);
-        let valid = keys.issue(reservation_subject(1), ResponseAudience::Observer).expect("a ticket");
-        let bytes = URL_SAFE_NO_PAD.decode(&valid).expect("base64");
-        for index in 0..bytes.len() {
-            let mut tampered = bytes.clone();
-            tampered[index] ^= 1;
-            assert_eq!(
-                keys.audience(reservation_subject(1), &URL_SAFE_NO_PAD.encode(tampered)),
-                None,
-                "{index}"
-            );
-            assert_eq!(keys.audience(reservation_subject(1), &URL_SAFE_NO_PAD.encode(&bytes[..index])), None);
-        }
-        for wrong in ["", "?", "a", &valid.repeat(2), &format!("{valid}="), &format!("{valid}AAAA")] {
-            assert_eq!(keys.audience(reservation_subject(1), wrong), None, "{wrong}");
+        for flags in [0, SIPHASH_FLAG] {
+            let valid =
+                keys.issue(reservation_subject(1), ResponseAudience::Observer, flags).expect("a ticket");
+            let bytes = URL_SAFE_NO_PAD.decode(&valid).expect("base64");
+            for index in 0..bytes.len() {
+                let mut tampered = bytes.clone();
+                tampered[index] ^= 1;
+                assert_eq!(
+                    keys.audience(reservation_subject(1), &URL_SAFE_NO_PAD.encode(tampered)),
+                    None,
+                    "{index}"
+                );
+                assert_eq!(
+                    keys.audience(reservation_subject(1), &URL_SAFE_NO_PAD.encode(&bytes[..index])),
+                    None
+                );
+            }
+            for wrong in ["", "?", "a", &valid.repeat(2), &format!("{valid}="), &format!("{valid}AAAA")] {
+                assert_eq!(keys.audience(reservation_subject(1), wrong), None, "{wrong}");
+            }
         }
     }
 
