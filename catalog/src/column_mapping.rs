@@ -183,7 +183,8 @@ impl<'a> ColumnMap<'a> {
                 }
                 let fields = || layout.header_aliases().map(|(field, _)| field);
                 let field = fields().find(|field| names_header(target, field)).ok_or_else(|| {
-                    let (target, fields) = (text::abbreviate(target), Vec::from_iter(fields()).join(", "));
+                    let target = text::abbreviate(target);
+                    let fields = Vec::from_iter(fields()).join(", ");
                     error(format!(
                         "{target:?} is not a field of this file; use metadata.KEY or one of {fields}"
                     ))
@@ -257,7 +258,8 @@ impl<'a> ColumnMap<'a> {
         sheet: &Sheet,
         layout: ColumnLayout,
     ) -> Option<Message> {
-        let (header, name) = (text::abbreviate(&candidate.cell.text), candidate.names[1].as_str());
+        let header = text::abbreviate(&candidate.cell.text);
+        let name = candidate.names[1].as_str();
         let values = || values(sheet, candidate.cell);
         let has_value = || {
             values().any(|text| parse_bool(text) != Ok(false) && !text.chars().all(|c| "0.,%- ".contains(c)))

@@ -55,14 +55,16 @@ impl ParsedProduct {
         let mut warnings = Vec::new();
         let mut read_time = |field| {
             let Some(time) = record.time(field)? else { return Ok(None) };
-            let (text, zone) = (record.text(field).unwrap_or_default(), record.zone(field));
+            let text = record.text(field).unwrap_or_default();
+            let zone = record.zone(field);
             warnings.extend(time::zone_warning(text, zone.as_ref()).map(Message::from));
             if field == "closes_at" && record.is_date_only(field) {
                 warnings.push(time::LAST_DAY_WARNING.into());
             }
             format_api_time(time).map(Some).map_err(|error| (field, error))
         };
-        let (opens_at, closes_at) = (read_time("opens_at")?, read_time("closes_at")?);
+        let opens_at = read_time("opens_at")?;
+        let closes_at = read_time("closes_at")?;
         let read_seconds = |field| {
             record.parse(field, |text| {
                 let seconds = number::parse(text, 0, record.decimal_separator(field)).or_else(|error| {
@@ -299,7 +301,8 @@ fn read_image_url(
 fn parse_image_url(text: &str) -> Result<String, String> {
     let uri = text.replace(|c: char| !c.is_ascii_graphic(), "_").parse::<http::Uri>().unwrap_or_default();
     let is_plain_host = uri.authority().is_some_and(|authority| {
-        let (full, host) = (authority.as_str(), authority.host());
+        let full = authority.as_str();
+        let host = authority.host();
         !host.is_empty() && !full.contains('@') && (full == host || authority.port().is_some())
     });
     if is_plain_host && matches!(uri.scheme_str(), Some("http" | "https")) {

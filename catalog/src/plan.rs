@@ -66,7 +66,9 @@ impl Catalog {
             match planned_product {
                 Ok(planned_product) => {
                     parsed.warnings.extend(planner.similar_group_warning(&planned_product));
-                    parsed.warnings.into_iter().for_each(|warning| report.warn(parsed.row_number, warning));
+                    for warning in parsed.warnings {
+                        report.warn(parsed.row_number, warning);
+                    }
                     planned_products.push(planned_product);
                 }
                 Err(error) => {
@@ -322,7 +324,9 @@ impl<'a> Planner<'a> {
             changes.iter().map(|change| (change.field.clone(), change.to.clone())).collect::<Value>()
         });
         let mut new_product_json = old_product_json.clone();
-        changes.iter().for_each(|change| new_product_json[&change.field] = change.to.clone());
+        for change in changes.iter() {
+            new_product_json[&change.field] = change.to.clone();
+        }
         let adjustment = self.plan_stock_adjustment(parsed, product, &mut changes)?;
         if changes.is_empty() {
             return Ok(ImportAction::Unchanged);
@@ -489,7 +493,8 @@ impl<'a> Planner<'a> {
             let message = format!("{} units are sold by now; count the stock again", stock.sold);
             return Err(("expected_sold", message.into()));
         }
-        let (held, sold) = (stock.held, stock.sold);
+        let held = stock.held;
+        let sold = stock.sold;
         parsed_product::check_range(total, held + sold..=limits::STOCK_MAX).map_err(|error| {
             ("stock", format!("with {held} held and {sold} sold, the total ({total}) {error}").into())
         })?;
@@ -516,8 +521,8 @@ impl<'a> Planner<'a> {
         {
             return Err(("closes_at", format!("must be after the opening time, {opens}").into()));
         }
-        let (lane_count, shard_count) =
-            (product["lanes"].as_u64().unwrap_or(1), self.cluster.shard_count.get());
+        let lane_count = product["lanes"].as_u64().unwrap_or(1);
+        let shard_count = self.cluster.shard_count.get();
         if lane_count > u64::from(shard_count) {
             return Err((
                 "lanes",

@@ -20,7 +20,8 @@ pub(crate) fn read_products(
     report: &mut ImportReport,
 ) -> Result<Vec<ParsedProduct>, Error> {
     let columns = &ColumnMap::new(sheet, options, report)?;
-    let (layout, is_json) = (report.layout, sheet.is_json);
+    let layout = report.layout;
+    let is_json = sheet.is_json;
     let derives_ids_from_skus = matches!(layout, ColumnLayout::Plain | ColumnLayout::Magento);
     if options.sku_ids && !derives_ids_from_skus && !columns.is_plain_sheet(layout) {
         let cause = format!("the ids of a {layout:?} export always start with their article");
@@ -158,9 +159,11 @@ fn add_up_locations(
     report: &mut ImportReport,
 ) -> Vec<ParsedProduct> {
     let invalid_rows: HashSet<_> = report.invalid.iter().map(|error| error.row).collect();
-    let (mut faults, mut prices) = (HashMap::new(), HashMap::new());
+    let mut faults = HashMap::new();
+    let mut prices = HashMap::new();
     for record in records.iter().filter(|record| record.text("location").is_some()) {
-        let (key, row) = (product_key(record), record.row.number);
+        let key = product_key(record);
+        let row = record.row.number;
         let differs = |field: &&'static str| {
             record
                 .text(field)
@@ -175,8 +178,9 @@ fn add_up_locations(
             );
         }
     }
-    let (mut products, mut first_rows, mut seen) =
-        (Vec::<ParsedProduct>::new(), HashMap::new(), HashSet::new());
+    let mut products = Vec::<ParsedProduct>::new();
+    let mut first_rows = HashMap::new();
+    let mut seen = HashSet::new();
     for (product, record) in rows {
         let location = record.text("location");
         if let Some((field, message)) = location.and_then(|_| faults.get(&product_key(record))) {

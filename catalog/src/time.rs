@@ -93,8 +93,10 @@ pub fn is_date_only(text: &str) -> bool {
 /// Returns a warning if `zone` probably gives the local time `text` another meaning than its writer intended.
 pub fn zone_warning(text: &str, zone: Option<&TimeZone>) -> Option<String> {
     let needs_zone = matches!(parse(text, None), Err(Error::NoZone(_)));
-    let (zone, local) = (zone.filter(|_| needs_zone)?, parse_local(text.trim()).ok()?);
-    let (name, offset) = (zone.iana_name()?, zone.to_offset(zone.to_timestamp(local).ok()?));
+    let zone = zone.filter(|_| needs_zone)?;
+    let local = parse_local(text.trim()).ok()?;
+    let name = zone.iana_name()?;
+    let offset = zone.to_offset(zone.to_timestamp(local).ok()?);
     if name.starts_with("Etc/GMT") && offset != Offset::UTC {
         return Some(format!(
             "the time zone {name} is UTC{offset}, the opposite of its sign; use a name such as Europe/Berlin"

@@ -82,8 +82,8 @@ impl BeaconChain {
         if period_seconds == 0 {
             return Err(BeaconError::ZeroPeriod);
         }
-        let (chain, quicknet) =
-            (BeaconChain { hash, public_key, genesis_seconds, period_seconds }, BeaconChain::quicknet());
+        let chain = BeaconChain { hash, public_key, genesis_seconds, period_seconds };
+        let quicknet = BeaconChain::quicknet();
         if chain.hash == quicknet.hash && chain != quicknet {
             return Err(BeaconError::HashMismatch);
         }
@@ -167,7 +167,8 @@ impl SignedRound {
     }
 
     pub fn to_json(&self) -> String {
-        let (randomness, signature) = (Hex(sha256(&[&self.signature])), Hex(self.signature));
+        let randomness = Hex(sha256(&[&self.signature]));
+        let signature = Hex(self.signature);
         serde_json::json!({ "round": self.round, "randomness": randomness, "signature": signature })
             .to_string()
     }

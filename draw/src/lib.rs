@@ -45,7 +45,9 @@ pub type Signature = [u8; 48];
 /// Returns the SHA-256 of the concatenated `parts`.
 fn sha256(parts: &[&[u8]]) -> [u8; 32] {
     let mut hasher = Sha256::new();
-    parts.iter().for_each(|part| hasher.update(part));
+    for part in parts.iter() {
+        hasher.update(part);
+    }
     hasher.finish()
 }
 

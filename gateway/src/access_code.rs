@@ -34,7 +34,8 @@ impl HandlerContext {
             .shard_client
             .access_code_key(self.shard_of(product))
             .ok_or(SubmitError::Unavailable)?;
-        let (key, group) = (hmac::Key::new(hmac::HMAC_SHA256, &key), product.group().to_owned());
+        let key = hmac::Key::new(hmac::HMAC_SHA256, &key);
+        let group = product.group().to_owned();
         Ok(move |code: &AccessCode| {
             hmac::sign(&key, format!("{group} {}", code.0).as_bytes()).as_ref().as_chunks().0[0]
         })

@@ -103,7 +103,9 @@ impl App {
 
     /// Records that a connection from `peer` carried no valid request.
     pub(crate) fn record_unused_connection(&self, peer: IpAddr) {
-        self.0.rate_limiter.iter().for_each(|limiter| limiter.record_unused_connection(peer));
+        if let Some(limiter) = &self.0.rate_limiter {
+            limiter.record_unused_connection(peer);
+        }
     }
 
     /// Handles a request and always produces a response. `peer` is `None` for in-process requests.

@@ -81,7 +81,8 @@ pub(crate) struct LinkPreview<'a> {
 impl<'a> LinkPreview<'a> {
     /// Takes what the sale's settings lack from its first product.
     pub(crate) fn new(sale: &'a SaleView, products: &'a [Arc<ProductView>]) -> LinkPreview<'a> {
-        let (settings, first) = (&sale.settings, products.first());
+        let settings = &sale.settings;
+        let first = products.first();
         let product_image = || products.iter().find_map(|product| product.details.image_url.as_deref());
         LinkPreview {
             title: settings

@@ -144,12 +144,14 @@ impl HandlerContext {
         query: Query,
         deadline: Instant,
     ) -> Result<Vec<ShardResponse>, Problem> {
-        let (id, shard_count) = (ProductId::from(group), self.backend.shard_client.shard_count());
+        let id = ProductId::from(group);
+        let shard_count = self.backend.shard_client.shard_count();
         self.catch_up_shards(vec![self.shard_of(&id)], deadline).await?;
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
         let products = self.backend.shard_client.cached_products(&filter, None, usize::MAX);
         let lane_count = products.iter().map(|product| product.terms.lane_count).max().unwrap_or(1);
-        let (id, query) = (&id, &query);
+        let id = &id;
+        let query = &query;
         let reads = (0..lane_count.min(shard_count)).map(|lane| async move {
             match self.query(lane_shard(id, lane, shard_count), query.clone(), deadline).await {
                 // A new lane may not exist yet.
@@ -190,7 +192,8 @@ impl HandlerContext {
         (command, scoped_key): (Command, ScopedIdempotencyKey),
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
-        let (shard_client, shard) = (&*self.backend.shard_client, self.shard_of(id));
+        let shard_client = &*self.backend.shard_client;
+        let shard = self.shard_of(id);
         let lane_count = match shard_client.cached_product(id) {
             Some(product) => product.terms.lane_count,
             None => self.read_lane(id, 0, deadline).await?.map_or(1, |first| first.terms.lane_count),
@@ -199,7 +202,8 @@ impl HandlerContext {
             return self.submit(shard, command, Some(scoped_key), deadline).await;
         }
         let arrived_at = self.arrival_time(deadline);
-        let (mut claimed_arrival, mut date_us) = (arrived_at, crate::server::request_date_us());
+        let mut claimed_arrival = arrived_at;
+        let mut date_us = crate::server::request_date_us();
         loop {
             let other_lanes = self.report_lane_usage(id, lane_count, deadline).await?;
             let first_lane = self.read_lane(id, 0, deadline).await?;
@@ -232,7 +236,8 @@ impl HandlerContext {
                 result => return result,
             }
             tokio::time::sleep(REDUCTION_RETRY_PAUSE).await;
-            (claimed_arrival, date_us) = (Instant::now(), platform::micros_since_boot());
+            claimed_arrival = Instant::now();
+            date_us = platform::micros_since_boot();
         }
     }
 }

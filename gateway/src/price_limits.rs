@@ -38,14 +38,16 @@ fn check_price(limits: AmountLimits, terms: &SaleTerms) -> Result<(), Problem> {
     if limits.allows(terms.price.amount) {
         return Ok(());
     }
-    let (amounts, currency) = (describe_amounts(limits), terms.price.currency);
+    let amounts = describe_amounts(limits);
+    let currency = terms.price.currency;
     let expected =
         format!("an integer {amounts}: the range that the payment provider can charge in {currency}");
     Err(Problem::invalid_field("price.amount", &expected))
 }
 
 fn check_buyer_limit(AmountLimits { max, .. }: AmountLimits, terms: &SaleTerms) -> Result<(), Problem> {
-    let (unit_price, currency) = (terms.price.amount, terms.price.currency);
+    let unit_price = terms.price.amount;
+    let currency = terms.price.currency;
     let product_group_limit = terms.max_per_buyer_in_group.unwrap_or(u32::MAX);
     let buyer_limit = terms.max_per_buyer.min(product_group_limit).min(limits::QUANTITY_MAX);
     let chargeable_units = max / unit_price.max(1);

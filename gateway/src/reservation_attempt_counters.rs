@@ -33,7 +33,9 @@ impl ReservationAttemptCounters {
             RESERVE_AND_PURCHASE_PATHS.iter().flat_map(|path| metrics.latency_histograms("POST", path))
         {
             let snapshot = histogram.snapshot();
-            latency_buckets.iter_mut().zip(snapshot.bucket_counts()).for_each(|(sum, count)| *sum += count);
+            for (sum, count) in latency_buckets.iter_mut().zip(snapshot.bucket_counts()) {
+                *sum += count;
+            }
         }
         AttemptCounts { started_at: metrics.started_at, outcomes, latency_buckets }
     }

@@ -221,7 +221,9 @@ impl StreamTicketKeys {
 
     fn mac(&self, shard: ShardId, parts: &[&[u8]]) -> Option<hmac::Tag> {
         let mut context = hmac::Context::with_key(&self.key(shard)?.hmac);
-        parts.iter().for_each(|part| context.update(part));
+        for part in parts.iter() {
+            context.update(part);
+        }
         Some(context.sign())
     }
 

@@ -130,9 +130,12 @@ pub(crate) async fn run(
     let admitted_bytes = Arc::new(AtomicU64::new(0));
     // The values of `admitted_bytes` at the latest checks, oldest first.
     let mut totals = [0; UNMEASURED_CHECKS + 1];
-    let (mut rooms, mut notices) = (BTreeMap::<NodeId, ReportedRoom>::new(), Notices::default());
-    let (mut polls, mut polled_peers) = (FuturesUnordered::new(), BTreeSet::new());
-    let (mut next_check_at, mut next_poll_at) = (Instant::now() + CHECK_INTERVAL, Instant::now());
+    let mut rooms = BTreeMap::<NodeId, ReportedRoom>::new();
+    let mut notices = Notices::default();
+    let mut polls = FuturesUnordered::new();
+    let mut polled_peers = BTreeSet::new();
+    let mut next_check_at = Instant::now() + CHECK_INTERVAL;
+    let mut next_poll_at = Instant::now();
     while stop.run_until_cancelled(sleep_until(next_check_at)).await.is_some() {
         next_check_at = Instant::now() + CHECK_INTERVAL;
         totals.rotate_left(1);

@@ -215,7 +215,8 @@ impl PeerRequestHandler for NodePeerRequestHandler {
     }
 
     async fn create_snapshot_sink(&self, shard: u16, meta: &SnapshotMeta) -> io::Result<SnapshotWriter> {
-        let (snapshots, meta) = (self.snapshot_store.clone(), meta.clone());
+        let snapshots = self.snapshot_store.clone();
+        let meta = meta.clone();
         let writer = blocking::run(move || snapshots.create(ShardId(shard), meta)).await;
         writer?.map_err(io::Error::other)
     }

@@ -88,7 +88,8 @@ impl ReadMonitor {
     }
 
     async fn check(&mut self, shards: &mut [ShardProgress]) -> Option<String> {
-        let (mut silent, mut stalled) = (Vec::new(), None);
+        let mut silent = Vec::new();
+        let mut stalled = None;
         for (slot, progress) in self.node.replicas.slots().iter().zip(&mut *shards) {
             self.observe(slot, progress);
             if progress.silent_for.is_none_or(|silence| silence >= self.frozen_after) {
@@ -163,13 +164,15 @@ impl ReadMonitor {
 
     /// Names the connections that this node lacks, if a peer reaches a quorum of `shard`.
     fn describe_broken_link(&self, shard: ShardId) -> Option<String> {
-        let (own_id, members) = (self.node.config.node, self.node.cluster_view.members(shard));
+        let own_id = self.node.config.node;
+        let members = self.node.cluster_view.members(shard);
         let reach =
             |status: &PeerStatus| status.connected_peers.iter().copied().chain([status.node]).collect();
         let mut live_voters: BTreeSet<NodeId> =
             self.statuses.iter().map(reach).find(|nodes| members.is_quorum(nodes))?;
         live_voters.retain(|&node| node != own_id && members.is_voter(node));
-        let (mut unreachable, mut unable_to_connect) = (Vec::new(), Vec::new());
+        let mut unreachable = Vec::new();
+        let mut unable_to_connect = Vec::new();
         for voter in live_voters {
             match self.statuses.iter().find(|status| status.node == voter) {
                 None => unreachable.push(voter),

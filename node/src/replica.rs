@@ -106,7 +106,8 @@ impl SavedShardState {
         config: &Config,
         shard: ShardId,
     ) -> Result<SavedShardState, Error> {
-        let (snapshots, max_state_machine_version) = (snapshots.clone(), config.max_state_machine_version);
+        let snapshots = snapshots.clone();
+        let max_state_machine_version = config.max_state_machine_version;
         let read = blocking::run(move || SavedShardState::read(&snapshots, shard, max_state_machine_version));
         read.await.map_err(|error| Error::InvalidShardState(error.into()))?
     }
@@ -156,11 +157,13 @@ impl Replica {
             .with_payment_admission(SharedPaymentAdmission::clone(&deps.payment_admission));
         let event_journal =
             Journal::open(Arc::clone(&deps.disk), &deps.config, shard).await.map_err(Error::EventJournal)?;
-        let (inbox, stats) = (Arc::clone(&slot.inbox), Arc::clone(&slot.stats));
+        let inbox = Arc::clone(&slot.inbox);
+        let stats = Arc::clone(&slot.stats);
         stats.set_applied(snapshot_end);
         inbox.open();
         let raft_cell = Arc::new(OnceLock::new());
-        let (leader_info, membership) = (slot.leader_info.clone(), slot.membership.clone());
+        let leader_info = slot.leader_info.clone();
+        let membership = slot.membership.clone();
         let raft = Arc::clone(&raft_cell);
         let leadership_check =
             LeadershipCheck::new(deps.peers.clone(), shard, deps.config.node, shard_log.clone(), raft);
@@ -198,7 +201,8 @@ impl Replica {
             snapshot_meta.as_ref(),
         )
         .with_max_state_machine_version(deps.config.max_state_machine_version);
-        let (state_machine_dropped, tombstone) = (shard_state_machine.dropped_token(), slot.tombstone());
+        let state_machine_dropped = shard_state_machine.dropped_token();
+        let tombstone = slot.tombstone();
         // A tombstone means that this node was once removed from the shard. The replica must not start
         // elections until it sees a membership newer than that removal. `members::publish` then enables them.
         let raft_config = openraft::Config { enable_elect: tombstone.is_none(), ..deps.raft_config.clone() };

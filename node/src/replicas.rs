@@ -118,8 +118,8 @@ impl Replicas {
     pub(crate) fn new(config: &Config, log: &Log) -> Replicas {
         let initial_placement = config.initial_placement();
         let slots = (0..config.shard_count).map(ShardId).map(|shard| {
-            let (mut initial_voters, placement) =
-                (config.peer_addresses.clone(), initial_placement.get(usize::from(shard.0)));
+            let mut initial_voters = config.peer_addresses.clone();
+            let placement = initial_placement.get(usize::from(shard.0));
             initial_voters
                 .retain(|node, _| placement.is_some_and(|placement| placement.voters.contains(node)));
             ReplicaSlot::new(shard, log.shard(shard), initial_voters)

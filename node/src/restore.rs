@@ -94,13 +94,17 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 
 /// Returns the size and CRC-32C of the file at `path`. Blocks the thread.
 pub fn file_size_and_crc32c(path: &Path) -> io::Result<(u64, u32)> {
-    let (mut file, mut buffer, mut bytes, mut crc32c) = (File::open(path)?, vec![0; READ_CHUNK_BYTES], 0, 0);
+    let mut file = File::open(path)?;
+    let mut buffer = vec![0; READ_CHUNK_BYTES];
+    let mut bytes = 0;
+    let mut crc32c = 0;
     loop {
         let len = file.read(&mut buffer)?;
         if len == 0 {
             return Ok((bytes, crc32c));
         }
-        (bytes, crc32c) = (bytes + len as u64, crc32c::crc32c_append(crc32c, &buffer[..len]));
+        bytes += len as u64;
+        crc32c = crc32c::crc32c_append(crc32c, &buffer[..len]);
     }
 }
 
@@ -183,7 +187,8 @@ pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result
         let (mut state, log_index) = read_snapshot(path, shard, false)?;
         state.mark_restored(is_paused);
         reset_lanes(&mut state, &lane_resets, config.shard_count);
-        let (meta, chunks) = (initial_snapshot_meta(log_index, &voter_addresses), state.snapshot().chunks());
+        let meta = initial_snapshot_meta(log_index, &voter_addresses);
+        let chunks = state.snapshot().chunks();
         let writer = state_machine::write_chunks(&store, shard, meta, chunks, &CancellationToken::new())?;
         writer.map(SnapshotWriter::finish).transpose()?;
         let shard_dir = shard.0.to_string();

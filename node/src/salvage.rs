@@ -90,7 +90,8 @@ impl Source {
         if node.is_diverged {
             warn(format!("{name} has diverged, so it is used only for shards that no other directory has"));
         }
-        let (cluster, shard_count) = (node.owner.cluster.clone(), node.owner.shard_count);
+        let cluster = node.owner.cluster.clone();
+        let shard_count = node.owner.shard_count;
         Ok(Some(Source { cluster, shard_count, name, dir: dir.to_owned(), node: Some(node), log }))
     }
 
@@ -211,7 +212,8 @@ impl Replica<'_> {
         dirs: &[&Path],
         warn: &mut dyn FnMut(String),
     ) -> Result<(Shard, SnapshotMeta), Error> {
-        let (shard, mut end) = (self.shard, u64::MAX);
+        let shard = self.shard;
+        let mut end = u64::MAX;
         loop {
             // The last entry that was applied to each generation of the archive.
             let mut last_entries = BTreeMap::new();
@@ -244,7 +246,8 @@ fn rank_replicas<'a>(
     shard: ShardId,
     warn: &mut dyn FnMut(String),
 ) -> Result<Vec<Replica<'a>>, Error> {
-    let (mut replicas, mut first_identity) = (Vec::new(), None);
+    let mut replicas = Vec::new();
+    let mut first_identity = None;
     for source in sources {
         let replica = source.replica(shard, warn)?;
         let identity = replica.replay(&mut |state, _| state.is_initialized())?.0.identity();
@@ -278,7 +281,8 @@ pub fn write_shard(
     for replica in older {
         let Err(Error::MissingArchiveFile(error)) = &latest else { break };
         warn(format!("{error}; trying shard {shard} of {}, which may be older", replica.source.name));
-        (best, latest) = (replica, replica.latest_complete_state(&dirs, warn));
+        best = replica;
+        latest = replica.latest_complete_state(&dirs, warn);
     }
     let (mut state, meta) = latest?;
     let copy_error = |error| Error::Copy(shard, error);

@@ -186,8 +186,10 @@ impl Node {
             shortage_sender: watch::Sender::new(None),
         };
         let disk_shortage = disk_monitor.shortage_sender.subscribe();
-        let (background_tasks, stop_token) = (TaskTracker::new(), CancellationToken::new());
-        let (draining_token, replica_lifecycle_stop) = (stop_token.child_token(), stop_token.child_token());
+        let background_tasks = TaskTracker::new();
+        let stop_token = CancellationToken::new();
+        let draining_token = stop_token.child_token();
+        let replica_lifecycle_stop = stop_token.child_token();
         let remote_cache = RemoteShardCache::new(
             &config,
             replicas.clone(),
@@ -278,9 +280,12 @@ impl Node {
         silent_leaders: SilentLeaders,
         draw_entries_per_command: usize,
     ) {
-        let (replicas, peers) = (|| self.replicas.clone(), || self.peer_pool.clone());
-        let (stop, draining) = (|| self.stop_token.clone(), || self.draining_token.clone());
-        let (config, cluster_view) = (&self.config, || self.cluster_view.clone());
+        let replicas = || self.replicas.clone();
+        let peers = || self.peer_pool.clone();
+        let stop = || self.stop_token.clone();
+        let draining = || self.draining_token.clone();
+        let config = &self.config;
+        let cluster_view = || self.cluster_view.clone();
         let divergence_marker = || self.data_dir.divergence_marker();
         self.spawn(leadership::watch_raft_groups(replicas(), stop()));
         self.spawn(cluster_view().run(stop()));

@@ -127,7 +127,8 @@ impl DataDir {
             None => create_identity(&**disk, path, owner)?,
         };
         if identity.owner != *owner {
-            let (found, expected) = (identity.owner, owner.clone());
+            let found = identity.owner;
+            let expected = owner.clone();
             return Err(Error::WrongOwner { path: path.to_owned(), found, expected });
         }
         if let Some(reason) = read_divergence_reason(&**disk, path)? {

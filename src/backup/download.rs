@@ -152,7 +152,8 @@ impl BackupDownload<'_> {
         }
         for (shard, snapshot) in snapshots {
             self.completed_shards.insert(shard, snapshot);
-            let (completed, total) = (self.completed_shards.len(), self.shards.len());
+            let completed = self.completed_shards.len();
+            let total = self.shards.len();
             self.source.note(&format!("downloaded {completed} of {total} shards"));
         }
         Ok(true)

@@ -119,7 +119,8 @@ impl ManifestShard {
 
     /// Returns all files, starting with the snapshot.
     pub(crate) fn entries(&self) -> impl Iterator<Item = ManifestEntry> {
-        let (file, stored_by) = (PathBuf::from(&self.file), self.stored_by.clone());
+        let file = PathBuf::from(&self.file);
+        let stored_by = self.stored_by.clone();
         let snapshot = ManifestEntry { file, bytes: self.bytes, crc32c: self.crc32c, stored_by };
         [snapshot].into_iter().chain(self.journal_and_archive_files().cloned())
     }

@@ -34,7 +34,8 @@ pub fn expired<'a>(
     now: SystemTime,
     is_complete: impl Fn(&'a BackupId) -> Result<bool, Error>,
 ) -> Result<Vec<&'a BackupId>, Error> {
-    let (mut candidates, mut complete) = (superseded(ids, retention, now), Vec::new());
+    let mut candidates = superseded(ids, retention, now);
+    let mut complete = Vec::new();
     if !candidates.is_empty() {
         for id in ids {
             complete.extend(is_complete(id)?.then(|| id.clone()));
@@ -47,7 +48,8 @@ pub fn expired<'a>(
 
 /// Must not run during a backup by the same `writer`.
 pub fn prune(series: &Series<'_>, writer: &dyn Writer, retention: Retention) -> Result<(), Error> {
-    let (mut parts, ids) = (series.parts()?, series.ids()?);
+    let mut parts = series.parts()?;
+    let ids = series.ids()?;
     // This proves that a later leader wrote nothing in these lists, and that it builds on the newest backup in
     // them, which stays. So the deletions are safe however long they are delayed.
     writer.confirm_leadership()?;

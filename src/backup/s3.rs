@@ -62,7 +62,8 @@ impl S3Store {
         // Other servers often lack host names for buckets, and no certificate covers a name with a dot.
         let is_amazon = endpoint.domain().is_some_and(|host| host.ends_with(".amazonaws.com"));
         let style = if is_amazon && !bucket.contains('.') { UrlStyle::VirtualHost } else { UrlStyle::Path };
-        let (key, secret) = (location.access_key_id.expose(), location.secret_access_key.expose());
+        let key = location.access_key_id.expose();
+        let secret = location.secret_access_key.expose();
         Ok(S3Store {
             client: client.map_err(|error| failed(&error))?,
             bucket: Bucket::new(endpoint, style, bucket, region).map_err(|error| failed(&error))?,
@@ -148,7 +149,8 @@ impl Store for S3Store {
     fn list(&self, dir: &str) -> Result<Listing, Error> {
         let failed =
             |reason: &str| Error::S3 { action: "list", url: self.describe(dir), reason: reason.to_owned() };
-        let (prefix, mut listing) = (format!("{}{dir}", self.prefix), Listing::new());
+        let prefix = format!("{}{dir}", self.prefix);
+        let mut listing = Listing::new();
         let mut first_page = self.bucket.list_objects_v2(Some(&self.credentials));
         first_page.with_prefix(prefix.as_str());
         first_page.with_delimiter("/");
@@ -177,8 +179,8 @@ impl Store for S3Store {
     }
 
     fn put(&self, key: &str, content: Vec<u8>) -> Result<(), Error> {
-        let (object, digest) =
-            (format!("{}{key}", self.prefix), BASE64_STANDARD.encode(Md5::digest(&content)));
+        let object = format!("{}{key}", self.prefix);
+        let digest = BASE64_STANDARD.encode(Md5::digest(&content));
         let mut action = self.bucket.put_object(Some(&self.credentials), &object);
         action.headers_mut().insert("content-md5", digest.as_str());
         let request = self.client.put(action.sign(SIGNATURE_LIFETIME)).header("content-md5", &digest);

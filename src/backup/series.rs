@@ -170,7 +170,8 @@ impl<'a> Series<'a> {
     /// Takes a backup and returns its id, unless the newest backup is complete and has every write.
     pub fn back_up(&self, writer: &dyn Writer, work_dir: &Path) -> Result<Option<String>, Error> {
         // Read the store first, so that an unusable one costs the cluster no snapshot.
-        let (newest_id, parts) = (self.ids()?.pop(), self.parts()?);
+        let newest_id = self.ids()?.pop();
+        let parts = self.parts()?;
         let newest = newest_id.as_ref().map(|id| self.manifest(id)).transpose()?;
         let log_indexes = writer.log_indexes()?;
         let (previous, problem) = match newest {
@@ -242,7 +243,8 @@ fn part_stem(entry: &ManifestEntry) -> String {
 
 /// Returns the name and size of each part of a file.
 pub(crate) fn parts_of(entry: &ManifestEntry) -> impl Iterator<Item = (String, u64)> + use<> {
-    let (stem, bytes) = (part_stem(entry), entry.bytes);
+    let stem = part_stem(entry);
+    let bytes = entry.bytes;
     (0..bytes.div_ceil(PART_BYTES))
         .map(move |index| (format!("{stem}.{index}"), PART_BYTES.min(bytes - index * PART_BYTES)))
 }

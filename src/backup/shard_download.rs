@@ -50,7 +50,9 @@ impl<'a> ShardDownload<'a> {
         let file = manifest::snapshot_file_name(self.shard);
         let path = self.dir.join(&file);
         let snapshot = self.source.save_snapshot(self.shard, name, &path)?;
-        let (bytes, crc32c, log_index) = (snapshot.size_bytes, snapshot.crc32c, snapshot.log_index);
+        let bytes = snapshot.size_bytes;
+        let crc32c = snapshot.crc32c;
+        let log_index = snapshot.log_index;
         let previous_index = self.previous.map_or(0, |previous| previous.log_index);
         if log_index < previous_index {
             // The cluster's disks were rolled back, so its event numbers now belong to other events.
@@ -109,7 +111,8 @@ impl<'a> ShardDownload<'a> {
         snapshot: &VerifiedSnapshot,
         can_retry: bool,
     ) -> Result<bool, Error> {
-        let (shard, dir) = (self.shard, manifest::journal_dir(self.shard));
+        let shard = self.shard;
+        let dir = manifest::journal_dir(self.shard);
         let previous = self.previous.into_iter().flat_map(|previous| &previous.journal);
         let mut previous: Vec<_> = previous.filter_map(|entry| Some((entry, sequences(entry)?))).collect();
         // After an erasure, every file is rebuilt, and those that held the buyer come out different.
@@ -118,7 +121,8 @@ impl<'a> ShardDownload<'a> {
         previous.pop_if(|(entry, _)| entry.bytes < JOURNAL_FILE_BYTES_MIN);
         let mut previous =
             previous.into_iter().filter(|(_, (_, last))| *last <= snapshot.event_sequence).peekable();
-        let (mut after, mut builder) = (0, SegmentBuilder::default());
+        let mut after = 0;
+        let mut builder = SegmentBuilder::default();
         while after < snapshot.event_sequence {
             while previous.next_if(|(_, (_, last))| *last <= after).is_some() {}
             // Keep the previous files' boundaries, so that the same events give the same file.

@@ -67,7 +67,8 @@ impl Store for DirectoryStore {
     }
 
     fn get(&self, key: &str) -> Result<Vec<u8>, Error> {
-        let (path, mut content) = (self.0.join(key), Vec::new());
+        let path = self.0.join(key);
+        let mut content = Vec::new();
         let read = File::open(&path).and_then(|file| file.take(OBJECT_BYTES_MAX).read_to_end(&mut content));
         read.map(|_| content).map_err(Error::io("read", &path))
     }

@@ -71,7 +71,8 @@ pub async fn run(args: &Args) -> Result<(), Error> {
         return Ok(());
     }
     let live = run_checks(&Config::load(&args.config).map_err(Box::new)?, args.mail_to.as_deref()).await;
-    let (failed, total) = (live.iter().filter(|check| !check.ok).count(), live.len());
+    let failed = live.iter().filter(|check| !check.ok).count();
+    let total = live.len();
     report.ok = failed == 0;
     output::print_report(&LiveReport { report, live }, args.json);
     if failed == 0 { Ok(()) } else { Err(Error::LiveChecks { failed, total }) }

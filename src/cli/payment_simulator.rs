@@ -148,7 +148,9 @@ fn print_ready(args: &Args, running_simulator: &simulator::RunningSimulator) {
         return;
     }
     for account in running_simulator.accounts() {
-        let (id, secret, publishable) = (&account.id, &account.secret_key, &account.publishable_key);
+        let id = &account.id;
+        let secret = &account.secret_key;
+        let publishable = &account.publishable_key;
         output::print_line(format_args!("{id}  {secret}  {publishable}"));
     }
     if args.virtual_clock.is_some() {

@@ -156,7 +156,8 @@ impl std::fmt::Display for ConfigReport {
         let column_width = |text: fn(&SettingRow) -> &str| {
             self.settings.iter().map(|row| text(row).chars().count()).max().unwrap_or(0)
         };
-        let (key_width, value_width) = (column_width(|row| &row.key), column_width(|row| &row.display_value));
+        let key_width = column_width(|row| &row.key);
+        let value_width = column_width(|row| &row.display_value);
         for row in &self.settings {
             let SettingRow { key, display_value, from, scope, .. } = row;
             writeln!(f, "{scope:<7}  {key:<key_width$}  {display_value:<value_width$}  {from}")?;

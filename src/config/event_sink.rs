@@ -39,8 +39,8 @@ struct KafkaSection {
 
 /// Reads all sinks in file order.
 pub(super) fn read_sinks(settings: &RawSettings) -> Result<Vec<SinkConfig>, Error> {
-    let (sink_names, webhook_names) =
-        (settings.item_names(&SINK_SECTIONS), settings.item_names(&WEBHOOK_SECTIONS));
+    let sink_names = settings.item_names(&SINK_SECTIONS);
+    let webhook_names = settings.item_names(&WEBHOOK_SECTIONS);
     let count = sink_names.len() + webhook_names.len();
     if count > WEBHOOKS_AND_SINKS_MAX {
         let message = format!(

@@ -24,8 +24,8 @@ pub(super) fn read_settings(path: &Path) -> Result<RawSettings, Error> {
     };
     let root = DeTable::parse(&text).map_err(|error| {
         let offset = error.span().map_or(0, |span| span.start);
-        let (problem, hint) =
-            (error.message().replace('\n', " "), pasted_text_hint(&text, offset).unwrap_or_default());
+        let problem = error.message().replace('\n', " ");
+        let hint = pasted_text_hint(&text, offset).unwrap_or_default();
         let message = format!("{problem}{hint}; the configuration must be valid TOML");
         Error::Rejected { origin: parser.origin(offset), message }
     })?;
@@ -42,7 +42,8 @@ pub(super) fn read_settings(path: &Path) -> Result<RawSettings, Error> {
 /// Overrides a setting if the variable's name starts with `ENV_PREFIX`.
 fn apply_env_override(name: &str, text: &str, settings: &mut RawSettings) -> Result<(), Error> {
     let Some(key) = name.strip_prefix(ENV_PREFIX) else { return Ok(()) };
-    let (key, origin) = (key.to_ascii_lowercase().replace("__", "."), SettingOrigin::EnvVar(name.to_owned()));
+    let key = key.to_ascii_lowercase().replace("__", ".");
+    let origin = SettingOrigin::EnvVar(name.to_owned());
     let list_item_match = SECTION_LISTS.iter().find_map(|list| Some((list, list.split_key(&key)?)));
     // An environment variable can change an item of a `[[section]]` list, but cannot rename or add an item.
     let renames_item = list_item_match.is_some_and(|(list, (_, rest))| rest == list.name_key);
@@ -140,7 +141,8 @@ impl ConfigFileParser<'_> {
         let table = item
             .as_table()
             .ok_or_else(|| self.wrong_type_error(start, list.path, item, list.accepted_values))?;
-        let (origin, key) = (self.origin(start), list.item_key(list.name_key));
+        let origin = self.origin(start);
+        let key = list.item_key(list.name_key);
         let expected = schema::accepted_values(&format!("{}.{}", list.item_key("*"), list.name_key));
         let Some(name) = table.get(list.name_key) else {
             return Err(Error::MissingKey { origin, key, expected });

@@ -65,7 +65,8 @@ impl Config {
     /// can be added without a restart. The caller treats an error as only a warning, because a single node
     /// can run without a peer port.
     fn with_peer_port_for_single_node(&self, settings: &RawSettings) -> Result<Config, Error> {
-        let (mut config, id) = (self.clone(), self.nodes[0].id);
+        let mut config = self.clone();
+        let id = self.nodes[0].id;
         config.nodes[0].peer = Some(nodes::read_listener(settings, &format!("node.{id}.peer"))?);
         validate::check_config(&config, settings)?;
         if let Some(tls) = &config.tls {

@@ -52,7 +52,8 @@ pub(super) fn parse_language(tag: &str) -> Option<Language> {
 
 /// Returns the texts that the page needs beside the English ones in its script.
 pub(super) fn page_overrides(all: &BTreeMap<Language, Messages>) -> BTreeMap<Language, Messages> {
-    let (english, mut all) = (built_in(ENGLISH), all.clone());
+    let english = built_in(ENGLISH);
+    let mut all = all.clone();
     for messages in all.values_mut() {
         messages.retain(|key, text| !key.starts_with("mail.") && english.get(key) != Some(text));
     }

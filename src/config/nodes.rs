@@ -109,7 +109,8 @@ fn deserialize_role<'de, D: Deserializer<'de>>(input: D) -> Result<Role, D::Erro
 
 pub(super) fn read_listener(settings: &RawSettings, section: &str) -> Result<ListenerConfig, Error> {
     let ListenerSection { listen, advertise } = settings.parse_section(section)?;
-    let (listen_key, advertise_key) = (format!("{section}.listen"), format!("{section}.advertise"));
+    let listen_key = format!("{section}.listen");
+    let advertise_key = format!("{section}.advertise");
     match advertise {
         _ if listen.port() == 0 => Err(settings.invalid_value_error(&listen_key)),
         // A wildcard address is not reachable, so `advertise` is required.

@@ -65,7 +65,8 @@ impl RawSettings {
         let mut files = BTreeMap::new();
         for entry in std::fs::read_dir(&dir).map_err(|error| failed(&dir, error))? {
             let entry = entry.map_err(|error| failed(&dir, error))?;
-            let (name, path) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let path = entry.path();
             if !name.starts_with('.') && !name.ends_with('~') {
                 files.insert(name, catalog::text::read(&path).map_err(|error| failed(&path, error))?);
             }
@@ -135,7 +136,8 @@ impl RawSettings {
 
     /// Formats an invalid value for an error message, without secrets. Returns `None` if `key` is not set.
     pub(super) fn describe_value(&self, key: &str) -> Option<String> {
-        let (kind, (value, _)) = (schema::find_setting(key)?.kind, self.explicit_settings.get(key)?);
+        let kind = schema::find_setting(key)?.kind;
+        let (value, _) = self.explicit_settings.get(key)?;
         Some(match kind {
             // The URL may be malformed, so assume that any `@` marks credentials.
             SettingType::Url if value.as_str()?.contains('@') => "a URL with credentials".to_owned(),

@@ -13,7 +13,8 @@ pub(super) const TOKEN_LENGTH_MIN: usize = 16;
 
 /// Validates the configuration as a whole.
 pub(super) fn check_config(config: &Config, settings: &RawSettings) -> Result<(), Error> {
-    let (count, max) = (config.nodes.len(), node::Config::NODES_MAX);
+    let count = config.nodes.len();
+    let max = node::Config::NODES_MAX;
     if !(1..=max).contains(&count) {
         let message = format!("found {count} [[node]] sections; a cluster must have 1 to {max} nodes");
         return Err(settings.error_at("node", message));
@@ -32,7 +33,8 @@ pub(super) fn check_config(config: &Config, settings: &RawSettings) -> Result<()
 
 fn check_timeouts(config: &Config, settings: &RawSettings) -> Result<(), Error> {
     let cluster = &config.cluster;
-    let (min, max) = (cluster.election_timeout_min, cluster.election_timeout_max);
+    let min = cluster.election_timeout_min;
+    let max = cluster.election_timeout_max;
     let lower_bounds = [
         ("cluster.election_timeout_min", min, cluster.heartbeat * 2, "two heartbeats"),
         ("cluster.election_timeout_max", max, min, "`cluster.election_timeout_min`"),
@@ -78,7 +80,8 @@ fn check_peer_listeners_secured(config: &Config, settings: &RawSettings) -> Resu
     let Some((node, peer)) = peers.find(|(_, peer)| !allows_remote_peers && !peer.is_loopback()) else {
         return Ok(());
     };
-    let (key, listen) = (format!("node.{}.peer.listen", node.id), peer.listen);
+    let key = format!("node.{}.peer.listen", node.id);
+    let listen = peer.listen;
     let message = format!(
         "`{key}` is {listen}, which is not loopback, and peer traffic is unencrypted without `tls.directory`; \
          create certificates with `flashsale certs`, or set cluster.insecure = true on a dedicated network"
@@ -88,7 +91,8 @@ fn check_peer_listeners_secured(config: &Config, settings: &RawSettings) -> Resu
 
 /// Checks that each API token has only one role, and that at least one client is authorized to buy.
 fn check_tokens(config: &Config, settings: &RawSettings) -> Result<(), Error> {
-    let (mut keys_by_token, mut names) = (BTreeMap::new(), BTreeSet::new());
+    let mut keys_by_token = BTreeMap::new();
+    let mut names = BTreeSet::new();
     for (key, TokenConfig { name, token }) in api_tokens(config) {
         if let Some(name) = name.as_ref().filter(|name| !names.insert(name.to_lowercase())) {
             let message = format!("`{key}` has a second token named {name:?}; give each token its own name");

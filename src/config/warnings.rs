@@ -54,7 +54,8 @@ pub(super) fn collect_warnings(config: &Config, nodes: &[&NodeSection]) -> Vec<S
 }
 
 fn replica_warning(config: &Config) -> Option<String> {
-    let (storage_node_count, replica_count) = (config.storage_node_count(), config.replica_count());
+    let storage_node_count = config.storage_node_count();
+    let replica_count = config.replica_count();
     if storage_node_count < usize::from(replica_count) {
         return Some(format!(
             "`cluster.replicas` is {replica_count}, but the number of storage nodes is {storage_node_count}, so these nodes can join a \
@@ -71,7 +72,8 @@ fn replica_warning(config: &Config) -> Option<String> {
 /// Warns about Stripe test keys that are used together with live keys.
 fn key_mode_warnings(accounts: &Accounts) -> impl Iterator<Item = String> {
     let mismatched_key_warnings = accounts.iter().filter_map(|account| {
-        let (secret, publishable) = (account.secret_key_mode()?, account.publishable_key_mode()?);
+        let secret = account.secret_key_mode()?;
+let publishable = account.publishable_key_mode()?;
         (secret != publishable).then(|| {
             format!(
                 "the payment account {} has a {} `secret_key` and a {} `publishable_key`, so the provider will \

@@ -49,10 +49,13 @@ fn highest_common_hash_index(reports: &[ReplicaReport]) -> Option<u64> {
 
 /// Combines the replicas' reports into one audit report.
 fn build_report(shard_reports: &[ShardReports]) -> AuditReport {
-    let (mut violations, mut products, mut shards) = (Vec::new(), Vec::new(), Vec::new());
+    let mut violations = Vec::new();
+    let mut products = Vec::new();
+    let mut shards = Vec::new();
     for ShardReports { shard, voters, reports } in shard_reports {
         if reports.len() * 2 <= voters.len() {
-            let (reached, total) = (reports.len(), voters.len());
+            let reached = reports.len();
+            let total = voters.len();
             violations.push(format!("shard {shard}: only {reached} of {total} replicas could be reached"));
         }
         shards.push(compare_hashes(*shard, reports, &mut violations));
@@ -72,16 +75,20 @@ fn build_report(shard_reports: &[ShardReports]) -> AuditReport {
     let nodes: BTreeSet<u64> = shard_reports.iter().flat_map(|shard| &shard.voters).copied().collect();
     let (not_reached, reached) =
         nodes.into_iter().partition(|&node| shard_reports.iter().any(|shard| shard.is_voter_unreached(node)));
-    let (ok, payments) = (violations.is_empty(), sum_payments(shard_reports));
+    let ok = violations.is_empty();
+    let payments = sum_payments(shard_reports);
     AuditReport { ok, violations, reached, not_reached, products, shards, payments }
 }
 
 /// Sums the payment totals and alarms over the shards. Uses each shard's replica with the highest applied
 /// index.
 fn sum_payments(shard_reports: &[ShardReports]) -> PaymentAudit {
-    let (mut totals, mut alarms) = (PaymentStats::default(), OpenAlarms::default());
+    let mut totals = PaymentStats::default();
+    let mut alarms = OpenAlarms::default();
     for (_, latest) in shard_reports.iter().filter_map(ShardReports::latest_audit) {
-        latest.products.iter().for_each(|product| totals.add(&product.payments));
+        for product in latest.products.iter() {
+            totals.add(&product.payments);
+        }
         alarms.append(latest.payments.alarms.clone());
     }
     PaymentAudit::new(&totals, alarms)

@@ -108,7 +108,8 @@ async fn paused_shards(node: &Node) -> Vec<u16> {
     let deadline = tokio::time::Instant::now() + PAUSE_QUERY_TIMEOUT;
     let mut queries = Vec::new();
     for (shard, stats) in node.shard_stats() {
-        let (op, was_paused) = (ShardOp::Query(Query::Recovery), stats.is_paused());
+        let op = ShardOp::Query(Query::Recovery);
+        let was_paused = stats.is_paused();
         let may_be_paused = was_paused || !node.members(shard).is_voter(node.config().node);
         if may_be_paused && op.required_state_machine_version() <= stats.active_state_machine_version() {
             queries.push(async move {

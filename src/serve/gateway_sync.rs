@@ -40,7 +40,8 @@ pub(super) fn follow_revocations(
                 tokens.revoke(&revocations);
                 // A lagging replica has only known ones, and must not shorten the file.
                 if revocations != saved && revocations.iter().any(|it| !saved.contains(it)) {
-                    let (target, bytes) = (path.clone(), codec::encode(&revocations));
+                    let target = path.clone();
+                    let bytes = codec::encode(&revocations);
                     if let Ok(Err(error)) = spawn_blocking(move || save(&target, &bytes)).await {
                         warn!(path = %path.display(), %error, "cannot save the revocations; remove revoked tokens from the configuration");
                     }

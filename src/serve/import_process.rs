@@ -128,7 +128,8 @@ pub fn run() -> ExitCode {
 }
 
 fn run_job() -> io::Result<ExitCode> {
-    let (mut input, mut line) = (io::stdin().lock(), String::new());
+    let mut input = io::stdin().lock();
+    let mut line = String::new();
     input.read_line(&mut line)?;
     let Job { parent_id, memory_bytes_max, file_bytes, options, target } = serde_json::from_str(&line)?;
     thread::Builder::new().spawn(move || run_watchdog(parent_id, memory_bytes_max))?;

@@ -20,7 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Builds the JWT verifier with the keys loaded at startup.
 pub(super) fn build_verifier(settings: &JwtConfig) -> JwtVerifier {
-    let (policy, secrets) = (settings.claims_policy.clone(), settings.hmac_secrets.clone());
+    let policy = settings.claims_policy.clone();
+    let secrets = settings.hmac_secrets.clone();
     match &settings.key_source {
         None => JwtVerifier::new(policy, secrets),
         Some(JwtKeySource::File(_, keys)) => JwtVerifier::new(policy, secrets.merge(keys)),
@@ -47,7 +48,8 @@ enum WatchedSource {
 impl JwtKeyWatcher {
     /// Does not contact the identity provider, so that a node can start during an outage.
     pub(super) fn new(config: &Config) -> Result<JwtKeyWatcher, outbound_http::Error> {
-        let (mut source, mut secrets) = (None, KeySet::default());
+        let mut source = None;
+        let mut secrets = KeySet::default();
         if let BuyerAuthConfig::Jwt(settings) = &config.auth.buyers {
             secrets = settings.hmac_secrets.clone();
             source = match &settings.key_source {

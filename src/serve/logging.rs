@@ -44,8 +44,8 @@ fn build_subscriber<W>(writer: W, filter: EnvFilter, format: LogFormat, use_ansi
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
-    let (log_layer, base_formatter) =
-        (tracing_subscriber::fmt::layer().log_internal_errors(true).with_writer(writer), format::format());
+    let log_layer = tracing_subscriber::fmt::layer().log_internal_errors(true).with_writer(writer);
+    let base_formatter = format::format();
     let log_layer = match format {
         LogFormat::Text => log_layer
             .event_format(WithRequestIds { inner: base_formatter.with_ansi(use_ansi), format })

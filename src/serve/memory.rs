@@ -65,7 +65,8 @@ pub(super) async fn prefault(requested: u64, limit: Option<u64>) {
              node with {PURGE_DELAY_VAR}={NEVER_PURGE}"
         );
     }
-    let (bytes, started_at) = (cap_to_limit(requested, limit.min(address_space_limit())), Instant::now());
+    let bytes = cap_to_limit(requested, limit.min(address_space_limit()));
+    let started_at = Instant::now();
     info!(bytes, "prefaulting memory");
     let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
     // One chunk is in use at startup. The classes fill it, and then continue in the touched ones.

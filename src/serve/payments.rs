@@ -27,7 +27,8 @@ impl PaymentProvider for NodePaymentProvider {
 
     fn account_for(&self, buyer: &BuyerId) -> Option<PaymentAccount> {
         let account = self.provider_handle.as_ref()?.provider.accounts().for_buyer(buyer);
-        let (name, publishable_key) = (account.name.clone(), account.publishable_key.clone());
+        let name = account.name.clone();
+        let publishable_key = account.publishable_key.clone();
         Some(PaymentAccount { name, publishable_key })
     }
 

@@ -18,7 +18,8 @@ use config::outbound_http;
 const RESPONSE_BYTES_MAX: usize = 4 << 10;
 
 pub(super) fn build_beacon(config: &Config) -> RandomnessBeacon {
-    let (chain, proxy) = (&config.draw.chain, &config.outbound_http.proxy);
+    let chain = &config.draw.chain;
+    let proxy = &config.outbound_http.proxy;
     let build_relay = |url: &Uri| -> Arc<dyn BeaconRelay> {
         Arc::new(HttpRelay {
             url: url.clone(),
@@ -56,7 +57,8 @@ impl HttpRelay {
 
     /// Builds the client on a blocking thread, because loading the root certificates reads many files.
     async fn build_client(&self) -> Result<Client, String> {
-        let (url, proxy) = (self.url.clone(), self.proxy.clone());
+        let url = self.url.clone();
+        let proxy = self.proxy.clone();
         let client =
             tokio::task::spawn_blocking(move || outbound_http::external_client([&url], proxy.as_ref())).await;
         client.map_err(|error| error.to_string())?.map_err(|error| error.to_string())

@@ -12,7 +12,8 @@ use tokio::net::TcpListener;
 
 /// Starts the nodes of a single-shard cluster.
 pub(super) async fn start_cluster(node_count: u64, data_dir: &Path) -> Vec<Arc<Node>> {
-    let (mut listeners, mut members) = (Vec::new(), BTreeMap::new());
+    let mut listeners = Vec::new();
+    let mut members = BTreeMap::new();
     for id in 1..=node_count {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         members.insert(id, listener.local_addr().expect("an address").to_string());

@@ -161,7 +161,8 @@ impl TraceParent {
         {
             return None;
         }
-        let (trace_id, span_id) = (TraceId::from_hex(trace_id).ok()?, SpanId::from_hex(span_id).ok()?);
+        let trace_id = TraceId::from_hex(trace_id).ok()?;
+        let span_id = SpanId::from_hex(span_id).ok()?;
         let is_sampled = u8::from_str_radix(flags, 16).ok()? & 1 == 1;
         let parent = SpanContext::new(trace_id, span_id, TraceFlags::SAMPLED, true, TraceState::NONE);
         parent.is_valid().then(|| (TraceParent::from_span_context(&parent), is_sampled))

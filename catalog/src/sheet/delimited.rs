@@ -137,8 +137,10 @@ fn parse_with_separator(
 /// Returns the fixed input and the number of the first row with an unclosed quote.
 pub(crate) fn normalize_csv(text: &str, separator: u8) -> (Vec<u8>, Option<usize>) {
     let mut bytes = Vec::with_capacity(text.len());
-    let (mut state, mut row, mut is_field_multiline, mut unclosed_quote_row) =
-        (ParserState::FieldStart, 1, false, None);
+    let mut state = ParserState::FieldStart;
+    let mut row = 1;
+    let mut is_field_multiline = false;
+    let mut unclosed_quote_row = None;
     for byte in text.bytes() {
         let previous = state;
         state = previous.next(byte, separator);

@@ -16,7 +16,8 @@ const SEARCHED_SHEETS_MAX: usize = 256;
 
 /// Reads the worksheet that `options` names, or else the only visible worksheet that has products.
 pub(super) fn read(bytes: &[u8], options: &ParseOptions, report: &mut ImportReport) -> Result<Sheet, Error> {
-    let (sheet_name, limits) = (options.sheet.as_deref(), options.limits);
+    let sheet_name = options.sheet.as_deref();
+    let limits = options.limits;
     check_size(bytes, limits)?;
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(unreadable_error)?;
     let mut candidates = workbook.sheets_metadata().to_vec();

@@ -126,7 +126,8 @@ impl Rebalancer {
 /// units for each of `lanes`, and the units that remain.
 fn allocate_to_demands(lanes: &[&LaneView], demands: &[LaneDemand]) -> (Vec<u64>, u64) {
     let mut remaining = lanes.iter().map(|lane| lane.stock.available).fold(0, u64::saturating_add);
-    let (mut granted, mut other_request_demands) = (vec![0; lanes.len()], Vec::new());
+    let mut granted = vec![0; lanes.len()];
+    let mut other_request_demands = Vec::new();
     for demand in demands {
         if let Some(index) = lanes.iter().position(|lane| lane.lane == demand.lane)
             && demand.first_request_units <= remaining

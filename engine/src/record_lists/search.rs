@@ -93,7 +93,9 @@ impl SearchedFields<'_> {
 impl OrderView {
     /// Returns the terms under which an index must list this order.
     pub fn search_terms(&self) -> Vec<String> {
-        let (id, payment, metadata) = (self.id, self.payment.as_deref(), self.metadata.0.clone());
+        let id = self.id;
+        let payment = self.payment.as_deref();
+        let metadata = self.metadata.0.clone();
         let fields = SearchedFields { id, payment, buyer: &self.buyer, metadata };
         fields.id_terms().chain(fields.contact_terms()).collect()
     }

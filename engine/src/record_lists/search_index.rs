@@ -62,7 +62,8 @@ impl IdIndex {
 
 impl SearchIndex {
     pub(super) fn new(state: &StateSnapshot) -> SearchIndex {
-        let (mut by_id, mut by_contact) = (IdIndex(vec![Vec::new(); ID_BUCKETS]), Vec::new());
+        let mut by_id = IdIndex(vec![Vec::new(); ID_BUCKETS]);
+        let mut by_contact = Vec::new();
         for (slot, order) in state.orders.enumerate() {
             let fields = searched_fields(state, order);
             for (bucket, entry) in id_entries(state, slot, &fields).map(IdIndex::locate) {
@@ -88,12 +89,17 @@ impl SearchIndex {
                 continue;
             }
             if let Some((order, fields)) = before {
-                id_entries(old, slot, &fields).for_each(|entry| self.by_id.remove(entry));
-                contact_entries(old, slot, order, &fields)
-                    .for_each(|entry| _ = self.by_contact.remove(&entry));
+                for entry in id_entries(old, slot, &fields) {
+                    self.by_id.remove(entry);
+                }
+                for entry in contact_entries(old, slot, order, &fields) {
+                    self.by_contact.remove(&entry);
+                }
             }
             if let Some((order, fields)) = after {
-                id_entries(new, slot, &fields).for_each(|entry| self.by_id.insert(entry));
+                for entry in id_entries(new, slot, &fields) {
+                    self.by_id.insert(entry);
+                }
                 self.by_contact.extend(contact_entries(new, slot, order, &fields));
             }
         }

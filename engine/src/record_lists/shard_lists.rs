@@ -64,7 +64,8 @@ impl ShardListIndex {
 
     /// Updates the lists to a later snapshot. This takes a few microseconds per changed record.
     pub fn update(&mut self, state: StateSnapshot) {
-        let (old, new) = (&self.state, state.trim_for_listing());
+        let old = &self.state;
+        let new = state.trim_for_listing();
         self.reservation_index.update::<Reservation>(old, &new);
         self.order_index.update::<Order>(old, &new);
         if let Some(search_index) = self.search_index.get_mut() {
@@ -84,7 +85,8 @@ fn update_slots<K: Ord + Clone, T>(
     id_of: fn(&T) -> &K,
 ) {
     for (slot, before, after) in new.diff(old) {
-        let (before, after) = (before.map(id_of), after.map(id_of));
+        let before = before.map(id_of);
+        let after = after.map(id_of);
         if before == after {
             continue;
         }

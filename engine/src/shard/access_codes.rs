@@ -65,7 +65,10 @@ fn put_set(
         codes.change_set(id, digest, |set| set.terms = terms.clone());
         return Ok(id);
     }
-    let (id, group, name, terms) = (codes.next_set_id(), group.clone(), name.clone(), terms.clone());
+    let id = codes.next_set_id();
+    let group = group.clone();
+    let name = name.clone();
+    let terms = terms.clone();
     codes.set_next_set_id(id.saturating_add(1), digest);
     codes.add_set(
         id,
@@ -103,7 +106,8 @@ fn revoke(shard: &mut Shard, group: &GroupId, hashes: &[CodeHash]) -> Result<u32
     if let Some((index, _)) = (0..).zip(hashes).find(|(_, hash)| shard.find_code(group, hash).is_none()) {
         return Err(Refusal::Invalid(InvalidField::UnknownCode(index)));
     }
-    let (Shard { codes, digest, .. }, mut revoked_count) = (shard, 0);
+    let Shard { codes, digest, .. } = shard;
+    let mut revoked_count = 0;
     for hash in hashes {
         if let Some(&Code { set, is_revoked: false, .. }) = codes.code(hash) {
             codes.change_code(hash, digest, |code| code.is_revoked = true);
@@ -150,7 +154,9 @@ impl Shard {
 
     /// Returns the use that a reservation or an order took, because it was not paid.
     pub(crate) fn return_code_use(&mut self, code_use: Option<CodeUse>) {
-        code_use.into_iter().for_each(|code_use| self.codes.count_use(code_use, -1, &mut self.digest));
+        if let Some(code_use) = code_use {
+            self.codes.count_use(code_use, -1, &mut self.digest);
+        }
     }
 
     pub(super) fn code_set_views(&self, group: &GroupId) -> Option<Vec<CodeSetView>> {

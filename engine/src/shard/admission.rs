@@ -92,7 +92,8 @@ impl Shard {
 
     /// Returns the next time at which a reservation or payment times out, or a sale opens or closes.
     pub(super) fn next_timer_deadline(&self) -> Option<UnixMillis> {
-        let (timeout, sale_change) = (self.timers.next_deadline(), self.products.next_sale_timer_at());
+        let timeout = self.timers.next_deadline();
+        let sale_change = self.products.next_sale_timer_at();
         timeout.filter(|_| !self.is_paused()).into_iter().chain(sale_change).min()
     }
 

@@ -99,7 +99,9 @@ impl ApplyContext<'_> {
         due.sort_unstable();
         for due in due.chunks(PREFETCH_LOOKUP_COUNT) {
             self.shard.prefetch_timeouts(due.iter().map(|&(_, slot)| slot));
-            due.iter().for_each(|&(_, slot)| self.fire_reservation_timer(due_at, slot));
+            for &(_, slot) in due.iter() {
+                self.fire_reservation_timer(due_at, slot);
+            }
         }
         self.shard.timers.clear_deadline(due_at);
     }

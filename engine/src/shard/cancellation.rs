@@ -64,7 +64,8 @@ impl Shard {
     /// Starts `round` for the product's group, unless it has started. The first round scans all reservations and
     /// orders.
     pub(super) fn begin_cancellation_round(&mut self, product: StorageSlot, round: u32) {
-        let (old, product) = (self.cancellation_of(product).cloned(), self.products.at(product));
+        let old = self.cancellation_of(product).cloned();
+        let product = self.products.at(product);
         let (number, Ok(group)) = (product.group_number, product.id.group().parse()) else { return };
         let first = Cancellation { group, cancelled_at: self.now, round: 0, activity: None };
         let old = old.unwrap_or(first);
@@ -97,8 +98,11 @@ impl Shard {
         if numbers.is_empty() {
             return;
         }
-        numbers.iter().for_each(|&number| _ = self.cancellations.work.entry(number).or_default());
-        let (reservations, orders) = (self.reservations.snapshot(), self.orders.snapshot());
+        for &number in numbers.iter() {
+            self.cancellations.work.entry(number).or_default();
+        }
+        let reservations = self.reservations.snapshot();
+        let orders = self.orders.snapshot();
         let holds = reservations.iter().filter(|hold| hold.status.is_live());
         let holds = holds.map(|hold| (hold.product_slot, RecordId::Hold(hold.id)));
         for (product, record) in
@@ -109,7 +113,9 @@ impl Shard {
                 self.reindex_for_cancellation(number, record);
             }
         }
-        numbers.into_iter().for_each(|number| self.update_readiness(number));
+        for number in numbers {
+            self.update_readiness(number);
+        }
     }
 
     /// Notes that a hold or an order has changed, in case its sale is cancelled.
@@ -274,10 +280,14 @@ impl ApplyContext<'_> {
             let group = shard.cancellations.ready.values().next().filter(|_| !shard.is_paused());
             match group.and_then(|number| shard.cancellations.work.get(number)?.next()) {
                 Some(RecordId::Hold(id)) => {
-                    shard.reservations.find(id).into_iter().for_each(|slot| self.end_cancelled_hold(slot))
+                    if let Some(slot) = shard.reservations.find(id) {
+                        self.end_cancelled_hold(slot);
+                    }
                 }
                 Some(RecordId::Order(id)) => {
-                    shard.orders.find(id).into_iter().for_each(|slot| self.take_order_step(slot))
+                    if let Some(slot) = shard.orders.find(id) {
+                        self.take_order_step(slot);
+                    }
                 }
                 None => return,
             }
@@ -287,7 +297,8 @@ impl ApplyContext<'_> {
 
     fn end_cancelled_hold(&mut self, slot: StorageSlot) {
         let hold = self.shard.reservations.at(slot);
-        let (status, product) = (hold.status, hold.product_slot);
+        let status = hold.status;
+        let product = hold.product_slot;
         let hold_check = self.check_hold_invariants(slot);
         match (status, self.shard.sagas.find(hold.id).map(Saga::last_attempt_number)) {
             (ReservationStatus::Paying, Some(attempt)) => self.cancel_payment(slot, attempt),
@@ -305,13 +316,16 @@ impl ApplyContext<'_> {
     fn take_order_step(&mut self, slot: StorageSlot) {
         let order = self.shard.orders.at(slot);
         let Some(cancellation) = self.shard.cancellation_of(order.product) else { return };
-        let (order, round) = (order.id, cancellation.round);
+        let order = order.id;
+        let round = cancellation.round;
         if self.shard.next_order_step(slot) == OrderStep::Announce {
             let activity = cancellation.activity.clone();
             self.shard.change_order(slot, |order| {
                 order.annotations.change_history(|history| {
                     history.is_cancellation_announced = true;
-                    activity.into_iter().for_each(|activity| history.record(activity));
+                    if let Some(activity) = activity {
+                        history.record(activity);
+                    }
                 });
             });
             return self.emit(|shard| EventPayload::SaleCancellation(Box::new(shard.order_view(slot))));

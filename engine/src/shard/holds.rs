@@ -123,8 +123,10 @@ impl ApplyContext<'_> {
     pub(crate) fn end_hold(&mut self, slot: StorageSlot, status: ReservationStatus) {
         let shard = &mut *self.shard;
         let reservation = shard.reservations.at(slot);
-        let (product, buyer) = (reservation.product_slot, reservation.buyer_slot);
-        let (lines, code) = (shard.held_lines(reservation), reservation.annotations.sale().code);
+        let product = reservation.product_slot;
+        let buyer = reservation.buyer_slot;
+        let lines = shard.held_lines(reservation);
+        let code = reservation.annotations.sale().code;
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.timers.disarm(deadline, slot);
         }

@@ -9,7 +9,8 @@ use crate::types::{Command, ConflictingStatus, Money, Refusal, UnixMillis};
 /// Runs the command, and records its activity in the same step, so that neither exists without the other.
 pub(super) fn run_recorded(ctx: &mut ApplyContext<'_>, recorded: &RecordedCommand) -> HandlerResult {
     let (success, target) = commands::run(ctx, &recorded.command)?;
-    let (shard, mut activity) = (&mut *ctx.shard, recorded.activity.clone());
+    let shard = &mut *ctx.shard;
+    let mut activity = recorded.activity.clone();
     if let IdempotencyTarget::Refund(slot) = target {
         let refund = shard.refunds.at(slot);
         activity.amount =

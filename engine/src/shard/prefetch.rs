@@ -52,8 +52,12 @@ impl Shard {
         let reservation_slots: StorageSlots = commands
             .filter_map(|command| self.reservations.prefetch_record(referenced_reservation_id(command)?))
             .collect();
-        buyer_slots.iter().for_each(|&buyer| self.buyers.prefetch_id_and_reservations(buyer));
-        reservation_slots.iter().for_each(|&slot| self.prefetch_timer_and_buyer(slot));
+        for &buyer in buyer_slots.iter() {
+            self.buyers.prefetch_id_and_reservations(buyer);
+        }
+        for &slot in reservation_slots.iter() {
+            self.prefetch_timer_and_buyer(slot);
+        }
         buyer_hashes
     }
 
@@ -75,13 +79,19 @@ impl Shard {
             })
         };
         self.reservations.prefetch(ids());
-        ids().for_each(|id| _ = self.reservations.prefetch_record(id));
+        for id in ids() {
+            self.reservations.prefetch_record(id);
+        }
     }
 
     /// Prefetches for up to [`PREFETCH_LOOKUP_COUNT`] reservations that are about to time out.
     pub(super) fn prefetch_timeouts(&self, slots: impl Iterator<Item = StorageSlot> + Clone) {
-        slots.clone().for_each(|slot| self.buyers.prefetch_counters(self.reservations.at(slot).buyer_slot));
-        slots.for_each(|slot| self.prefetch_timer_and_buyer(slot));
+        for slot in slots.clone() {
+            self.buyers.prefetch_counters(self.reservations.at(slot).buyer_slot);
+        }
+        for slot in slots {
+            self.prefetch_timer_and_buyer(slot);
+        }
     }
 
     /// Prefetches the data for reservations that are about to be purged. It includes their buyers' records,
@@ -90,9 +100,13 @@ impl Shard {
         let reservations = slots.iter().map(|&slot| self.reservations.at(slot));
         let buyers = reservations.clone().map(|reservation| reservation.buyer_slot);
         self.reservations.prefetch(reservations.map(|reservation| reservation.id));
-        buyers.clone().for_each(|buyer| self.buyers.prefetch_counters(buyer));
+        for buyer in buyers.clone() {
+            self.buyers.prefetch_counters(buyer);
+        }
         self.buyers.prefetch(buyers.clone().map(|buyer| self.buyers.hash(buyer)));
-        buyers.for_each(|buyer| self.buyers.prefetch_id_and_reservations(buyer));
+        for buyer in buyers {
+            self.buyers.prefetch_id_and_reservations(buyer);
+        }
     }
 
     fn prefetch_timer_and_buyer(&self, slot: StorageSlot) {

@@ -16,8 +16,12 @@ pub(super) fn set(ctx: &mut ApplyContext<'_>, SetQuota { group, name, terms }: &
     let view = shard.quota_view(new.as_ref().or(shard.quotas.get(group, name)).ok_or(Refusal::NotFound)?);
     let old = shard.quotas.remove(group, name, &mut shard.digest);
     let products: Vec<_> = old.iter().chain(&new).flat_map(|quota| quota.products.iter().copied()).collect();
-    new.into_iter().for_each(|quota| shard.quotas.add(quota, &shard.products, &mut shard.digest));
-    products.into_iter().for_each(|product| shard.quotas.update_product(product, &mut shard.products));
+    if let Some(quota) = new {
+        shard.quotas.add(quota, &shard.products, &mut shard.digest);
+    }
+    for product in products {
+        shard.quotas.update_product(product, &mut shard.products);
+    }
     Ok((CommandSuccess::Quota(Box::new(view)), IdempotencyTarget::Admin))
 }
 

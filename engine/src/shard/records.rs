@@ -33,7 +33,8 @@ impl Shard {
 
     pub(crate) fn change_reservation(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Reservation)) {
         let before = self.reservations.at(slot);
-        let (old_digest, old_status) = (self.reservation_digest(before), before.status);
+        let old_digest = self.reservation_digest(before);
+        let old_status = before.status;
         change(self.reservations.at_mut(slot));
         let after = self.reservations.at(slot);
         self.digest.replace(old_digest, self.reservation_digest(after));
@@ -65,7 +66,8 @@ impl Shard {
 
     /// Updates a reservation's saga, and re-arms the reservation's timer if its deadline changed.
     pub(crate) fn change_saga(&mut self, slot: StorageSlot, change: impl FnOnce(&mut Saga)) {
-        let (id, old_deadline) = (self.reservations.at(slot).id, self.reservation_deadline(slot));
+        let id = self.reservations.at(slot).id;
+        let old_deadline = self.reservation_deadline(slot);
         let Some(before) = self.sagas.update(id, change) else { return };
         if let Some(saga) = self.sagas.find(id) {
             self.digest.replace(before.digest(), saga.digest());
@@ -74,8 +76,12 @@ impl Shard {
         self.note_change(self.reservations.at(slot).product_slot, RecordId::Hold(id));
         let new_deadline = self.reservation_deadline(slot);
         if new_deadline != old_deadline {
-            old_deadline.into_iter().for_each(|deadline| self.timers.disarm(deadline, slot));
-            new_deadline.into_iter().for_each(|deadline| self.timers.arm(deadline, slot));
+            if let Some(deadline) = old_deadline {
+                self.timers.disarm(deadline, slot);
+            }
+            if let Some(deadline) = new_deadline {
+                self.timers.arm(deadline, slot);
+            }
         }
     }
 
@@ -86,7 +92,9 @@ impl Shard {
         let Some(saga) = self.sagas.find(reservation) else { return };
         self.pending_payment_tasks.update_payment_saga(reservation, saga.is_open(self.now));
         let expiries = saga.open_until_times().filter(|until| *until != UnixMillis::NEVER);
-        expiries.for_each(|until| self.pending_payment_tasks.add_refund_poll_expiry(reservation, until));
+        for until in expiries {
+            self.pending_payment_tasks.add_refund_poll_expiry(reservation, until);
+        }
     }
 
     fn index_refund_task(&mut self, slot: StorageSlot) {
@@ -94,9 +102,9 @@ impl Shard {
         let reservation = self.orders.at(refund.order).reservation;
         self.pending_payment_tasks.update_refund(reservation, slot, refund.is_open(self.now));
         let expiry = refund.open_until().filter(|until| *until != UnixMillis::NEVER);
-        expiry
-            .into_iter()
-            .for_each(|until| self.pending_payment_tasks.add_refund_poll_expiry(reservation, until));
+        if let Some(until) = expiry {
+            self.pending_payment_tasks.add_refund_poll_expiry(reservation, until);
+        }
     }
 
     /// Returns when a `Held` or `Paying` reservation times out, or `None` for any other status.
@@ -179,7 +187,8 @@ impl Shard {
             return;
         }
         let new = ArchivedPurchaseUnits { units, ..old };
-        let (product_hash, buyer_hash) = (self.products.at(product).id_hash, self.buyers.hash(buyer));
+        let product_hash = self.products.at(product).id_hash;
+        let buyer_hash = self.buyers.hash(buyer);
         let usage_key = self.purchase_limit_key(product);
         self.archived_units.set(new);
         if new.units > 0 {
@@ -198,9 +207,13 @@ impl Shard {
     pub(crate) fn change_provider_payment(
         &mut self,
         order: StorageSlot,
-        change: impl FnMut(&mut ProviderPayment),
+        change: impl FnOnce(&mut ProviderPayment),
     ) {
-        self.change_order(order, |order| order.provider_payment.as_deref_mut().into_iter().for_each(change));
+        self.change_order(order, |order| {
+            if let Some(payment) = order.provider_payment.as_deref_mut() {
+                change(payment);
+            }
+        });
     }
 
     /// Records that the payment provider's events for `account` have been handled up to the time `cursor`.

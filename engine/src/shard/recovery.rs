@@ -55,8 +55,10 @@ impl Shard {
         self.set_cas_value(CasRegister::default());
         let now = self.now;
         self.change_recovery(|recovery| {
-            (recovery.is_paused, recovery.restore_id) = (is_paused, 0);
-            (recovery.awaits_init, recovery.backup_time) = (true, Some(now));
+            recovery.is_paused = is_paused;
+            recovery.restore_id = 0;
+            recovery.awaits_init = true;
+            recovery.backup_time = Some(now);
         });
     }
 
@@ -73,7 +75,9 @@ impl Shard {
         if index == 0 {
             lane.net_exported_units =
                 other_lanes.iter().map(|lane| (lane.held + lane.sold).cast_signed()).sum();
-            other_lanes.iter().for_each(|&usage| lane.record_usage(usage));
+            for &usage in other_lanes.iter() {
+                lane.record_usage(usage);
+            }
         } else {
             lane.net_exported_units = -total.cast_signed();
         }
@@ -105,7 +109,8 @@ impl Shard {
             recovery.is_paused = true;
             recovery.is_resuming =
                 batch.proposals.iter().any(|each| matches!(each.command, Command::ResumeShard));
-            (recovery.awaits_init, recovery.payments_due_at) = (false, due_at);
+            recovery.awaits_init = false;
+            recovery.payments_due_at = due_at;
         });
         true
     }
@@ -180,8 +185,10 @@ pub(super) fn resume(ctx: &mut ApplyContext<'_>) -> HandlerResult {
     ctx.check_idempotency_key_unused()?;
     if ctx.shard.is_paused() && !ctx.shard.recovery.is_resuming {
         let due_at = ctx.now().after(RESTORED_PAYMENT_GRACE);
-        ctx.shard
-            .change_recovery(|recovery| (recovery.is_resuming, recovery.payments_due_at) = (true, due_at));
+        ctx.shard.change_recovery(|recovery| {
+            recovery.is_resuming = true;
+            recovery.payments_due_at = due_at;
+        });
         continue_resume(ctx);
     }
     OK_NO_RESPONSE
@@ -200,5 +207,8 @@ pub(super) fn continue_resume(ctx: &mut ApplyContext<'_>) {
         ctx.fire_reservation_timers(deadline);
         fired_count += count;
     }
-    ctx.shard.change_recovery(|recovery| (recovery.is_paused, recovery.is_resuming) = (false, false));
+    ctx.shard.change_recovery(|recovery| {
+        recovery.is_paused = false;
+        recovery.is_resuming = false;
+    });
 }

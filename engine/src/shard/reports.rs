@@ -51,8 +51,8 @@ impl Shard {
             return;
         }
         let order = self.orders.at(slot);
-        let (lines, no_tax) =
-            (self.sold_lines(order), TaxTotal { currency: order.currency, amount: 0, refunded_amount: 0 });
+        let lines = self.sold_lines(order);
+        let no_tax = TaxTotal { currency: order.currency, amount: 0, refunded_amount: 0 };
         self.count_tax_change(slot, no_tax);
         for (slot, _) in lines {
             let product = self.products.at(slot);
@@ -74,7 +74,8 @@ impl Shard {
 
     pub(super) fn report_view(&self, group: &GroupId, after: Option<&ProductId>) -> Option<ReportView> {
         self.products.oldest_in_group(group)?;
-        let (slots, report) = (self.products.group_slots(group), self.reports.get(group));
+        let slots = self.products.group_slots(group);
+        let report = self.reports.get(group);
         let page = slots.iter().filter(|&&slot| Some(&self.products.at(slot).id) > after);
         Some(ReportView {
             since: report.map(|report| report.since),

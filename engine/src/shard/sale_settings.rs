@@ -31,7 +31,8 @@ pub(super) fn set(ctx: &mut ApplyContext<'_>, command: &SetSale) -> HandlerResul
         ctx.shard.check_feature_allowed(group, GroupFeature::Carts)?;
     }
     if sale.settings != *settings {
-        (sale.revision, sale.settings) = (sale.revision + 1, settings.clone());
+        sale.revision += 1;
+        sale.settings = settings.clone();
         ctx.shard.sales.put(sale.clone(), &mut ctx.shard.digest);
     }
     Ok((CommandSuccess::Sale(Box::new(sale)), IdempotencyTarget::Admin))

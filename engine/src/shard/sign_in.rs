@@ -125,7 +125,8 @@ impl Shard {
             .min(GUESSES_PER_ADDRESS.saturating_sub(address_guesses));
         let outcome = if *secret == link_secret || (*secret == code && guesses_left > 0) {
             let at = self.now.max(self.sign_ins.revoked_until().after(DurationMillis(1)));
-            (sign_in.used_by, sign_in.is_mailed) = (Some((request, at)), true);
+            sign_in.used_by = Some((request, at));
+            sign_in.is_mailed = true;
             SignInOutcome::Verified { buyer, at }
         } else {
             let guesses_left = guesses_left.checked_sub(1).ok_or(conflict(SignInConflict::TooManyGuesses))?;

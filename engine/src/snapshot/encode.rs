@@ -49,9 +49,11 @@ impl StateSnapshot {
             SnapshotSection::ProviderRefunds,
             RankMaps::provider_refund_row,
         );
-        let (consumers, outbox, journal) =
-            (self.consumer_sections(), self.outbox_sections(), self.event_journal_section());
-        let (archive_files, erased_buyers) = (self.archive_file_sections(), self.erased_buyer_sections());
+        let consumers = self.consumer_sections();
+        let outbox = self.outbox_sections();
+        let journal = self.event_journal_section();
+        let archive_files = self.archive_file_sections();
+        let erased_buyers = self.erased_buyer_sections();
         let archived_units = sparse_sections(
             &self.archived_units,
             128,
@@ -63,11 +65,11 @@ impl StateSnapshot {
         let sales: Vec<_> = self.sales.iter().cloned().collect();
         let mut cancellations: Vec<_> = self.cancellations.values().cloned().collect();
         cancellations.sort_unstable_by(|a, b| a.group.cmp(&b.group));
-        let (revocations, reports) =
-            (self.revocations.to_vec(), Vec::from_iter(self.reports.iter().cloned()));
+        let revocations = self.revocations.to_vec();
+        let reports = Vec::from_iter(self.reports.iter().cloned());
         let code_sets = self.codes.sets.iter().map(|(&id, set)| (id, (**set).clone())).collect();
-        let (header, footer) =
-            (SnapshotSection::Header(self.header()), SnapshotSection::Footer(self.footer()));
+        let header = SnapshotSection::Header(self.header());
+        let footer = SnapshotSection::Footer(self.footer());
         let stored_results =
             record_sections(self.stored_results, 8, &ranks, SnapshotSection::StoredResults, |_, result| {
                 CommandSuccess::clone(result)

@@ -61,9 +61,9 @@ impl StateSnapshot {
         product_archive_cutoff: UnixMillis,
     ) -> impl Iterator<Item = Vec<ArchivedOrder>> + Send {
         let mut refunds_by_order = BTreeMap::<StorageSlot, Vec<Refund>>::new();
-        self.refunds
-            .iter()
-            .for_each(|refund| refunds_by_order.entry(refund.order).or_default().push(refund.clone()));
+        for refund in self.refunds.iter() {
+            refunds_by_order.entry(refund.order).or_default().push(refund.clone());
+        }
         let is_finished =
             |product: StorageSlot| self.products.at(product).is_sale_finished(product_archive_cutoff);
         let finished_sale_reservations =
@@ -88,16 +88,19 @@ impl StateSnapshot {
             .collect();
         sorted_orders.sort_unstable();
 
-        let (state, mut remaining_orders) = (self.trim_for_listing(), sorted_orders.into_iter().peekable());
+        let state = self.trim_for_listing();
+        let mut remaining_orders = sorted_orders.into_iter().peekable();
         std::iter::from_fn(move || {
             let (file_key, ..) = *remaining_orders.peek()?;
-            let (mut file_orders, mut file_size_bytes) = (Vec::new(), 0);
+            let mut file_orders = Vec::new();
+            let mut file_size_bytes = 0;
             while file_orders.len() < ARCHIVE_FILE_ORDERS_MAX
                 && file_size_bytes < ARCHIVE_FILE_BYTES
                 && let Some((.., slot)) = remaining_orders.next_if(|(key, ..)| *key == file_key)
             {
                 let order = state.orders.at(slot);
-                let (product, buyer) = (state.products.at(order.product), state.buyers.at(order.buyer));
+                let product = state.products.at(order.product);
+                let buyer = state.buyers.at(order.buyer);
                 let archived =
                     ArchivedOrder::new(order, product, buyer, &refunds_of(&refunds_by_order, slot));
                 file_size_bytes += codec::encoded_len(&archived);

@@ -60,7 +60,9 @@ impl SnapshotLoader {
             SnapshotSection::Products(rows) => rows.into_iter().try_for_each(|row| self.restore_product(row)),
             SnapshotSection::Lanes(rows) => rows.into_iter().try_for_each(|row| self.restore_lane(row)),
             SnapshotSection::Buyers(rows) => {
-                rows.iter().for_each(|row| self.restore_buyer(row));
+                for row in rows.iter() {
+                    self.restore_buyer(row);
+                }
                 Ok(())
             }
             SnapshotSection::Sagas(rows) => rows.into_iter().try_for_each(|row| self.restore_saga(row)),
@@ -76,9 +78,9 @@ impl SnapshotLoader {
             SnapshotSection::Orders(rows) => self.restore_orders(rows),
             SnapshotSection::Refunds(rows) => rows.into_iter().try_for_each(|row| self.restore_refund(&row)),
             SnapshotSection::StoredResults(rows) => {
-                rows.into_iter().for_each(|stored_result| {
+                for stored_result in rows {
                     self.shard.idempotency.store_result(stored_result);
-                });
+                }
                 Ok(())
             }
             SnapshotSection::IdempotencyRecords(rows) => {
@@ -294,7 +296,8 @@ impl SnapshotLoader {
         self.live_reservations.sort_unstable();
         for &(_, slot) in &self.live_reservations {
             let reservation = self.shard.reservations.at(slot);
-            let (buyer, product) = (reservation.buyer_slot, reservation.product_slot);
+            let buyer = reservation.buyer_slot;
+            let product = reservation.product_slot;
             let purchase_limit_key = self.shard.purchase_limit_key(product);
             self.shard.buyers.link_live_reservation(buyer, purchase_limit_key, slot);
         }

@@ -217,7 +217,9 @@ impl SnapshotLoader {
     pub(super) fn restore_outbox_page(&mut self, page: OutboxPage) -> Result<(), Error> {
         let is_expected = self.shard.outbox.can_append_page(&page) && self.shard.outbox.has_consumers();
         let events = page.decode().filter(|_| is_expected).ok_or(Error::DanglingReference)?;
-        events.iter().for_each(|event| EventBlock::append(&mut self.shard.event_blocks, event));
+        for event in events.iter() {
+            EventBlock::append(&mut self.shard.event_blocks, event);
+        }
         self.shard.digest.add(self.shard.outbox.restore_page(page));
         if self.shard.outbox.newest_sequence().is_some_and(|newest| newest > self.shard.event_sequence) {
             return Err(Error::DanglingReference);
@@ -319,9 +321,9 @@ impl SnapshotLoader {
         check_absent(quotas.get(&quota.group, &quota.name))?;
         let members = quota.products.clone();
         quotas.add(quota, products, digest);
-        members
-            .into_iter()
-            .for_each(|slot| products.mark_digest_stale_mut(slot).quota_room = quotas.room_for(slot));
+        for slot in members {
+            products.mark_digest_stale_mut(slot).quota_room = quotas.room_for(slot);
+        }
         Ok(())
     }
 

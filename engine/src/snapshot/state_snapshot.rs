@@ -118,8 +118,9 @@ impl StateSnapshot {
     /// Drops the data that is not needed to list reservations and orders (see [`crate::lists`]), so that the
     /// shard does not have to copy those pages on write.
     pub(crate) fn trim_for_listing(self) -> StateSnapshot {
-        let (refunds, idempotency_records, stored_results) =
-            (SlabSnapshot::default(), SlabSnapshot::default(), SlabSnapshot::default());
+        let refunds = SlabSnapshot::default();
+        let idempotency_records = SlabSnapshot::default();
+        let stored_results = SlabSnapshot::default();
         StateSnapshot {
             refunds,
             idempotency_records,
@@ -137,44 +138,68 @@ impl StateSnapshot {
     /// Recomputes the state hash from every object. Cost: O(state size).
     pub fn recompute_state_hash(&self) -> u64 {
         let mut digest = DigestSum::default();
-        self.products.iter().for_each(|product| digest.add(self.product_digest(product)));
+        for product in self.products.iter() {
+            digest.add(self.product_digest(product));
+        }
         for reservation in self.reservations.iter() {
             digest.add(reservation.digest(
                 self.product_id_hash(reservation.product_slot),
                 self.buyer_id_hash(reservation.buyer_slot),
             ));
         }
-        self.sagas.iter().for_each(|saga| digest.add(saga.digest()));
+        for saga in self.sagas.iter() {
+            digest.add(saga.digest());
+        }
         for order in self.orders.iter() {
             digest.add(order.digest(self.product_id_hash(order.product), self.buyer_id_hash(order.buyer)));
         }
-        self.refunds.iter().for_each(|refund| digest.add(refund.digest(self.orders.at(refund.order).id)));
-        self.idempotency_records.iter().for_each(|record| digest.add(self.idempotency_digest(record)));
-        self.outbox.pages().for_each(|page| digest.add(page.digest()));
+        for refund in self.refunds.iter() {
+            digest.add(refund.digest(self.orders.at(refund.order).id));
+        }
+        for record in self.idempotency_records.iter() {
+            digest.add(self.idempotency_digest(record));
+        }
+        for page in self.outbox.pages() {
+            digest.add(page.digest());
+        }
         for (consumer, &sequence) in self.outbox.consumer_cursors() {
             digest.add(digest_of_consumer(consumer, sequence));
         }
-        self.provider_event_cursors
-            .iter()
-            .for_each(|(account, &cursor)| digest.add(digest_of_cursor(account, cursor)));
+        for (account, &cursor) in self.provider_event_cursors.iter() {
+            digest.add(digest_of_cursor(account, cursor));
+        }
         digest.add(self.outbox.journal_state().digest());
         digest.add(self.archive.digest());
         digest.add(self.access.digest());
         digest.add(state_hash::cas_value_digest(&self.cas_value));
         digest.add(state_hash::recovery_digest(&self.recovery));
-        self.sales.iter().for_each(|sale| digest.add(sale_settings::digest(sale)));
-        self.quotas.iter().for_each(|quota| digest.add(quota.digest()));
+        for sale in self.sales.iter() {
+            digest.add(sale_settings::digest(sale));
+        }
+        for quota in self.quotas.iter() {
+            digest.add(quota.digest());
+        }
         digest.add(self.codes.digest());
-        self.sign_ins.iter().for_each(|sign_in| digest.add(sign_in.digest()));
+        for sign_in in self.sign_ins.iter() {
+            digest.add(sign_in.digest());
+        }
         digest.add(sign_ins::revocation_digest(self.sign_ins_revoked_until));
-        self.cancellations.values().for_each(|cancellation| digest.add(cancellation.digest()));
-        self.activity.iter().for_each(|entry| digest.add(activity::digest(entry)));
+        for cancellation in self.cancellations.values() {
+            digest.add(cancellation.digest());
+        }
+        for entry in self.activity.iter() {
+            digest.add(activity::digest(entry));
+        }
         digest.add(self.revocations.digest());
-        self.reports.iter().for_each(|report| digest.add(report.digest()));
+        for report in self.reports.iter() {
+            digest.add(report.digest());
+        }
         for units in self.archived_units.iter() {
             digest.add(units.digest(self.product_id_hash(units.product), self.buyer_id_hash(units.buyer)));
         }
-        self.erasure_tombstones.iter().for_each(|tombstone| digest.add(tombstone.digest()));
+        for tombstone in self.erasure_tombstones.iter() {
+            digest.add(tombstone.digest());
+        }
         scalar_fields_digest(self.now, self.state_machine_version, self.hash_key, self.event_sequence)
             .wrapping_add(digest.sum())
     }

@@ -173,7 +173,9 @@ impl AccessCodes {
         let Some(index) = &self.index else { return };
         index.prefetch(hashes.clone().map(index_hash));
         let slots = hashes.filter_map(|hash| index.find_unverified(index_hash(hash)));
-        slots.for_each(|slot| _ = std::hint::black_box(self.codes.at(slot).use_count));
+        for slot in slots {
+            _ = std::hint::black_box(self.codes.at(slot).use_count);
+        }
     }
 
     fn find(&self, hash: &CodeHash) -> Option<StorageSlot> {

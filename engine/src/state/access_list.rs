@@ -87,19 +87,22 @@ pub(crate) struct AdmissionSlotUsage {
 
 impl AdmissionSlotUsage {
     pub(crate) fn acquire(&mut self, now: UnixMillis) {
-        (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
+        self.busy_ms = self.busy_ms_at(now);
+        self.updated_at = now;
         self.active_count = self.active_count.saturating_add(1);
     }
 
     pub(crate) fn release(&mut self, now: UnixMillis, max_active: u32) {
-        (self.busy_ms, self.updated_at) = (self.busy_ms_at(now), now);
+        self.busy_ms = self.busy_ms_at(now);
+        self.updated_at = now;
         self.active_count = self.active_count.saturating_sub(1);
         self.release_count = self.release_count.saturating_add(1);
         // Halve both totals to give recent admissions more weight. Up to `max_active` unused admissions can
         // expire at once. The threshold is several times that number, so that one such wave does not dominate
         // the mean.
         if self.release_count >= 8 * u64::from(max_active.max(32)) {
-            (self.busy_ms, self.release_count) = (self.busy_ms / 2, self.release_count / 2);
+            self.busy_ms /= 2;
+            self.release_count /= 2;
         }
     }
 

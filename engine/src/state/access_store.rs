@@ -248,7 +248,9 @@ impl Access {
         // placeholder id, so their entries would overload one hash bucket.
         let hash = (!entry.buyer.is_erased()).then(|| entry_hash(hash_key, entry.list, &entry.buyer));
         let slot = self.entries.insert(entry);
-        hash.into_iter().for_each(|hash| self.entries_by_buyer.insert(hash, slot));
+        if let Some(hash) = hash {
+            self.entries_by_buyer.insert(hash, slot);
+        }
         self.index_entry(slot, state_hash);
         slot
     }
@@ -308,7 +310,9 @@ impl Access {
             (&mut self.by_step_time, old.step_at, new.step_at),
             (&mut self.by_purge_time, old.purge_at, new.purge_at),
         ] {
-            old.into_iter().for_each(|time| _ = times.remove(&(time, id)));
+            if let Some(time) = old {
+                times.remove(&(time, id));
+            }
             times.extend(new.map(|time| (time, id)));
         }
         if new.needs_leader_command {

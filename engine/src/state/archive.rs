@@ -110,8 +110,8 @@ impl ArchivedUnitsTable {
 
     /// Stores `entry`, or removes it if it has no units.
     pub(crate) fn set(&mut self, entry: ArchivedPurchaseUnits) {
-        let (old, hash) =
-            (self.find(entry.buyer, entry.product), buyer_product_hash(entry.buyer, entry.product));
+        let old = self.find(entry.buyer, entry.product);
+        let hash = buyer_product_hash(entry.buyer, entry.product);
         let index = self.index.get_or_insert_default();
         if let Some(slot) = old {
             index.remove(hash, slot);

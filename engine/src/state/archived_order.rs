@@ -174,8 +174,10 @@ impl ArchivedOrder {
     }
 
     pub(crate) fn erase_buyer(&mut self) {
-        (self.buyer, self.metadata) = (BuyerId::erased(), Metadata::default());
-        (self.edits.sale.0.card, self.edits.sale.0.code) = (None, None);
+        self.buyer = BuyerId::erased();
+        self.metadata = Metadata::default();
+        self.edits.sale.0.card = None;
+        self.edits.sale.0.code = None;
     }
 
     pub(crate) fn digest(&self) -> u64 {
@@ -192,7 +194,8 @@ impl ArchivedOrder {
     /// Returns this order's contribution to the totals of its archive file.
     pub(crate) fn totals(&self) -> ArchiveTotals {
         let order = self.to_order(NO_SLOT, NO_SLOT);
-        let (is_active, capture) = (order.status != OrderStatus::Cancelled, order.capture_status());
+        let is_active = order.status != OrderStatus::Cancelled;
+        let capture = order.capture_status();
         let amount_if = |is_counted: bool, amount: u64| if is_counted { amount } else { 0 };
         let failed_refunds =
             self.to_refunds(NO_SLOT).filter(|refund| refund.status() == RefundStatus::Failed);

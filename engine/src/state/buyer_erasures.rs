@@ -100,7 +100,8 @@ impl ErasedBuyers {
             | EventPayload::Erasure(_) => return,
         };
         if self.erasure_sequence(buyer).is_some_and(|erasure_sequence| event.sequence < erasure_sequence) {
-            (*buyer, *metadata) = (BuyerId::erased(), Metadata::default());
+            *buyer = BuyerId::erased();
+            *metadata = Metadata::default();
         }
     }
 
@@ -140,6 +141,7 @@ pub(crate) fn redacted_result(result: &CommandSuccess, buyer: &BuyerId) -> Optio
         }
         _ => return None,
     };
-    (*buyer, *metadata) = (BuyerId::erased(), Metadata::default());
+    *buyer = BuyerId::erased();
+    *metadata = Metadata::default();
     Some(redacted)
 }

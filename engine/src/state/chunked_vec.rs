@@ -33,7 +33,9 @@ impl<T: Default> ChunkedVec<T> {
     /// Frees the chunks in which every entry is unused. Cost: O(chunks), plus the unused entries scanned.
     pub(crate) fn release_unused(&mut self, is_unused: impl Fn(&T) -> bool) {
         let unused = self.chunks.iter_mut().filter(|chunk| chunk.iter().all(&is_unused));
-        unused.for_each(|chunk| *chunk = Box::default());
+        for chunk in unused {
+            *chunk = Box::default();
+        }
     }
 
     /// Allocates a chunk. It is `#[cold]` so that the inlined lookups stay a few instructions long.

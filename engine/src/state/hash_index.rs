@@ -58,8 +58,8 @@ impl HashIndex {
     /// Loads buckets into the CPU cache ahead of lookups or inserts. For each of the first
     /// [`PREFETCH_LOOKUP_COUNT`] hashes, loads the home bucket and the buckets that it overflows into.
     pub(crate) fn prefetch(&self, hashes: impl Iterator<Item = u64>) {
-        let (mut bucket_runs, mut run_count): ([&[Bucket]; PREFETCH_LOOKUP_COUNT], _) =
-            ([&[]; PREFETCH_LOOKUP_COUNT], 0);
+        let mut bucket_runs: [&[Bucket]; PREFETCH_LOOKUP_COUNT] = [&[]; PREFETCH_LOOKUP_COUNT];
+        let mut run_count = 0;
         for (run, hash) in bucket_runs.iter_mut().zip(hashes) {
             let partition = &self.partitions[usize::from(partition_of(hash))];
             *run = &partition.buckets[partition.home_bucket(tag_of(hash))..];
@@ -90,7 +90,8 @@ impl HashIndex {
 
     /// Inserts a slot that is not present yet. Cost: O(1), plus an occasional rehash of one partition.
     pub(crate) fn insert(&mut self, hash: u64, slot: StorageSlot) {
-        let (partition, tag) = (partition_of(hash), tag_of(hash));
+        let partition = partition_of(hash);
+        let tag = tag_of(hash);
         match &mut self.deferred_inserts {
             None => self.partitions[usize::from(partition)].insert(tag, slot),
             Some(entries) => entries.push(BulkEntry { partition, tag, slot }),
@@ -144,7 +145,9 @@ fn tag_of(hash: u64) -> u16 {
 /// Uses a counting sort, which takes linear time.
 fn sort_by_partition(entries: Vec<BulkEntry>) -> Vec<BulkEntry> {
     let mut positions = vec![0; PARTITION_COUNT];
-    entries.iter().for_each(|entry| positions[usize::from(entry.partition)] += 1);
+    for entry in entries.iter() {
+        positions[usize::from(entry.partition)] += 1;
+    }
     positions.iter_mut().fold(0, |start, count| start + std::mem::replace(count, start));
     let mut sorted = vec![BulkEntry::default(); entries.len()];
     for entry in entries {
@@ -197,7 +200,8 @@ impl Partition {
             .enumerate()
             .find_map(|(distance, position)| Some((distance, position?)));
         let Some((distance, position)) = found else { return };
-        let (home, bucket_count) = (self.home_bucket(tag), self.buckets.len());
+        let home = self.home_bucket(tag);
+        let bucket_count = self.buckets.len();
         for offset in 0..distance {
             self.buckets[(home + offset) % bucket_count].decrement_overflow();
         }
@@ -214,8 +218,9 @@ impl Partition {
     fn resize(&mut self, bucket_count: usize) {
         let old_buckets = std::mem::replace(&mut self.buckets, vec![Bucket::default(); bucket_count].into());
         for bucket in old_buckets {
-            (0..usize::from(bucket.len))
-                .for_each(|position| self.put(bucket.tags[position], bucket.slots[position]));
+            for position in 0..usize::from(bucket.len) {
+                self.put(bucket.tags[position], bucket.slots[position]);
+            }
         }
     }
 
@@ -284,7 +289,8 @@ impl Bucket {
             self.overflow_count = self.overflow_count.saturating_add(1);
             return false;
         }
-        (self.tags[position], self.slots[position]) = (tag, slot);
+        self.tags[position] = tag;
+        self.slots[position] = slot;
         self.len += 1;
         true
     }
@@ -292,7 +298,8 @@ impl Bucket {
     fn remove_at(&mut self, position: usize) {
         self.len -= 1;
         let last = usize::from(self.len);
-        (self.tags[position], self.slots[position]) = (self.tags[last], self.slots[last]);
+        self.tags[position] = self.tags[last];
+        self.slots[position] = self.slots[last];
     }
 
     fn decrement_overflow(&mut self) {

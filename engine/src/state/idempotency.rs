@@ -174,7 +174,9 @@ impl IdempotencyStore {
 
     /// Moves a record from one buyer to another.
     pub(crate) fn set_owner(&mut self, slot: StorageSlot, owner: StorageSlot) {
-        self.records.get_mut(slot).into_iter().for_each(|record| record.owner = owner);
+        if let Some(record) = self.records.get_mut(slot) {
+            record.owner = owner;
+        }
     }
 
     pub(crate) fn replace_result(&mut self, slot: StorageSlot, result: CommandSuccess) {

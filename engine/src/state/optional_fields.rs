@@ -147,8 +147,11 @@ impl Annotations {
     /// Returns the annotations without the buyer's card, their code, and their current and original metadata.
     pub(crate) fn without_metadata(&self) -> Annotations {
         let mut edits = self.edits().cloned().unwrap_or_default();
-        edits.original.iter_mut().for_each(|original| original.metadata = Metadata::default());
-        (edits.sale.0.card, edits.sale.0.code) = (None, None);
+        if let Some(original) = &mut edits.original {
+            original.metadata = Metadata::default();
+        }
+        edits.sale.0.card = None;
+        edits.sale.0.code = None;
         Annotations::new(self.reference().cloned(), Metadata::default(), edits)
     }
 

@@ -123,7 +123,8 @@ impl Order {
                 u64::try_from(u128::from(amount) * u128::from(part) / u128::from(subtotal.max(1)))
                     .unwrap_or(amount)
             };
-            let (ordered_amount, refunded_amount) = (share(self.paid_amount()), share(self.refunded_amount));
+            let ordered_amount = share(self.paid_amount());
+            let refunded_amount = share(self.refunded_amount);
             let sold_units = line.sold_units().into();
             (line.product, LineTotals { sold_units, ordered_amount, refunded_amount })
         })
@@ -382,7 +383,8 @@ impl Orders {
         self.failed_refund_after_restock_count -= u64::from(order.has_failed_refund_after_restock());
         self.disputed_count -= u64::from(order.has_open_dispute());
         self.sale_index.remove(order);
-        let (had_provider_payment, old_buyer) = (order.provider_payment.is_some(), order.buyer);
+        let had_provider_payment = order.provider_payment.is_some();
+        let old_buyer = order.buyer;
         change(order);
         let new_buyer = order.buyer;
         if new_buyer != old_buyer {

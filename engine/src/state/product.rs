@@ -308,7 +308,8 @@ impl Products {
             flushed_digest: 0,
             has_access_lists,
         };
-        let (id, hash) = (product.id.clone(), product.id_hash);
+        let id = product.id.clone();
+        let hash = product.id_hash;
         let slot = self.records.insert(product);
         self.id_hash_index.insert(hash, slot);
         self.by_id.insert(id, slot);
@@ -408,7 +409,9 @@ impl Products {
     /// Returns the products that changed since the last call.
     pub(crate) fn take_changed(&mut self) -> Vec<StorageSlot> {
         let unreported = std::mem::take(&mut self.unreported_slots);
-        unreported.iter().for_each(|&slot| self.records.at_mut(slot).tracking.is_unreported = false);
+        for &slot in unreported.iter() {
+            self.records.at_mut(slot).tracking.is_unreported = false;
+        }
         unreported
     }
 

@@ -69,7 +69,9 @@ impl Quotas {
         let slot = self.records.insert(quota);
         let quota = self.records.at(slot);
         self.by_group.entry(quota.group.clone()).or_default().insert(quota.name.clone(), slot);
-        quota.products.iter().for_each(|&product| self.by_product.entry(product).or_default().push(slot));
+        for &product in quota.products.iter() {
+            self.by_product.entry(product).or_default().push(slot);
+        }
         *self.rooms.get_or_allocate_mut(slot) = Some(room_of(quota, products));
     }
 
@@ -99,7 +101,9 @@ impl Quotas {
             *self.rooms.get_or_allocate_mut(slot) = Some(room_of(self.records.at(slot), products));
         }
         let members = slots.iter().flat_map(|&slot| &self.records.at(slot).products);
-        members.for_each(|&member| self.update_product(member, products));
+        for &member in members {
+            self.update_product(member, products);
+        }
     }
 
     /// Copies the room in a product's quotas to the product. A difference counts as a change of its stock.

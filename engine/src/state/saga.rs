@@ -124,7 +124,9 @@ impl PaymentAttempt {
     /// Moves to `stage`, and drops the buyer's payment details once they are no longer needed.
     pub(crate) fn set_stage(&mut self, stage: PaymentStage) {
         if !matches!(stage, PaymentStage::Queued | PaymentStage::Started | PaymentStage::Created) {
-            (self.payment_method, self.return_url, self.settings.0.intent_options) = (None, None, None);
+            self.payment_method = None;
+            self.return_url = None;
+            self.settings.0.intent_options = None;
         }
         self.stage = stage;
     }
@@ -195,7 +197,8 @@ impl PaymentAttempt {
             PaymentStage::RequiresAction(action) => Some(action.clone()),
             _ => None,
         };
-        let (pay_by, error) = (self.pay_by(release_by), self.error.clone());
+        let pay_by = self.pay_by(release_by);
+        let error = self.error.clone();
         let amount = OmittedIfDefault(self.settings.amount);
         PaymentView {
             status: self.status(is_paying),
@@ -283,7 +286,8 @@ impl Saga {
     /// Returns a view of an attempt as it was when requested. The amount is omitted, because at that time it
     /// equalled the reservation's total.
     pub(crate) fn initial_view(attempt_number: u8, release_by: UnixMillis) -> PaymentView {
-        let (status, amount) = (PaymentStatus::Queued, OmittedIfDefault(None));
+        let status = PaymentStatus::Queued;
+        let amount = OmittedIfDefault(None);
         PaymentView {
             status,
             attempt: attempt_number,

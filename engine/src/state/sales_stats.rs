@@ -36,8 +36,12 @@ impl StatsByProduct {
             return;
         }
         let stats = self.stats_to_update(product);
-        from.into_iter().for_each(|status| subtract_saturating(stats.reservation_count_mut(status), 1));
-        to.into_iter().for_each(|status| *stats.reservation_count_mut(status) += 1);
+        if let Some(status) = from {
+            subtract_saturating(stats.reservation_count_mut(status), 1);
+        }
+        if let Some(status) = to {
+            *stats.reservation_count_mut(status) += 1;
+        }
     }
 
     /// Adds the order's status to the statistics of its first product, and its amounts to those of all.
@@ -109,10 +113,9 @@ impl StatsByProduct {
 
     pub(crate) fn sum(&self, products: &[StorageSlot]) -> SalesStats {
         let mut sum = SalesStats::default();
-        products
-            .iter()
-            .filter_map(|&slot| self.stats_by_slot.get(slot))
-            .for_each(|entry| sum.add(&entry.stats));
+        for entry in products.iter().filter_map(|&slot| self.stats_by_slot.get(slot)) {
+            sum.add(&entry.stats);
+        }
         sum
     }
 

@@ -28,7 +28,8 @@ impl Funnel {
     /// Combines each count with that of `other`.
     #[must_use]
     pub fn combine(self, other: Funnel, op: fn(u64, u64) -> u64) -> Funnel {
-        let (these, others) = (self.counts(), other.counts());
+        let these = self.counts();
+        let others = other.counts();
         let [refused, held, checkouts, ordered, expired, cancelled] =
             std::array::from_fn(|index| op(these[index], others[index]));
         Funnel { refused, held, checkouts, ordered, expired, cancelled }

@@ -45,7 +45,9 @@ impl SalesStats {
     pub fn add(&mut self, other: &SalesStats) {
         let counts = self.reservation_counts.iter_mut().chain(&mut self.order_counts);
         let other_counts = other.reservation_counts.iter().chain(&other.order_counts);
-        counts.zip(other_counts).for_each(|(count, other)| *count = count.saturating_add(*other));
+        for (count, other) in counts.zip(other_counts) {
+            *count = count.saturating_add(*other);
+        }
         for &Revenue { currency, ordered_amount, refunded_amount } in &other.revenues {
             let revenue = self.revenue_mut(currency);
             revenue.ordered_amount = revenue.ordered_amount.saturating_add(ordered_amount);

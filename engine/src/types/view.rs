@@ -117,7 +117,8 @@ pub struct ReservationView {
 
 impl ReservationView {
     pub fn lines(&self) -> Vec<Line> {
-        let (product, quantity) = (self.product.clone(), self.quantity);
+        let product = self.product.clone();
+        let quantity = self.quantity;
         let first = Line { product, sku: None, quantity, unit_amount: 0, returned_units: 0 };
         Line::all(first, &self.more_lines, self.price.amount, self.charges.as_deref())
     }
@@ -251,7 +252,9 @@ pub struct OrderView {
 
 impl OrderView {
     pub fn lines(&self) -> Vec<Line> {
-        let (product, sku, returned_units) = (self.product.clone(), self.sku.0.clone(), *self.returned_units);
+        let product = self.product.clone();
+        let sku = self.sku.0.clone();
+        let returned_units = *self.returned_units;
         let first = Line { product, sku, quantity: self.quantity, unit_amount: 0, returned_units };
         Line::all(first, &self.more_lines, self.price.amount, self.charges.as_deref())
     }

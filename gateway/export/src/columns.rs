@@ -224,7 +224,8 @@ impl Layout {
         let line_count = if self.per_line { details.lines.len().max(1) } else { 1 };
         let mut rows = Vec::new();
         for index in 0..line_count {
-            let (line, product_names) = (details.lines.get(index), &self.product_names);
+            let line = details.lines.get(index);
+            let product_names = &self.product_names;
             let row = Row { details, line, is_first: rows.is_empty(), product_names };
             let cell = |heading: &String| match COLUMNS.iter().find(|(name, _)| name == heading) {
                 Some((_, read)) => read(&row),

@@ -54,7 +54,8 @@ impl XlsxWriter {
         if self.next_row == self.sheet_rows_max {
             self.add_sheet()?;
         }
-        let (row, last_sheet) = (self.next_row, self.workbook.worksheets().len() - 1);
+        let row = self.next_row;
+        let last_sheet = self.workbook.worksheets().len() - 1;
         let sheet = self.workbook.worksheet_from_index(last_sheet)?;
         let format = |pattern: &str| Format::new().set_num_format(pattern);
         for (column, cell) in (0..).zip(cells) {

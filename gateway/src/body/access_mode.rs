@@ -132,7 +132,8 @@ impl AccessModeBody {
 
     /// Rejects a setting that `mode` would ignore.
     fn check_fields_apply_to(&self, mode: AccessModeKind) -> Result<(), Problem> {
-        let (is_queue, is_draw) = (mode == AccessModeKind::Queue, mode == AccessModeKind::Draw);
+        let is_queue = mode == AccessModeKind::Queue;
+        let is_draw = mode == AccessModeKind::Draw;
         let fields = [
             ("max_active", self.max_active.is_some(), is_queue),
             ("admit_per_minute", self.admit_per_minute.is_some(), is_queue),

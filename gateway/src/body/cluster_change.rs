@@ -98,7 +98,8 @@ impl ClusterChangeBody {
     }
 
     fn validate_nodes(inputs: Vec<JsonObject<NewNodeInput>>) -> Result<Vec<NewNode>, Problem> {
-        let (mut ids, mut peers) = (BTreeSet::new(), BTreeSet::new());
+        let mut ids = BTreeSet::new();
+        let mut peers = BTreeSet::new();
         let validate = |(index, JsonObject(NewNodeInput { id, peer }))| {
             Self::check_field(&format!("nodes[{index}].id"), id > 0 && ids.insert(id))?;
             Self::check_field(

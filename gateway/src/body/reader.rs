@@ -39,7 +39,8 @@ pub(crate) async fn read(body: &mut impl RequestBody, limits: BodyLimits) -> Res
 
 /// Returns whether `body` is longer than the limit. What it has to read for that is put back.
 pub(crate) async fn exceeds(body: &mut Body, limits: BodyLimits) -> Result<bool, Problem> {
-    let (mut rest, mut start) = (StreamExt::fuse(std::mem::take(body).into_data_stream()), BytesMut::new());
+    let mut rest = StreamExt::fuse(std::mem::take(body).into_data_stream());
+    let mut start = BytesMut::new();
     while start.len() <= limits.bytes_max {
         let next = tokio::time::timeout_at(limits.deadline.into(), rest.next()).await;
         let Some(data) = next.map_err(|_| read_timeout())? else { break };

@@ -61,7 +61,8 @@ impl SessionSigner {
     }
 
     pub(super) fn revoke(&self, revocations: &[Revocation]) {
-        let (mut revoked, now) = (self.revoked(), time::now());
+        let mut revoked = self.revoked();
+        let now = time::now();
         revoked.extend(revocations.iter().filter_map(|it| Some((it.credential, it.expires_at?))));
         revoked.retain(|_, expires_at| now < *expires_at);
     }
@@ -82,9 +83,10 @@ impl SessionSigner {
         secret: &str,
         headers: &HeaderMap,
     ) -> (Session<'a>, Vec<SetCookie>) {
-        let (key, expires_at) =
-            (hmac_key_for_token(secret), UnixMillis(time::now().0 + LIFETIME_SECS * 1_000));
-        let (name, value) = (self.cookie_name(&key), self.cookie_value(&key, expires_at));
+        let key = hmac_key_for_token(secret);
+        let expires_at = UnixMillis(time::now().0 + LIFETIME_SECS * 1_000);
+        let name = self.cookie_name(&key);
+        let value = self.cookie_value(&key, expires_at);
         let mut cookies = self.deletion_cookies(headers);
         cookies.retain(|cookie| cookie.name != name);
         let credential = credential_hash(&value);

@@ -124,7 +124,9 @@ impl ApiTokens {
             revocations.iter().filter(|it| it.expires_at.is_none())
         {
             let revoked = self.iter().filter(|token| token.credential == *credential);
-            revoked.for_each(|token| _ = token.revoked_at.set(*revoked_at));
+            for token in revoked {
+                _ = token.revoked_at.set(*revoked_at);
+            }
         }
         self.session_signer.revoke(revocations);
     }

@@ -71,7 +71,8 @@ impl AdaptiveBackoff {
     }
 
     fn adjust_delay(&self, was_idle: bool) {
-        let (served, rejected) = (self.served_count.swap(0, Relaxed), self.rejected_count.swap(0, Relaxed));
+        let served = self.served_count.swap(0, Relaxed);
+        let rejected = self.rejected_count.swap(0, Relaxed);
         let secs = self.delay_secs.load(Relaxed);
         let next_secs = match rejected {
             _ if was_idle => 1,

@@ -103,7 +103,8 @@ impl PaymentPriority {
         client_ip: Option<IpAddr>,
         headers: &HeaderMap,
     ) -> Option<PriorityToken> {
-        let (key, now) = (self.bucket_key(client_ip, headers)?, self.started_at.elapsed());
+        let key = self.bucket_key(client_ip, headers)?;
+        let now = self.started_at.elapsed();
         self.full_at_by_client.update(key, now.into(), |full_at| match full_at_after_taking(full_at, now) {
             Some(full_at) => (Some(PriorityToken(key)), full_at.into()),
             None => (None, full_at.unwrap_or_default()),

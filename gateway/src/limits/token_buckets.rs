@@ -79,7 +79,8 @@ impl<C: Clock<Instant = Nanos> + Clone> TokenBuckets<C> {
         refusal_detail: &'static str,
         refusal_counter: Counter,
     ) -> TokenBuckets<C> {
-        let (full_at, refill_period) = (Arc::default(), rate.token_refill_period());
+        let full_at = Arc::default();
+        let refill_period = rate.token_refill_period();
         let store =
             BucketStore { full_at: Arc::clone(&full_at), clock: clock.clone(), started_at: clock.now() };
         let limiter = RateLimiter::new(rate.quota(), store, clock);

@@ -30,7 +30,8 @@ pub(crate) struct Guesser<'a> {
 
 impl WrongCodeLimit {
     pub(crate) fn new(rate: Rate, metrics: &Metrics) -> WrongCodeLimit {
-        let (name, detail) = ("wrong_codes", "too many wrong access codes; retry later");
+        let name = "wrong_codes";
+        let detail = "too many wrong access codes; retry later";
         let buckets = |rate| TokenBuckets::new(name, rate, detail, metrics.refusal_counter(name));
         let by_network = NETWORK_FACTORS.map(|factor| buckets(rate.scaled_by(factor * CLIENT_FACTOR)));
         WrongCodeLimit { by_buyer: buckets(rate), by_network }

@@ -34,7 +34,9 @@ fn extract_named_variants(schemas: &mut Map<String, Value>, name: &str) -> Optio
     let (tag, _) =
         variants.first()?["properties"].as_object()?.iter().find(|(_, field)| field["enum"].is_array())?;
 
-    let (mut objects, mut references, mut mapping) = (Map::new(), Vec::new(), Map::new());
+    let mut objects = Map::new();
+    let mut references = Vec::new();
+    let mut mapping = Map::new();
     for variant in variants {
         let tag_value = variant["properties"][tag]["enum"][0].as_str()?;
         let variant_name = format!("{}{name}", pascal_case(tag_value));
@@ -76,9 +78,15 @@ fn reuse_problem_schema(response: &mut Value) -> Option<()> {
 /// Rewrites free-form objects and nullable enums, at any depth, into forms that generators handle well.
 fn adjust_fields(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(adjust_fields),
+        Value::Array(items) => {
+            for child in items.iter_mut() {
+                adjust_fields(child);
+            }
+        }
         Value::Object(schema) => {
-            schema.values_mut().for_each(adjust_fields);
+            for child in schema.values_mut() {
+                adjust_fields(child);
+            }
             let schema_type = schema.get("type").unwrap_or(&Value::Null);
             let is_object = schema_type == "object" || schema_type[0] == "object";
             if is_object && !schema.contains_key("properties") {

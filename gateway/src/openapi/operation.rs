@@ -141,7 +141,9 @@ impl ApiOperation {
 
     pub(crate) fn optional_request_body<T: JsonBody + ToSchema>(self) -> ApiOperation {
         let mut operation = self.request_body::<T>();
-        operation.body.iter_mut().for_each(|body| body.required = Some(Required::False));
+        if let Some(body) = &mut operation.body {
+            body.required = Some(Required::False);
+        }
         operation
     }
 
@@ -253,10 +255,11 @@ impl ApiOperation {
         let mut parameters = self.parameters;
         // A buyer's JWT already identifies the buyer, so the buyer id header is optional.
         if matches!(buyer_auth, BuyerAuth::Jwt(_)) {
-            parameters
-                .iter_mut()
-                .filter(|parameter| parameter.name == parameters::BUYER_ID_HEADER)
-                .for_each(|parameter| parameter.required = Required::False);
+            for parameter in
+                parameters.iter_mut().filter(|parameter| parameter.name == parameters::BUYER_ID_HEADER)
+            {
+                parameter.required = Required::False;
+            }
         }
         if !parameters.is_empty() {
             builder = builder.parameters(Some(parameters));

@@ -7,7 +7,8 @@ use crate::html::{HtmlPage, render_static_page};
 
 pub(crate) fn render_code_page(assets: &Assets, code: ErrorCode) -> HtmlPage {
     let ErrorExplanation { title, cause, remedy } = code.explanation();
-    let (name, statuses) = (code.as_str(), format_statuses(code));
+    let name = code.as_str();
+    let statuses = format_statuses(code);
     let content = format!(
         "<h1>{title}</h1>\n<p class=\"lead\"><code>{name}</code> · HTTP status {statuses}</p>\n\
          <h2>Cause</h2>\n<p>{cause}</p>\n<h2>What to do</h2>\n<p>{remedy}</p>\n\

@@ -250,7 +250,9 @@ impl Problem {
     pub(crate) fn to_http1_response(&self) -> String {
         // Serializing a problem cannot fail.
         let body = serde_json::to_string(self).unwrap_or_default();
-        let (status, secs, length) = (self.status, self.retry_after_secs.unwrap_or(1), body.len());
+        let status = self.status;
+        let secs = self.retry_after_secs.unwrap_or(1);
+        let length = body.len();
         format!(
             "HTTP/1.1 {status}\r\ncontent-type: application/problem+json\r\nretry-after: {secs}\r\n\
              connection: close\r\ncontent-length: {length}\r\n\r\n{body}"

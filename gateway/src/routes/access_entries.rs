@@ -95,7 +95,8 @@ async fn submit_join(
     headers: &HeaderMap,
     deadline: Instant,
 ) -> Result<(Box<EntryView>, bool), Problem> {
-    let (shard, shard_client) = (admission.shard, &*context.backend.shard_client);
+    let shard = admission.shard;
+    let shard_client = &*context.backend.shard_client;
     let (route, challenged_product_or_group) = match &request {
         JoinRequest::Queue(group) => ("queue", ProductId::from(group)),
         JoinRequest::Waitlist { product, .. } => ("waitlist", product.clone()),

@@ -114,7 +114,9 @@ async fn list_activity(
         limit: u8::try_from(limit + 1).unwrap_or(u8::MAX),
     }));
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
-    let (context, query, deadline) = (&context, &query, request.deadline);
+    let context = &context;
+    let query = &query;
+    let deadline = request.deadline;
     let reads = (0..context.backend.shard_client.shard_count()).map(|shard| async move {
         expect_activity(context.query(ShardId(shard), query.clone(), deadline).await?)
     });

@@ -95,7 +95,8 @@ async fn submit_cart(
 
 /// Refuses a cart that costs more than the provider can charge. A product's own limits prevent that for one line.
 fn check_total(context: &HandlerContext, lines: &[(&ProductId, u32)]) -> Result<(), Problem> {
-    let (mut total, mut limits) = (0_u64, None);
+    let mut total = 0_u64;
+    let mut limits = None;
     for &(id, quantity) in lines {
         let product = context.backend.shard_client.cached_product(id);
         // The shard refuses a line above the buyer's limit more helpfully. A hidden price must not show.

@@ -172,8 +172,8 @@ async fn submit_beacon_signature(
 }
 
 fn beacon_problem(error: BeaconError, draw: &DrawView) -> Problem {
-    let (chain, round) =
-        (hex::encode(draw.settings.beacon_round.chain_hash), draw.settings.beacon_round.round);
+    let chain = hex::encode(draw.settings.beacon_round.chain_hash);
+    let round = draw.settings.beacon_round.round;
     match error {
         BeaconError::WrongSignature => Problem::invalid_request(format!(
             "`signature` is not the beacon's signature of round {round}; send a drand relay's answer to GET \

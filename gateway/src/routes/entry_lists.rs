@@ -90,7 +90,8 @@ async fn list_entries(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after"])?;
-    let (limit, after) = (query.limit()?, query.after_cursor()?);
+    let limit = query.limit()?;
+    let after = query.after_cursor()?;
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     let (entries, has_more) = read_page(&context, &list, after, limit, request.deadline).await?;
     let to_json = |entry| ListedEntryJson::new(&list, entry);

@@ -58,7 +58,8 @@ async fn list_events(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "types"])?;
-    let (limit, after) = (query.limit()?, query.parse_param("after", StartPosition::EXPECTED)?);
+    let limit = query.limit()?;
+    let after = query.parse_param("after", StartPosition::EXPECTED)?;
     let types = parse_types(query.get("types"))?;
     context.authenticator.authorize_role(&request.headers, Role::Service)?;
     context.load_stream_url_key(ShardId(0)).await;
@@ -95,7 +96,8 @@ struct ShardScan {
 
 impl ShardScan {
     fn new((shard, position): (ShardId, EventPosition)) -> ShardScan {
-        let (matches, last_time) = (Vec::new(), UnixMillis(0));
+        let matches = Vec::new();
+        let last_time = UnixMillis(0);
         ShardScan { shard, position, matches, last_sequence: 0, last_time, has_reached_end: false }
     }
 

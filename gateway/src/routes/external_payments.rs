@@ -84,7 +84,8 @@ async fn confirm_payment(
     let (payment_reference, paid_amount) =
         request.parse_body::<PaymentConfirmationBody>().await?.validate()?;
     let payment_request = ExternalPaymentRequest::new(&context, request, reservation, "confirm")?;
-    let (buyer, order) = (payment_request.caller.buyer.clone(), ids::new_order_id(reservation.shard()));
+    let buyer = payment_request.caller.buyer.clone();
+    let order = ids::new_order_id(reservation.shard());
     let command = Command::Confirm(Confirm {
         reservation,
         buyer,

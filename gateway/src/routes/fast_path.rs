@@ -125,7 +125,8 @@ fn parameter<'a>(head: &'a Parts, (prefix, suffix): (&str, &str)) -> Option<&'a 
 
 /// Splits a route around its only parameter.
 const fn split_at_parameter(route: &str) -> (&str, &str) {
-    let (mut start, mut end) = (0, 0);
+    let mut start = 0;
+    let mut end = 0;
     while route.as_bytes()[start] != b'{' {
         start += 1;
     }

@@ -108,10 +108,9 @@ async fn export_orders(
     while let Some(after) = next {
         let orders;
         (orders, next) = selection.read_page(&context, after).await?;
-        orders
-            .iter()
-            .flat_map(|order| order.metadata.iter())
-            .for_each(|(key, _)| key_counts.add(key.to_owned()));
+        for (key, _) in orders.iter().flat_map(|order| order.metadata.iter()) {
+            key_counts.add(key.to_owned());
+        }
     }
     let mut layout = columns.into_layout(key_counts.most_frequent_keys());
     let mut download = context.downloads.start(permit, file_options, layout.headings.clone()).await?;
@@ -199,7 +198,8 @@ impl Selection {
         context: &HandlerContext,
         after: Option<OrderId>,
     ) -> Result<(Vec<OrderView>, Option<Option<OrderId>>), Problem> {
-        let (filter, skipped_shards) = (self.filter.clone(), self.skipped_shards.clone());
+        let filter = self.filter.clone();
+        let skipped_shards = self.skipped_shards.clone();
         let mut page =
             lists::read_page::<OrderView>(context, page_deadline(), filter, skipped_shards, after, PAGE_SIZE)
                 .await?;

@@ -120,7 +120,8 @@ async fn list_refunds(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after"])?;
-    let (limit, after) = (query.limit()?, query.after_cursor()?);
+    let limit = query.limit()?;
+    let after = query.after_cursor()?;
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     // Request one extra refund to find out whether there is another page.
     let query = Query::Refunds { order, after, limit: u8::try_from(limit + 1).unwrap_or(u8::MAX) };

@@ -118,7 +118,8 @@ async fn put_product(
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     context.check_lane_count(validated_product.terms.lane_count)?;
     price_limits::check_chargeable(&*context.backend.payment_provider, &validated_product.terms)?;
-    let (stock, lane_count) = (validated_product.terms.stock, validated_product.terms.lane_count);
+    let stock = validated_product.terms.stock;
+    let lane_count = validated_product.terms.lane_count;
     let result = if validated_product.has_only_terms() || precondition == Precondition::MustNotExist {
         let if_revision = required_revision(&context, &id, request.deadline, &precondition).await?;
         context

@@ -173,8 +173,9 @@ async fn preview_import(
 }
 
 fn product_pages(context: &HandlerContext) -> ProductPages<'_> {
-    let (shard_client, no_filter, mut after) =
-        (&context.backend.shard_client, ProductFilter::default(), None);
+    let shard_client = &context.backend.shard_client;
+    let no_filter = ProductFilter::default();
+    let mut after = None;
     Box::new(std::iter::from_fn(move || {
         let page = shard_client.cached_products(&no_filter, after.as_ref(), PRODUCT_CACHE_PAGE_SIZE);
         after = Some(page.last()?.id.clone());

@@ -55,7 +55,8 @@ async fn list_products(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "search", "sku", "group", "consistent"])?;
-    let (limit, mut after) = (query.limit()?, query.after_cursor::<ProductId>()?);
+    let limit = query.limit()?;
+    let mut after = query.after_cursor::<ProductId>()?;
     let filter = ProductFilter { sku: query.parse_param("sku", Sku::EXPECTED)?, group: query.group()? };
     let consistent = query.wants_consistent_read()?;
     let search = ProductSearch::parse(&context, &request.headers, &query)?;
@@ -70,7 +71,8 @@ async fn list_products(
             .await?;
     }
     // Fetch one extra product to learn whether there is another page.
-    let (mut products, step) = (Vec::new(), if search.is_some() { SEARCH_STEP } else { limit });
+    let mut products = Vec::new();
+    let step = if search.is_some() { SEARCH_STEP } else { limit };
     loop {
         let page = context.backend.shard_client.cached_products(&filter, after.as_ref(), step + 1);
         after = page.get(step).map(|last| last.id.clone());

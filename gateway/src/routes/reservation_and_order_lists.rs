@@ -207,8 +207,11 @@ pub(super) async fn list_for_buyer<T: ListItem>(
         "search",
     ]))?;
     let skipped_shards = parse_skipped_shards(&query)?;
-    let (limit, after, status) = (query.limit()?, query.after_cursor()?, query.status()?);
-    let (reference, consistent) = (query.merchant_reference()?, query.wants_consistent_read()?);
+    let limit = query.limit()?;
+    let after = query.after_cursor()?;
+    let status = query.status()?;
+    let reference = query.merchant_reference()?;
+    let consistent = query.wants_consistent_read()?;
     let product_group = query.group()?;
     let search = search::parse_order_search(&context, &request.headers, &query)?;
     let ReadPermission { buyer, audience } = context.authenticator.authorize_read(&request.headers)?;
@@ -238,9 +241,12 @@ async fn list_for_product<T: ListItem>(
         "search",
     ]))?;
     let skipped_shards = parse_skipped_shards(&query)?;
-    let (limit, after, status, buyer) =
-        (query.limit()?, query.after_cursor()?, query.status()?, query.buyer()?);
-    let (reference, consistent) = (query.merchant_reference()?, query.wants_consistent_read()?);
+    let limit = query.limit()?;
+    let after = query.after_cursor()?;
+    let status = query.status()?;
+    let buyer = query.buyer()?;
+    let reference = query.merchant_reference()?;
+    let consistent = query.wants_consistent_read()?;
     let search = search::parse_order_search(&context, &request.headers, &query)?;
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     if !skipped_shards.contains(&context.shard_of(&product)) {
@@ -263,7 +269,8 @@ pub(super) async fn read_page<T: ListItem>(
     after: Option<T::Id>,
     limit: usize,
 ) -> Result<ListPage<T>, Problem> {
-    let (lister, is_search) = (&*context.backend.reservation_and_order_lister, filter.search.is_some());
+    let lister = &*context.backend.reservation_and_order_lister;
+    let is_search = filter.search.is_some();
     let page = with_deadline(deadline, T::read_page(lister, filter, skipped_shards, after, limit)).await;
     page.ok_or(SubmitError::Unavailable)?.map_err(|error| match Problem::from(error) {
         problem if is_search => problem.with_detail(

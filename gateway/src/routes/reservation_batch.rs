@@ -70,7 +70,8 @@ async fn reserve_batch(
 
     // The batch must start within the first half of the request timeout. If it started later, its attempts
     // could time out with unknown outcomes.
-    let (deadline, start_by) = (request.deadline, request.deadline - context.request_timeout / 2);
+    let deadline = request.deadline;
+    let start_by = request.deadline - context.request_timeout / 2;
     request.deadline = start_by;
     let (bytes, body_permit) = read_body(&context, &mut request).await?;
     let (attempts, _attempts_permit) = parse_attempts(&context, &bytes, start_by).await?;
@@ -127,7 +128,8 @@ async fn read_body(
     context: &HandlerContext,
     request: &mut ApiRequest,
 ) -> Result<(Bytes, OwnedSemaphorePermit), Problem> {
-    let (declared_bytes, deadline) = (request.body_length(), request.deadline);
+    let declared_bytes = request.body_length();
+    let deadline = request.deadline;
     let acquire =
         |bytes: usize| context.batch_capacity.acquire_body_bytes(bytes.min(BODY_BYTES_MAX), deadline);
     let mut permit = acquire(declared_bytes.unwrap_or(SMALL_BODY_BYTES_MAX)).await?;

@@ -58,7 +58,8 @@ async fn update_reservation(
         .map(|buyer| AdmittedBuyerRequest::admit(&context, shard, Some(buyer), request.client_ip))
         .transpose()?;
     let credential = context.credential(&request);
-    let (headers, deadline) = (&request.headers, request.deadline);
+    let headers = &request.headers;
+    let deadline = request.deadline;
     let result = async {
         // This read cannot go stale: only the reservation's product and currency are used, and they never
         // change.

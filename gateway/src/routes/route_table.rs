@@ -113,7 +113,8 @@ impl RouteTable {
             && needs_role
             && filter != MethodFilter::GET
         {
-            let (action, inner) = (Action::of(&operation), handler);
+            let action = Action::of(&operation);
+            let inner = handler;
             handler = Arc::new(move |request, context| {
                 let inner = Arc::clone(&inner);
                 Box::pin(action.run(context, request, move |request, context| inner(request, context)))
@@ -143,7 +144,8 @@ impl RouteTable {
 }
 
 fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth, assets: &Assets) -> Router {
-    let (mut served_routes, mut other_listener_routes) = (Vec::new(), Vec::new());
+    let mut served_routes = Vec::new();
+    let mut other_listener_routes = Vec::new();
     for route in routes {
         match route_set.other_listener_message(route.category) {
             None => served_routes.push(route),

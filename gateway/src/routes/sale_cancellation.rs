@@ -113,13 +113,15 @@ impl<'a> CancellationJson<'a> {
     /// `lanes` starts with the shard of lane 0.
     fn new(group: &'a GroupId, lanes: &[CancellationView]) -> CancellationJson<'a> {
         let mut stats = SalesStats::default();
-        lanes.iter().for_each(|lane| stats.add(&lane.stats));
+        for lane in lanes.iter() {
+            stats.add(&lane.stats);
+        }
         let holds = stats.reservation_count(ReservationStatus::Held)
             + stats.reservation_count(ReservationStatus::Paying);
         let unrefunded =
             stats.order_count(OrderStatus::Confirmed) + stats.order_count(OrderStatus::PartiallyRefunded);
-        let (orders_refunded, cancelled_at) =
-            (stats.order_count(OrderStatus::Refunded), lanes[0].cancelled_at);
+        let orders_refunded = stats.order_count(OrderStatus::Refunded);
+        let cancelled_at = lanes[0].cancelled_at;
         let needs_attention = lanes.iter().map(|lane| lane.attention_count).sum();
         let orders_remaining = unrefunded.saturating_sub(needs_attention);
         let status = if cancelled_at.is_none() {
@@ -178,7 +180,8 @@ async fn cancel_sale(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    let (headers, deadline) = (request.headers.clone(), request.deadline);
+    let headers = request.headers.clone();
+    let deadline = request.deadline;
     let retries = request.parse_query(&[RETRY])?.parse_param(RETRY, "true or false")?.unwrap_or(false);
     context.authenticator.authorize_role(&headers, Role::Admin)?;
     // Each command tries the failed refunds again, whose buyers the operator may have paid another way.
@@ -210,7 +213,8 @@ async fn list_orders(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let params = request.parse_query(&["limit", "after"])?;
-    let (limit, after) = (params.limit()?, params.after_cursor()?);
+    let limit = params.limit()?;
+    let after = params.after_cursor()?;
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     // One more than the limit shows whether there is another page.
     let query = Query::OrdersNeedingAttention {

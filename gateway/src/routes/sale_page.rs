@@ -183,7 +183,8 @@ async fn store_contact(
     contact: Contact,
     deadline: Instant,
 ) -> Result<Box<ReservationView>, Problem> {
-    let (shard, buyer) = (reservation.shard(), Some(buyer));
+    let shard = reservation.shard();
+    let buyer = Some(buyer);
     let query = Query::Reservation(reservation, buyer.clone());
     let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
     context.sale_page.check_group_has_page(hold.product.group())?;

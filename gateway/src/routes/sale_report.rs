@@ -33,7 +33,9 @@ async fn get_report(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
-    let (mut after, mut lanes, mut products) = (None, Vec::new(), Vec::new());
+    let mut after = None;
+    let mut lanes = Vec::new();
+    let mut products = Vec::new();
     loop {
         let query = Query::Report(group.clone(), after.clone());
         let responses = context.query_group_lanes(&group, query, request.deadline).await;

@@ -66,7 +66,8 @@ async fn update_settings(
     let patch = request.parse_body::<SalePatch>().await?;
     reject_preconditions(&request.headers)?;
     operator?;
-    let (shard, deadline) = (context.shard_of(&ProductId::from(&group)), request.deadline);
+    let shard = context.shard_of(&ProductId::from(&group));
+    let deadline = request.deadline;
     context.catch_up_shards(vec![shard], deadline).await?;
     for _ in 0..MERGES_MAX {
         let SaleView { revision, settings, .. } = read_settings(&context, &group, deadline).await?;

@@ -67,11 +67,14 @@ async fn list_withdrawals(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after"])?;
-    let (limit, after) = (query.limit()?, query.after_cursor()?);
+    let limit = query.limit()?;
+    let after = query.after_cursor()?;
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
     // One more than the limit shows whether there is another page.
     let query = Query::Withdrawals { after, limit: u8::try_from(limit + 1).unwrap_or(u8::MAX) };
-    let (context, query, deadline) = (&context, &query, request.deadline);
+    let context = &context;
+    let query = &query;
+    let deadline = request.deadline;
     let reads = (0..context.backend.shard_client.shard_count()).map(|shard| async move {
         match context.query(ShardId(shard), query.clone(), deadline).await? {
             ShardResponse::Orders(orders) => Ok(orders),

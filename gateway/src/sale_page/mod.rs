@@ -104,8 +104,8 @@ impl SalePageState {
     }
 
     fn store(&self, group: &GroupId, page_data: SalePageData) -> Arc<SalePageData> {
-        let (page_data, mut data_by_group) =
-            (Arc::new(page_data), self.data_by_group.write().unwrap_or_else(PoisonError::into_inner));
+        let page_data = Arc::new(page_data);
+        let mut data_by_group = self.data_by_group.write().unwrap_or_else(PoisonError::into_inner);
         // Clear the whole cache when it is full. Entries expire so soon that choosing which ones to keep
         // would gain nothing.
         if data_by_group.len() >= CACHED_GROUPS_MAX {

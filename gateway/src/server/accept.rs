@@ -63,7 +63,8 @@ async fn serve_until_drained(
     shutdown: BoxFuture<'static, ()>,
 ) -> DrainReport {
     let stop = CancellationToken::new();
-    let (mut connections, mut publisher_task) = (JoinSet::new(), JoinSet::new());
+    let mut connections = JoinSet::new();
+    let mut publisher_task = JoinSet::new();
     spawn_on_worker(
         &mut publisher_task,
         app.connection_config().worker_runtimes.first(),
@@ -133,8 +134,8 @@ async fn accept_loop(
     let config = app.connection_config();
     let mut listener = socket::ConfiguredListener::new(listener, config.stalled_response_timeout);
     let mut workers = workers.iter().cycle();
-    let (mut slots, retry_after_backoff) =
-        (ConnectionSlots::new(config.connections_max), AdaptiveBackoff::new());
+    let mut slots = ConnectionSlots::new(config.connections_max);
+    let retry_after_backoff = AdaptiveBackoff::new();
     // At the connection limit, a new client waits for a free slot. On each tick, waiting clients may evict
     // more kinds of connection, and clients that have waited too long are refused.
     let mut waiting_client_timer = tokio::time::interval(WAITING_CLIENT_CHECK_INTERVAL);

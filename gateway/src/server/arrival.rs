@@ -193,7 +193,8 @@ impl RequestDates {
 
     /// Returns the date of the request whose head was just parsed.
     pub(super) fn date_request(&self) -> u64 {
-        let (mut earliest_us, now_us) = (self.earliest_read_us(), micros_since_boot());
+        let mut earliest_us = self.earliest_read_us();
+        let now_us = micros_since_boot();
         if earliest_us < self.handshake_until_us.load(Relaxed) {
             earliest_us = self.connected_at_us;
         }

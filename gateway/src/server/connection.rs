@@ -176,9 +176,11 @@ impl Connection {
             if self.should_close_after(&request) {
                 connection_state.close();
             }
-            let (app, peer, request_connection_state) =
-                (self.app.clone(), self.peer, connection_state.start_request());
-            let (date_us, dates) = (self.dates.date_request(), Arc::clone(&self.dates));
+            let app = self.app.clone();
+            let peer = self.peer;
+            let request_connection_state = connection_state.start_request();
+            let date_us = self.dates.date_request();
+            let dates = Arc::clone(&self.dates);
             async move {
                 if let Some(fetch) = fetch_missing_jwt_key(&app, request.headers()) {
                     fetch.await;

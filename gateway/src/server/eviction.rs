@@ -150,8 +150,8 @@ impl Evictor {
         let sample = (0..self.connections.len().min(SAMPLE_SIZE)).filter_map(|_| {
             let activity = self.connections.pop_front()?.upgrade()?;
             self.connections.push_back(Arc::downgrade(&activity));
-            let ((idle_since, state), has_reservation) =
-                (activity.idle_since()?, activity.has_reservation.load(Relaxed));
+            let (idle_since, state) = activity.idle_since()?;
+            let has_reservation = activity.has_reservation.load(Relaxed);
             let idle_min = if has_reservation { reservation_holder_idle_min } else { idle_min };
             (idle_since + idle_min <= now).then_some(((has_reservation, idle_since), state, activity))
         });

@@ -50,7 +50,8 @@ impl HttpBody for SplitBody {
     }
 
     fn size_hint(&self) -> SizeHint {
-        let (mut hint, remainder_len) = (self.body.size_hint(), self.remainder.len() as u64);
+        let mut hint = self.body.size_hint();
+        let remainder_len = self.remainder.len() as u64;
         if let Some(upper) = hint.upper() {
             hint.set_upper(upper.saturating_add(remainder_len));
         }

@@ -58,16 +58,18 @@ impl<K: Clone + Eq + Hash, V> WatchMap<K, V> {
                 .filter_map(|(key, sender)| Some((sender.clone(), update(key, &sender.borrow())?)))
                 .collect(),
         };
-        updates.into_iter().for_each(|(sender, value)| drop(sender.send_replace(value)));
+        for (sender, value) in updates {
+            drop(sender.send_replace(value));
+        }
     }
 
     /// Publishes a value from `make_value` to the channel of each of `keys`.
     pub(super) fn publish_to(&self, keys: &[K], make_value: impl Fn() -> V) {
         let channels = self.lock();
         let Some(channels) = &*channels else { return };
-        keys.iter()
-            .filter_map(|key| channels.get(key))
-            .for_each(|sender| drop(sender.send_replace(make_value())));
+        for sender in keys.iter().filter_map(|key| channels.get(key)) {
+            drop(sender.send_replace(make_value()));
+        }
     }
 
     /// Publishes `value` to the channel of `key`, unless the channel already holds an equal value. The value

@@ -37,8 +37,8 @@ impl StreamSlots {
             return None;
         };
         self.slot_acquired.notify_one();
-        let (open_streams, sent_events) =
-            (self.metrics.open_streams_gauge(kind), self.metrics.sent_events_counter(kind));
+        let open_streams = self.metrics.open_streams_gauge(kind);
+        let sent_events = self.metrics.sent_events_counter(kind);
         open_streams.inc();
         Some(StreamSlot {
             open_streams,

@@ -82,7 +82,8 @@ struct OrderLineJson {
 
 impl From<Line> for OrderLineJson {
     fn from(Line { product, sku, quantity, unit_amount, returned_units }: Line) -> OrderLineJson {
-        let (product_id, sku) = (product.to_string(), sku.map(|sku| sku.to_string()));
+        let product_id = product.to_string();
+        let sku = sku.map(|sku| sku.to_string());
         OrderLineJson { product_id, sku, quantity, unit_amount, returned_quantity: returned_units }
     }
 }

@@ -105,7 +105,9 @@ impl<'a> ReportJson<'a> {
         lane_products.sort_by(|a, b| a.id.cmp(&b.id));
         let products = Vec::from_iter(lane_products.chunk_by(|a, b| a.id == b.id).map(merge_product));
         let mut stats = SalesStats::default();
-        lanes.iter().for_each(|lane| stats.add(&lane.stats));
+        for lane in lanes.iter() {
+            stats.add(&lane.stats);
+        }
         let timeline = merge_timelines(lanes);
         let Funnel { refused, held, checkouts, ordered, expired, cancelled } =
             timeline.last().map(|&(_, totals)| totals).unwrap_or_default();
@@ -199,7 +201,9 @@ fn merge_timelines(lanes: &[ReportView]) -> Vec<(UnixMillis, Funnel)> {
         for point in &lane.timeline {
             let (at, sum) = added.entry(point.at.0 / 1_000).or_default();
             let growth = point.totals.combine(before, u64::saturating_sub);
-            (*at, *sum, before) = (point.at.max(*at), sum.combine(growth, u64::saturating_add), point.totals);
+            *at = point.at.max(*at);
+            *sum = sum.combine(growth, u64::saturating_add);
+            before = point.totals;
         }
     }
     let accumulate = |totals: &mut Funnel, (at, added)| {

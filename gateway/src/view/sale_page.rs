@@ -176,7 +176,8 @@ impl<'a> SalePageJson<'a> {
 
 impl<'a> SalePageProductJson<'a> {
     pub(super) fn new(product: &'a ProductView) -> SalePageProductJson<'a> {
-        let (terms, details) = (&product.terms, &product.details);
+        let terms = &product.terms;
+        let details = &product.details;
         SalePageProductJson {
             id: &product.id,
             name: &terms.name,
@@ -246,7 +247,8 @@ pub(super) struct ProductStockJson<'a> {
 impl<'a> ProductStockJson<'a> {
     pub(super) fn new(product: &'a ProductView) -> ProductStockJson<'a> {
         let QuotaRoom { available, unsold } = product.room();
-        let (status, revision) = (product.status.api_name(), product.revision);
+        let status = product.status.api_name();
+        let revision = product.revision;
         ProductStockJson { id: &product.id, status, available, held: unsold - available, revision }
     }
 }

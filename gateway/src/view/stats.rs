@@ -147,7 +147,8 @@ struct GroupStatsJson<'a> {
 
 impl<'a> From<&'a LiveStats> for StatsJson<'a> {
     fn from(stats: &'a LiveStats) -> StatsJson<'a> {
-        let (mut nodes, mut not_reached) = (Vec::new(), Vec::new());
+        let mut nodes = Vec::new();
+        let mut not_reached = Vec::new();
         for (&id, counts) in &stats.attempt_counts.nodes {
             match counts {
                 Some(AttemptCounts { started_at, outcomes, latency_buckets }) => {

@@ -33,7 +33,8 @@ pub fn build_proof(contents: DrawContents) -> Option<Proof> {
         let ranking = draw::rank_tickets(&draw::compute_seed(&commitment, &signature), &winning_tickets);
         ranking.into_iter().map(|index| winning_tickets[index as usize]).collect()
     });
-    let (manifest, committed_late) = (draw_manifest(&contents).to_json(), contents.view.is_committed_late());
+    let manifest = draw_manifest(&contents).to_json();
+    let committed_late = contents.view.is_committed_late();
     Some(Proof {
         manifest,
         entries: public_entries(contents.entries),

@@ -92,7 +92,8 @@ impl ProofCache {
             let _build_guard = build_guard;
             let mut proof = build_proof(snapshot.into_contents())?;
             if !key.is_draw_done {
-                (proof.signature, proof.winners) = (None, None);
+                proof.signature = None;
+                proof.winners = None;
             }
             Some(cache.insert(key, Bytes::from(proof.to_json().into_boxed_slice())))
         });

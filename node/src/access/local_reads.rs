@@ -92,7 +92,8 @@ pub(crate) fn is_replica_current(
     peers: &PeerPool,
     election_timeout_max: Duration,
 ) -> bool {
-    let (read_state, now_ms) = (&replica.local_read_state, ClockReading::now().since_boot_ms);
+    let read_state = &replica.local_read_state;
+    let now_ms = ClockReading::now().since_boot_ms;
     if now_ms >= read_state.next_check_ms.load(Ordering::Acquire) {
         read_state
             .is_current

@@ -182,7 +182,8 @@ impl AccessJob<'_> {
             )
             .await?;
         let response = self.submit(AccessCommand::CommitDraw { draw: draw.id, commitment }).await?;
-        let (group, round) = (&draw.group, draw.settings.beacon_round.round);
+        let group = &draw.group;
+        let round = draw.settings.beacon_round.round;
         info!(%group, round, entries = draw.entry_count, commitment = hex::encode(commitment), "committed to a draw");
         if matches!(response, ShardResponse::Access(view) if view.draw.as_ref().is_some_and(DrawView::is_committed_late))
         {
@@ -204,12 +205,13 @@ impl AccessJob<'_> {
     /// Waits until the draw's beacon round is due, and fetches the round's signature. Retries forever,
     /// because a draw cannot switch to another round.
     async fn wait_for_signature(&self, draw: &DrawView) -> Signature {
-        let (AccessTaskRunner { randomness_beacon, beacon_fetch_stats, .. }, round) =
-            (self.runner, draw.settings.beacon_round);
+        let AccessTaskRunner { randomness_beacon, beacon_fetch_stats, .. } = self.runner;
+        let round = draw.settings.beacon_round;
         while let wait_ms @ 1.. = round.due_at.since(self.now()).0 {
             sleep(Duration::from_millis(wait_ms).min(BEACON_WAIT_SLEEP_MAX)).await;
         }
-        let (mut backoff, mut warn_after_ms) = (RETRY_INTERVAL, OVERDUE_WARN_AFTER_MS);
+        let mut backoff = RETRY_INTERVAL;
+        let mut warn_after_ms = OVERDUE_WARN_AFTER_MS;
         loop {
             let cause = if round.chain_hash == randomness_beacon.chain.hash {
                 match randomness_beacon.fetch_signature(round.round, beacon_fetch_stats).await {
@@ -295,7 +297,8 @@ impl AccessJob<'_> {
 
     /// Sends `command` until it is applied or refused, or the job is cancelled.
     async fn submit(&self, command: AccessCommand) -> Option<ShardResponse> {
-        let (shard, op) = (self.replica.shard, ShardOp::Command(Command::Access(Box::new(command)), None));
+        let shard = self.replica.shard;
+        let op = ShardOp::Command(Command::Access(Box::new(command)), None);
         while !self.cancel_token.is_cancelled() {
             match self.runner.router.request(shard, op.clone(), Instant::now() + COMMAND_TIMEOUT).await {
                 Ok(CommandResult::Done { response, .. }) => return Some(response),

@@ -120,7 +120,8 @@ pub(crate) async fn run_view_updates(
 async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> Option<()> {
     let cached_views = &remote_cache.shard(shard)?.access_views;
     let mut read_at_index = cached_views.read_at_index.lock().await;
-    let (mut views, mut oldest_index) = (Vec::<AccessView>::new(), u64::MAX);
+    let mut views = Vec::<AccessView>::new();
+    let mut oldest_index = u64::MAX;
     loop {
         let request = AccessViewsRequest {
             since_index: *read_at_index,
@@ -193,7 +194,9 @@ async fn read_views_in_steps(
     product_cache: &ProductCache,
     shard_count: u16,
 ) -> Option<(Vec<AccessView>, usize)> {
-    let (mut views, mut groups_read, mut after_product) = (BTreeMap::new(), 0, None);
+    let mut views = BTreeMap::new();
+    let mut groups_read = 0;
+    let mut after_product = None;
     loop {
         let page = product_cache.products(after_product.as_ref(), GROUPS_PER_STEP);
         let Some(last) = page.last() else { return Some((views.into_values().collect(), groups_read)) };

@@ -163,7 +163,9 @@ impl InventoryActor {
     }
 
     fn pass_delayed_requests(&mut self) {
-        self.delayed_requests.take().into_iter().flatten().for_each(|group| self.pass_group(group));
+        for group in self.delayed_requests.take().into_iter().flatten() {
+            self.pass_group(group);
+        }
     }
 
     fn pass_group(&mut self, RequestGroup { arrived_at_us, origin, requests }: RequestGroup) {
@@ -193,9 +195,9 @@ impl InventoryActor {
                 self.core.on_message(clock_reading, ShardMessage::Committed(entries), &mut self.actions);
                 self.deps.event_journal.record(self.core.engine_mut());
                 #[cfg(feature = "simulation")]
-                observed
-                    .into_iter()
-                    .for_each(|observed| observed.report_applied(self.deps.shard, self.core.hash_history()));
+                if let Some(observed) = observed {
+                    observed.report_applied(self.deps.shard, self.core.hash_history());
+                }
                 self.deps.stats.record_apply(started_at.elapsed(), self.core.last_applied());
                 self.snapshot_if_due(ctx, payload_bytes);
                 signal_done(done_sender);
@@ -282,7 +284,9 @@ impl InventoryActor {
         // leader, or fail to read its own write.
         self.publish_state();
         let mut actions = std::mem::take(&mut self.actions);
-        actions.drain(..).for_each(|action| self.perform(ctx, action));
+        for action in actions.drain(..) {
+            self.perform(ctx, action);
+        }
         // Reuse the buffer, but release the excess from a burst.
         actions.shrink_to(ACTIONS_CAPACITY);
         self.actions = actions;
@@ -383,7 +387,8 @@ impl InventoryActor {
             restore_id: engine::OmittedIfDefault(engine.restore_id()),
             hash_key: engine.hash_key().copied().filter(|_| engine.is_initialized()),
         };
-        let (product_views, sales_stats) = (engine.take_changed_products(), engine.take_changed_stats());
+        let product_views = engine.take_changed_products();
+        let sales_stats = engine.take_changed_stats();
         let update = ReplicaUpdate {
             summary,
             changed_products: product_views,
@@ -394,7 +399,9 @@ impl InventoryActor {
         let result = self.deps.product_cache.update(self.deps.shard, update);
         self.should_share_changed_reservations = result.wants_reservations;
         if !is_snapshot {
-            result.newly_frozen.iter().for_each(log_frozen);
+            for product in result.newly_frozen.iter() {
+                log_frozen(product);
+            }
         }
     }
 
@@ -411,7 +418,8 @@ impl InventoryActor {
 
     /// Updates the payment task queue. `leader_term` is `None` unless this node leads and is ready to serve.
     fn publish_payment_tasks(&self, leader_term: Option<LeaderTerm>, changed_tasks: Vec<SagaTasks>) {
-        let (shard, payment_tasks) = (self.deps.shard, &self.deps.payment_tasks);
+        let shard = self.deps.shard;
+        let payment_tasks = &self.deps.payment_tasks;
         let previous_term =
             self.deps.leader_info.borrow().as_ref().map(|leader_info| leader_info.leader_term);
         match leader_term {
@@ -423,8 +431,8 @@ impl InventoryActor {
     }
 
     fn check_leadership(&self, ctx: &mut Context<InventoryActor>, round: u64, leader_term: LeaderTerm) {
-        let (leadership_check, stats) =
-            (Arc::clone(&self.deps.leadership_check), Arc::clone(&self.deps.stats));
+        let leadership_check = Arc::clone(&self.deps.leadership_check);
+        let stats = Arc::clone(&self.deps.stats);
         let check = async move {
             let started_at = std::time::Instant::now();
             let is_leader = leadership_check.confirm(leader_term).await;

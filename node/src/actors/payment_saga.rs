@@ -86,7 +86,8 @@ impl SagaHandle {
     /// Panics outside of a `LocalRuntime` or `LocalSet`.
     pub fn start<J: ReportWriter>(core: SagaCore, deps: SagaDeps<J>) -> SagaHandle {
         let (stats_tx, stats) = watch::channel(SagaStats::default());
-        let (clock, shutdown_control) = (Arc::clone(&deps.clock), ShutdownControl::default());
+        let clock = Arc::clone(&deps.clock);
+        let shutdown_control = ShutdownControl::default();
         // Deliver completions as a stream: actix drains a mailbox without yielding, which would starve Raft.
         let (completion_tx, mut completion_rx) = mpsc::channel(QUEUED_COMPLETIONS_MAX);
         let mut ctx = Context::new();
@@ -180,14 +181,16 @@ impl<J: ReportWriter> SagaActor<J> {
         let provider = Arc::clone(&self.deps.payment_provider);
         match action {
             SagaAction::AwaitStart(id, account, deadline) => {
-                let (deadline, cancel) = (self.local_deadline(id, deadline), self.register_cancel_token(id));
+                let deadline = self.local_deadline(id, deadline);
+                let cancel = self.register_cancel_token(id);
                 self.spawn(id, async move {
                     let is_granted = provider.wait_to_start_payment(&account, deadline, &cancel).await;
                     OperationOutcome::StartPermit { is_granted }
                 });
             }
             SagaAction::Call(id, call, deadline) => {
-                let (deadline, cancel) = (self.local_deadline(id, deadline), self.register_cancel_token(id));
+                let deadline = self.local_deadline(id, deadline);
+                let cancel = self.register_cancel_token(id);
                 self.spawn(id, async move {
                     // This call has no incoming HTTP request whose trace it could join, so it joins the trace
                     // of its reservation.
@@ -215,7 +218,8 @@ impl<J: ReportWriter> SagaActor<J> {
                         u64::from(matches!(alarm.cause, AlarmCause::RequestFailed(_)));
                 });
                 if !alarm.is_repeat {
-                    let (reservation, attempt) = (alarm.reservation, alarm.attempt_number);
+                    let reservation = alarm.reservation;
+                    let attempt = alarm.attempt_number;
                     warn!(%reservation, attempt, "payment needs attention: {}", alarm.cause);
                 }
             }
@@ -225,7 +229,8 @@ impl<J: ReportWriter> SagaActor<J> {
     /// Runs `operation` as a tokio task, not as an actor future: thousands may wait for rate limit permits,
     /// and actix polls all of an actor's futures on every wakeup.
     fn spawn(&self, id: OperationId, operation: impl Future<Output = OperationOutcome> + Send + 'static) {
-        let (completions, abort) = (self.completion_tx.clone(), self.shutdown_control.abort_token.clone());
+        let completions = self.completion_tx.clone();
+        let abort = self.shutdown_control.abort_token.clone();
         self.shutdown_control.tracker.spawn(abort_on_panic(async move {
             if let Some(outcome) = abort.run_until_cancelled(operation).await {
                 // Fails only if the actor has stopped.
@@ -252,8 +257,8 @@ impl<J: ReportWriter> Actor for SagaActor<J> {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Context<Self>) {
-        let (stop, provider) =
-            (self.shutdown_control.stop_token.clone(), Arc::clone(&self.deps.payment_provider));
+        let stop = self.shutdown_control.stop_token.clone();
+        let provider = Arc::clone(&self.deps.payment_provider);
         let stopped = async move {
             if stop.run_until_cancelled(provider.stopped()).await.is_some() {
                 // Exit if the provider's rate limiter stops. Otherwise this node would keep leading its

@@ -59,8 +59,9 @@ async fn run_comparison_loop(replica: Arc<Replica>, peers: &PeerPool, divergence
 /// Compares this replica's hashes with those of the shard's other connected replicas. Returns `None` if too
 /// few replicas have a hash for the same log index.
 async fn compare_with_peers(replica: &Replica, peers: &PeerPool) -> Option<HashComparison> {
-    let (own_id, members, mut peer_ids) =
-        (*replica.raft.node_id(), replica.membership.get(), peers.connected_nodes());
+    let own_id = *replica.raft.node_id();
+    let members = replica.membership.get();
+    let mut peer_ids = peers.connected_nodes();
     peer_ids.retain(|&node| members.contains(node));
     if peer_ids.is_empty() {
         return None;
@@ -112,7 +113,8 @@ fn handle_comparison(
     divergence_marker: &DivergenceMarker,
     mismatch_logged_at: &mut Option<Instant>,
 ) {
-    let (shard, own_id) = (replica.shard, *replica.raft.node_id());
+    let shard = replica.shard;
+    let own_id = *replica.raft.node_id();
     if let HashVerdict::Diverged(quorum_hash) = comparison.verdict {
         let own_hash = comparison.hashes.get(&own_id).copied().unwrap_or_default();
         let index = comparison.index;

@@ -105,7 +105,8 @@ pub(crate) fn find_loss(
 }
 
 fn exit_on_loss(replica: &Replica, loss: LogLoss, divergence_marker: &DivergenceMarker) -> ! {
-    let (shard, node) = (replica.shard, *replica.raft.node_id());
+    let shard = replica.shard;
+    let node = *replica.raft.node_id();
     let LogLoss { leader_term, log_len, acked_index } = loss;
     let message = format!(
         "node {node} lost acknowledged entries: its log of shard {shard} has {log_len} entries, but it \

@@ -86,7 +86,8 @@ impl Node {
             let requests: Vec<_> = snapshot_ids.iter().map(request_snapshot).collect();
             result = try_join_all(requests).await.map(drop);
         }
-        let (is_complete, deadline) = (result.is_ok(), Instant::now() + END_CUT_TIMEOUT);
+        let is_complete = result.is_ok();
+        let deadline = Instant::now() + END_CUT_TIMEOUT;
         let end = |node| send(node, ShardId(0), BackupRequest::EndCut { id: cut_id, is_complete }, deadline);
         join_all(leaders.into_iter().map(end)).await;
         result.map(|()| snapshot_ids).map_err(BackupSnapshotError::Unreadable)
@@ -94,8 +95,8 @@ impl Node {
 
     /// Frees the disk space of a node's snapshots for a cut. If that fails, they expire later.
     pub async fn release_cut(&self, CutSnapshotId { node, cut_id }: CutSnapshotId) {
-        let (request, deadline) =
-            (BackupRequest::EndCut { id: cut_id, is_complete: false }, Instant::now() + END_CUT_TIMEOUT);
+        let request = BackupRequest::EndCut { id: cut_id, is_complete: false };
+        let deadline = Instant::now() + END_CUT_TIMEOUT;
         drop(self.backup_peer_client(node).call::<()>(ShardId(0), request, deadline).await);
     }
 }

@@ -45,8 +45,8 @@ impl Node {
             return Ok(self.stream_from_node(shard, &snapshot_handle));
         }
         let file = self.take_backup_snapshot(shard, deadline).await?;
-        let (last_log_index, size_bytes) =
-            (file.meta().last_log_id.map_or(0, |last| last.index), file.file_size());
+        let last_log_index = file.meta().last_log_id.map_or(0, |last| last.index);
+        let size_bytes = file.file_size();
         Ok(download_in_chunks(last_log_index, size_bytes, move |offset| read_chunk(file.clone(), offset)))
     }
 
@@ -70,12 +70,13 @@ impl Node {
     }
 
     fn stream_from_node(&self, shard: ShardId, handle: &SnapshotHandle) -> SnapshotDownload {
-        let (client, id) = (self.backup_peer_client(handle.node), handle.id);
+        let client = self.backup_peer_client(handle.node);
+        let id = handle.id;
         download_in_chunks(handle.last_log_index, handle.size_bytes, move |offset| {
             let client = client.clone();
             async move {
-                let (request, deadline) =
-                    (BackupRequest::ReadChunk { id, offset }, Instant::now() + CHUNK_TIMEOUT);
+                let request = BackupRequest::ReadChunk { id, offset };
+                let deadline = Instant::now() + CHUNK_TIMEOUT;
                 client
                     .call::<Vec<u8>>(shard, request, deadline)
                     .await

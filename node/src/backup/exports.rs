@@ -91,7 +91,8 @@ impl SnapshotExports {
     pub(crate) async fn run_expiry_loop(&self) {
         loop {
             sleep(EXPIRY_CHECK_INTERVAL).await;
-            let (mut state, now) = (self.state(), Instant::now());
+            let mut state = self.state();
+            let now = Instant::now();
             state.lane_pauses.retain(|_, pause| !pause.is_finished());
             state.snapshots.retain(|_, kept| kept.expires_at > now);
         }

@@ -111,7 +111,9 @@ impl ClusterView {
             self.0.change_notifier.send_replace(());
         }
         let slots = reports.iter().filter_map(|report| self.0.replicas.slot(report.shard));
-        slots.for_each(|slot| self.update_routing_slot(slot));
+        for slot in slots {
+            self.update_routing_slot(slot);
+        }
     }
 
     /// Refreshes each shard's routing state (its slot) whenever the local replicas change. A replica that
@@ -120,7 +122,9 @@ impl ClusterView {
     async fn update_slots_on_replica_changes(&self) {
         let mut changes = self.0.replicas.watch();
         while changes.changed().await.is_ok() {
-            self.0.replicas.slots().iter().for_each(|slot| self.update_routing_slot(slot));
+            for slot in self.0.replicas.slots().iter() {
+                self.update_routing_slot(slot);
+            }
         }
     }
 
@@ -169,7 +173,8 @@ impl ClusterView {
     async fn poll_once(&self, node: NodeId, cursor: &mut FeedCursor) -> Duration {
         let request =
             FeedRequest { cursor: *cursor, layout_version: self.layout().map(|layout| layout.version) };
-        let (body, deadline) = (codec::encode(&request).into(), Instant::now() + POLL_TIMEOUT);
+        let body = codec::encode(&request).into();
+        let deadline = Instant::now() + POLL_TIMEOUT;
         let response = match self.0.peers.call(node, 0, call_kind::POLL_CLUSTER_VIEW, body, deadline).await {
             Ok(response) => response,
             Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => return OLD_RELEASE_PAUSE,

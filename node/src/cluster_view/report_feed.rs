@@ -33,8 +33,8 @@ pub(crate) struct RaftGroupReport {
 impl RaftGroupReport {
     /// Returns `None` if the group has stopped or has no membership yet.
     pub(super) async fn from_replica(replica: &Replica) -> Option<RaftGroupReport> {
-        let (shard, active_state_machine_version) =
-            (replica.shard, replica.stats.active_state_machine_version());
+        let shard = replica.shard;
+        let active_state_machine_version = replica.stats.active_state_machine_version();
         let report = replica.raft.with_raft_state(move |state| {
             let vote = state.vote_ref();
             Some(RaftGroupReport {

@@ -61,8 +61,8 @@ impl ClusterView {
             return None;
         }
         let members = replica.raft.with_raft_state(|state| {
-            let (committed, effective) =
-                (state.membership_state.committed(), state.membership_state.effective());
+            let committed = state.membership_state.committed();
+            let effective = state.membership_state.effective();
             Members::from_log(effective).filter(|_| committed.log_id() == effective.log_id())
         });
         members.await.ok()?
@@ -83,7 +83,8 @@ impl ClusterView {
     ) -> Result<Bytes, SubmitError> {
         let preferred_voter =
             self.0.preferred_voters.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
-        let (mut may_have_executed, mut is_rejected) = (false, false);
+        let mut may_have_executed = false;
+        let mut is_rejected = false;
         while !is_rejected && Instant::now() < deadline {
             let voters = self.connected_voters_starting_with(shard, preferred_voter.load(Ordering::Relaxed));
             for (index, &node) in voters.iter().enumerate() {

@@ -95,7 +95,8 @@ impl ClusterView {
 
     /// Returns the content for the file, or `None` if the node's own Raft logs already contain all of it.
     fn to_stored(&self) -> Option<StoredClusterView> {
-        let (own_id, layout) = (self.0.config.node, self.layout());
+        let own_id = self.0.config.node;
+        let layout = self.layout();
         let shards = || self.0.replicas.slots().iter().map(|slot| slot.shard);
         let known_shards = Vec::from_iter(shards().filter(|&shard| self.is_raft_group_known(shard)));
         if layout.is_none() && known_shards.iter().all(|&shard| self.members(shard).contains(own_id)) {

@@ -34,7 +34,8 @@ pub(super) async fn read_next_batch(
     last_sequence: u64,
     destination: &impl EventDestination,
 ) -> PendingEvents {
-    let (mut batch, mut batch_bytes) = (PendingEvents::default(), 0);
+    let mut batch = PendingEvents::default();
+    let mut batch_bytes = 0;
     let wanted_max = destination.batch_events_max().max(1);
     loop {
         let limit = match batch.events.len() {

@@ -108,7 +108,8 @@ impl DeliveryProgress {
     /// Returns the values of the log fields `webhook` and `sink`, and the word "webhook" or "sink" for the
     /// message. The field for this consumer's kind holds the consumer's name, and the other is `None`.
     fn log_fields(&self) -> (Option<&str>, Option<&str>, &'static str) {
-        let (name, is_webhook) = (&*self.consumer.name, self.consumer.kind == ConsumerKind::Webhook);
+        let name = &*self.consumer.name;
+        let is_webhook = self.consumer.kind == ConsumerKind::Webhook;
         (is_webhook.then_some(name), (!is_webhook).then_some(name), self.consumer.kind.config_section())
     }
 
@@ -126,7 +127,8 @@ impl DeliveryProgress {
         let mut state = self.state();
         state.clear_failures(shard);
         let progress = state.shard(shard);
-        (progress.last_delivered_sequence, progress.oldest_pending_at) = (None, None);
+        progress.last_delivered_sequence = None;
+        progress.oldest_pending_at = None;
     }
 
     pub(super) fn record_delivery(&self, shard: ShardId) {
@@ -150,12 +152,14 @@ impl DeliveryProgress {
         }
         let error: String = error.to_string().chars().take(ERROR_CHARS_MAX).collect();
         if state.logged_errors.len() < LOGGED_ERRORS_MAX && state.logged_errors.insert(error.clone()) {
-            let ((webhook, sink, consumer_kind), host) = (self.log_fields(), self.consumer.host.as_deref());
+            let (webhook, sink, consumer_kind) = self.log_fields();
+            let host = self.consumer.host.as_deref();
             warn!(webhook, sink, %shard, host, error, "{consumer_kind} delivery failed, retrying");
         }
         let report = &mut state.shard(shard).report;
         report.consecutive_failures = report.consecutive_failures.saturating_add(1);
-        let (failures, is_first) = (report.consecutive_failures, report.last_error.replace(error).is_none());
+        let failures = report.consecutive_failures;
+        let is_first = report.last_error.replace(error).is_none();
         state.failing_shard_count += usize::from(is_first);
         failures
     }

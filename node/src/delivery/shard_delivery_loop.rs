@@ -37,7 +37,8 @@ pub async fn deliver(
     policy: DeliveryTiming,
 ) {
     let progress = &*node.delivery_progress.register(consumer, node.config.shard_count);
-    let (consumer_name, batch_permits) = (&consumer.cursor_name(), &Semaphore::new(BATCHES_IN_MEMORY_MAX));
+    let consumer_name = &consumer.cursor_name();
+    let batch_permits = &Semaphore::new(BATCHES_IN_MEMORY_MAX);
     let loops = node.replicas.run_for_each(|replica| async move {
         let replica = &*replica;
         ShardDeliveryLoop {
@@ -116,7 +117,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         // A retry reads its batch again, so that it does not send personal data that was erased in the
         // meantime. `retry_last_sequence` makes the new batch end at the same event, so that the batch keeps
         // its id.
-        let (mut retry_last_sequence, mut last_missed_sequence) = (u64::MAX, 0);
+        let mut retry_last_sequence = u64::MAX;
+        let mut last_missed_sequence = 0;
         loop {
             delivered_cursor.send_replace(cursor);
             self.progress.set_cursor(self.shard, cursor);
@@ -144,7 +146,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
             {
                 DeliveryOutcome::Delivered(last) => {
                     self.progress.record_delivery(self.shard);
-                    (cursor, retry_last_sequence) = (last, u64::MAX);
+                    cursor = last;
+                    retry_last_sequence = u64::MAX;
                 }
                 DeliveryOutcome::Skipped(last) => {
                     cursor = last;
@@ -251,8 +254,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         while let Ok(sequence) =
             delivered_cursor.wait_for(|&cursor| cursor > committed_cursor).await.map(|cursor| *cursor)
         {
-            let (consumer, replay_count) =
-                (self.consumer_name.clone(), OmittedIfDefault(start_position.replay_count));
+            let consumer = self.consumer_name.clone();
+            let replay_count = OmittedIfDefault(start_position.replay_count);
             let command = Command::AcknowledgeEvents(AcknowledgeEvents { consumer, replay_count, sequence });
             if propose_consumer_command(self.node, self.shard, command).await {
                 committed_cursor = sequence;
@@ -264,8 +267,9 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
     /// Publishes the time of the oldest undelivered event, even while the destination is slow or down.
     /// Returns when an operator requests a replay. While the shard is idle, each check only reads counters.
     async fn monitor_lag_until_replay(&self, replay_count: u32, delivered_cursor: &watch::Sender<u64>) {
-        let (stats, mut last_checked_applied_index, mut last_lag_check_cursor) =
-            (&self.replica.stats, None, None);
+        let stats = &self.replica.stats;
+        let mut last_checked_applied_index = None;
+        let mut last_lag_check_cursor = None;
         loop {
             sleep(MONITOR_INTERVAL).await;
             let applied_index = stats.applied_index();

@@ -135,7 +135,8 @@ impl Node {
                 self.peer_pool.call(peer, shard.0, call_kind::DELIVERY_STATUS, Bytes::new(), deadline);
             Some((peer, codec::decode(&response.await.ok()?).ok()?))
         };
-        let (members, mut peers) = (self.cluster_view.members(shard), self.peer_pool.connected_nodes());
+        let members = self.cluster_view.members(shard);
+        let mut peers = self.peer_pool.connected_nodes();
         peers.retain(|&peer| members.contains(peer));
         let peer_reports = join_all(peers.into_iter().map(fetch)).await;
         let own_report = (self.config.node, self.delivery_progress.report(shard));

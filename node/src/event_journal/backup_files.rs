@@ -34,7 +34,8 @@ impl SegmentBuilder {
 
     /// Returns the file's name and content, unless it has no events, and starts the next segment.
     pub fn take_file(&mut self, shard: ShardId) -> Option<(String, Vec<u8>)> {
-        let (blocks, mut content) = (std::mem::take(self).blocks, FILE_HEADER.to_vec());
+        let blocks = std::mem::take(self).blocks;
+        let mut content = FILE_HEADER.to_vec();
         segment::encode_frames(shard, &blocks, &mut content);
         let segment = Segment {
             first_sequence: blocks.first()?.first_sequence,

@@ -62,10 +62,14 @@ impl Journal {
     /// Moves the new events of `engine` to the write queue. Call this after every change to `engine`. Does
     /// not block.
     pub(crate) fn record(&self, engine: &mut engine::Shard) {
-        let (blocks, watermarks) = (engine.take_event_blocks(), EventWatermarks::from_shard(engine));
+        let blocks = engine.take_event_blocks();
+        let watermarks = EventWatermarks::from_shard(engine);
         let mut index = self.store.index();
-        let (bytes_before, applied_before) = (index.queued_bytes(), index.watermarks.last_applied);
-        blocks.into_iter().for_each(|block| index.enqueue(block));
+        let bytes_before = index.queued_bytes();
+        let applied_before = index.watermarks.last_applied;
+        for block in blocks {
+            index.enqueue(block);
+        }
         index.watermarks = watermarks;
         // Tell the engine which events it need not produce again. After a restart, the journal already has
         // the events of most replayed log entries.

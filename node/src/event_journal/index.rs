@@ -100,13 +100,16 @@ impl JournalIndex {
 
     /// Queues the events of `block` that are neither already stored nor dropped.
     pub(super) fn enqueue(&mut self, block: EventBlock) {
-        let (first, last) = (block.first_sequence, block.last_sequence());
+        let first = block.first_sequence;
+        let last = block.last_sequence();
         if first > self.retention_floor && self.first_stored(&(first..=last)).is_none() {
             return self.push(block);
         }
         let new_ranges: Vec<SequenceRange> =
             self.stored_events.gaps(first.max(self.retention_floor + 1)..=last).collect();
-        new_ranges.iter().filter_map(|range| block.slice(range)).for_each(|part| self.push(part));
+        for part in new_ranges.iter().filter_map(|range| block.slice(range)) {
+            self.push(part);
+        }
     }
 
     fn push(&mut self, block: EventBlock) {

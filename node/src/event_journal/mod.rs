@@ -105,7 +105,8 @@ pub(crate) async fn run(
     config: Config,
     stop: CancellationToken,
 ) {
-    let (peers, fetch_permits) = (&peers, &Semaphore::new(FETCH_CONCURRENCY));
+    let peers = &peers;
+    let fetch_permits = &Semaphore::new(FETCH_CONCURRENCY);
     let write_and_repair = replicas.run_for_each(|replica| async move {
         join(replica.event_journal.write_continuously(), repair::run(&replica, peers, fetch_permits)).await;
     });
@@ -130,7 +131,8 @@ async fn verify_journal(journal: &Journal) {
         return;
     }
     // Stop at the current end, or a busy shard would keep the others from being verified.
-    let (mut cursor, end) = (0, journal.store.index().watermarks.last_applied);
+    let mut cursor = 0;
+    let end = journal.store.index().watermarks.last_applied;
     while cursor < end
         && let Ok(Some(last)) = journal.run_blocking(move |store| store.verify_segment_after(cursor)).await
     {

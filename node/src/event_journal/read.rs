@@ -42,7 +42,9 @@ impl Node {
         if !events.is_empty() {
             let erased_buyers = replica.inbox.inspect(|core| core.engine().erased_buyers()).await;
             let erased_buyers = erased_buyers.ok_or(JournalReadError::Unavailable)?;
-            events.iter_mut().for_each(|event| erased_buyers.redact_event(event));
+            for event in events.iter_mut() {
+                erased_buyers.redact_event(event);
+            }
         }
         Ok(events)
     }
@@ -77,7 +79,8 @@ impl Node {
         after: u64,
         limit: usize,
     ) -> Result<RemoteEventPage, JournalReadError> {
-        let (mut events, mut encoded_size) = (self.read_events(shard, after, limit).await?, 0);
+        let mut events = self.read_events(shard, after, limit).await?;
+        let mut encoded_size = 0;
         let last_included_index = events.iter().position(|event| {
             encoded_size += codec::encoded_len(event);
             encoded_size >= PAGE_BYTES_MAX

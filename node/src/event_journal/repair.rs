@@ -53,7 +53,8 @@ pub(crate) struct FetchResponse {
 }
 
 pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-    let (journal, store) = (&replica.event_journal, &replica.event_journal.store);
+    let journal = &replica.event_journal;
+    let store = &replica.event_journal.store;
     match codec::decode(body).map_err(PeerRefusal::failed)? {
         JournalRequest::Fetch(sequences) => {
             let (first_stored, last_applied_sequence, retention_floor) = {
@@ -82,7 +83,8 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
 /// Returns whether `node` has every event of the shard that this node holds. Also returns true if `node` runs
 /// an older release without a journal, because such a node keeps its events in the replicated state.
 pub(crate) async fn peer_has_all_local_events(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
-    let (body, deadline) = (codec::encode(&JournalRequest::Gaps).into(), Instant::now() + GAPS_TIMEOUT);
+    let body = codec::encode(&JournalRequest::Gaps).into();
+    let deadline = Instant::now() + GAPS_TIMEOUT;
     match peers.call(node, replica.shard.0, call_kind::EVENT_JOURNAL, body, deadline).await {
         Ok(response) => codec::decode::<Vec<SequenceRange>>(&response).is_ok_and(|gaps| {
             let index = replica.event_journal.store.index();
@@ -120,14 +122,16 @@ pub(super) async fn highest_peer_retention_floor(replica: &Replica, peers: &Peer
             peers.call(node, replica.shard.0, call_kind::EVENT_JOURNAL, body, deadline).await.ok()?;
         Some(codec::decode::<FetchResponse>(&response).ok()?.retention_floor)
     };
-    let (members, mut nodes) = (replica.membership.get(), peers.connected_nodes());
+    let members = replica.membership.get();
+    let mut nodes = peers.connected_nodes();
     nodes.retain(|&node| members.contains(node));
     join_all(nodes.into_iter().map(fetch_floor)).await.into_iter().flatten().max().unwrap_or(0)
 }
 
 /// Fills the replica's gaps as they appear. Each fetch takes one of `fetch_permits`. Never returns.
 pub(super) async fn run(replica: &Replica, peers: &PeerPool, fetch_permits: &Semaphore) {
-    let (store, mut backoff) = (&replica.event_journal.store, BACKOFF_MIN);
+    let store = &replica.event_journal.store;
+    let mut backoff = BACKOFF_MIN;
     loop {
         let mut cursor = 0;
         while let Some(gap) = next_gap(replica, cursor) {
@@ -163,12 +167,13 @@ pub(super) enum FetchFailure {
 /// Returns the sequence number up to which the requested events are lost. `failures` has one entry for each
 /// other Raft member.
 pub(super) fn last_lost_sequence(failures: &[FetchFailure]) -> u64 {
-    let (mut applied_by_all, mut deleted_by_any) = (u64::MAX, 0);
+    let mut applied_by_all = u64::MAX;
+    let mut deleted_by_any = 0;
     for failure in failures {
         match *failure {
             FetchFailure::NotStored { last_applied_sequence, retention_floor } => {
-                (applied_by_all, deleted_by_any) =
-                    (applied_by_all.min(last_applied_sequence), deleted_by_any.max(retention_floor));
+                applied_by_all = applied_by_all.min(last_applied_sequence);
+                deleted_by_any = deleted_by_any.max(retention_floor);
             }
             FetchFailure::Unreachable => applied_by_all = 0,
             FetchFailure::Failed => return 0,
@@ -180,7 +185,8 @@ pub(super) fn last_lost_sequence(failures: &[FetchFailure]) -> u64 {
 /// Fetches and stores events of `gap` from the first member that has any, and returns whether that succeeded.
 /// If no member has any, records which part of `gap` is lost.
 async fn fill_gap(replica: &Replica, peers: &PeerPool, gap: &SequenceRange) -> bool {
-    let (journal, members) = (&replica.event_journal, replica.membership.get());
+    let journal = &replica.event_journal;
+    let members = replica.membership.get();
     // Disk writes are failing, so fetched events would only pile up in the write queue.
     if journal.store.index().is_write_failing {
         return false;
@@ -192,7 +198,9 @@ async fn fill_gap(replica: &Replica, peers: &PeerPool, gap: &SequenceRange) -> b
     for node in nodes {
         match fetch_from(replica, peers, node, gap).await {
             Ok(blocks) => {
-                blocks.into_iter().for_each(|block| journal.store.index().enqueue(block));
+                for block in blocks {
+                    journal.store.index().enqueue(block);
+                }
                 journal.store.flush_needed.notify_one();
                 return journal.sync().await.is_ok();
             }
@@ -202,7 +210,8 @@ async fn fill_gap(replica: &Replica, peers: &PeerPool, gap: &SequenceRange) -> b
     // Mark events as lost only if the member list came from the Raft log. A list from the configuration may
     // omit a node that has the events.
     if members.log_index.is_some() {
-        let (first, last) = (*gap.start(), last_lost_sequence(&failures).min(*gap.end()));
+        let first = *gap.start();
+        let last = last_lost_sequence(&failures).min(*gap.end());
         let mut index = journal.store.index();
         if index.lost_events.gaps(first..=last).next().is_some() {
             warn!(shard = %replica.shard, first, last, "no reachable node has these events; readers will miss them");

@@ -67,7 +67,9 @@ pub(super) fn plan_retention(
     now: UnixMillis,
     shortage_bytes: u64,
 ) -> RetentionPlan {
-    let (mut plan, mut candidates, mut freed_bytes) = (RetentionPlan::default(), Vec::new(), 0);
+    let mut plan = RetentionPlan::default();
+    let mut candidates = Vec::new();
+    let mut freed_bytes = 0;
     for (position, journal) in journals.iter().enumerate() {
         let index = journal.store.index();
         let expired_through = expired_through(&index, retention.max_age, now);
@@ -115,7 +117,8 @@ pub(super) fn plan_retention(
             );
         }
         plan.drop_through.insert(journal_position, last_sequence);
-        (kept_bytes, freed_bytes) = (kept_bytes - bytes, freed_bytes + bytes);
+        kept_bytes -= bytes;
+        freed_bytes += bytes;
     }
     plan
 }
@@ -123,7 +126,9 @@ pub(super) fn plan_retention(
 /// Enforces the retention of all open journals. Never returns.
 pub(super) async fn run(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &Config) {
     let free_bytes_min = FREE_LOG_SEGMENTS_MIN * u64::from(config.segment_bytes);
-    let (mut previous_bytes, mut next_space_check, mut next_warning) = (0, Instant::now(), Instant::now());
+    let mut previous_bytes = 0;
+    let mut next_space_check = Instant::now();
+    let mut next_warning = Instant::now();
     loop {
         sleep(CHECK_INTERVAL).await;
         let journals =
@@ -133,7 +138,8 @@ pub(super) async fn run(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &Conf
         if journal_bytes > 0 && (journal_bytes != previous_bytes || Instant::now() >= next_space_check) {
             let free_bytes = available_space(Arc::clone(disk), config.data_dir.clone()).await;
             shortage_bytes = free_bytes.map_or(0, |free_bytes| free_bytes_min.saturating_sub(free_bytes));
-            (previous_bytes, next_space_check) = (journal_bytes, Instant::now() + IDLE_SPACE_CHECK_INTERVAL);
+            previous_bytes = journal_bytes;
+            next_space_check = Instant::now() + IDLE_SPACE_CHECK_INTERVAL;
         }
         let plan = plan_retention(
             &journals,

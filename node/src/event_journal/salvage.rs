@@ -16,7 +16,8 @@ use crate::backup::{acknowledged_sequence, redact_blocks};
 /// Writes the events of `state` to `out`, without erased buyers. `replayed` has its newest events, and `dirs`
 /// the others. Returns how many undelivered events were not found.
 pub(crate) fn merge(state: &Shard, replayed: Vec<EventBlock>, dirs: &[&Path], out: &Path) -> io::Result<u64> {
-    let (shard, erasures) = (state.id(), state.erased_buyers());
+    let shard = state.id();
+    let erasures = state.erased_buyers();
     let stored_through = replayed.first().map_or(state.event_sequence(), |block| block.first_sequence - 1);
     let in_file = |path: &Path, error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
     let mut files = Vec::new();
@@ -38,7 +39,9 @@ pub(crate) fn merge(state: &Shard, replayed: Vec<EventBlock>, dirs: &[&Path], ou
             let new = Vec::from_iter(written.gaps(sequences.clone()).filter_map(|gap| block.slice(&gap)));
             for part in new {
                 let redacted = redact_blocks(&[part], &erasures).map_err(io::Error::other)?;
-                redacted.into_iter().for_each(|block| store.index().enqueue(block));
+                for block in redacted {
+                    store.index().enqueue(block);
+                }
             }
             written.insert(sequences);
         }

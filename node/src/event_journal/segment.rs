@@ -67,8 +67,9 @@ impl Segment {
     /// Parses the file name of a sealed segment. The name has no size, so `bytes` is zero in the result.
     pub(super) fn from_sealed_name(name: &str) -> Option<Segment> {
         let mut numbers = name.strip_suffix(".events")?.split('-').map(|number| number.parse().ok());
-        let (first_sequence, last_sequence, newest_event_at) =
-            (numbers.next()??, numbers.next()??, UnixMillis(numbers.next()??));
+        let first_sequence = numbers.next()??;
+        let last_sequence = numbers.next()??;
+        let newest_event_at = UnixMillis(numbers.next()??);
         let segment = Segment {
             first_sequence,
             last_sequence,
@@ -91,7 +92,9 @@ pub(super) fn encode_frames(shard: ShardId, mut blocks: &[Arc<EventBlock>], buff
         let (merged, rest) = blocks.split_at(count_fitting_blocks(blocks, MERGED_FRAME_BYTES_MAX));
         let start = buffer.len();
         buffer.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
-        merged.iter().for_each(|block| buffer.extend_from_slice(&block.bytes));
+        for block in merged.iter() {
+            buffer.extend_from_slice(&block.bytes);
+        }
         let (header, body) = buffer[start..].split_at_mut(FRAME_HEADER_BYTES);
         let newest_at = merged.iter().map(|block| block.newest_event_at.0).fold(0, u64::max);
         let count: u32 = merged.iter().map(|block| block.event_count).sum();
@@ -192,7 +195,8 @@ impl SegmentReader {
 
     /// Reads every intact block up to the first damaged frame header.
     pub(super) fn intact_blocks(&self) -> io::Result<Vec<EventBlock>> {
-        let (mut blocks, mut offset) = (Vec::new(), FILE_HEADER.len() as u64);
+        let mut blocks = Vec::new();
+        let mut offset = FILE_HEADER.len() as u64;
         while let Some(frame) = none_if_data_lost(self.read_frame_header(offset))? {
             blocks.extend(none_if_data_lost(self.read_block(&frame))?);
             offset = frame.end_offset();

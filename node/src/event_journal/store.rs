@@ -116,7 +116,9 @@ impl JournalStore {
             }
         }
         for path in &files.damaged_paths {
-            self.intact_blocks(path)?.into_iter().for_each(|block| self.index().enqueue(block));
+            for block in self.intact_blocks(path)? {
+                self.index().enqueue(block);
+            }
         }
         self.disk.sync_dir(&self.dir)
     }
@@ -271,7 +273,8 @@ impl JournalStore {
     }
 
     fn append(&self, mut segment: Segment, blocks: &[Arc<EventBlock>]) -> io::Result<()> {
-        let (path, is_new) = (self.path_of(&segment), segment.bytes == 0);
+        let path = self.path_of(&segment);
+        let is_new = segment.bytes == 0;
         let body_bytes: usize = blocks.iter().map(|block| block.bytes.len()).sum();
         let mut buffer = Vec::with_capacity(body_bytes + body_bytes / 512 + 128);
         let file = if is_new {
@@ -289,8 +292,8 @@ impl JournalStore {
         }
         segment.bytes += buffer.len() as u64;
         for block in blocks {
-            (segment.last_sequence, segment.newest_event_at) =
-                (block.last_sequence(), segment.newest_event_at.max(block.newest_event_at));
+            segment.last_sequence = block.last_sequence();
+            segment.newest_event_at = segment.newest_event_at.max(block.newest_event_at);
         }
         self.index().put_segment(segment);
         Ok(())
@@ -372,14 +375,17 @@ impl JournalStore {
         sequences: &SequenceRange,
         bytes_max: usize,
     ) -> Result<Vec<Arc<EventBlock>>, JournalReadError> {
-        let (mut blocks, mut bytes, mut next) = (Vec::new(), 0, *sequences.start());
+        let mut blocks = Vec::new();
+        let mut bytes = 0;
+        let mut next = *sequences.start();
         while next <= *sequences.end() && bytes < bytes_max {
             let block = match self.read_block_containing(next) {
                 Ok(block) => block,
                 Err(error) if blocks.is_empty() => return Err(error),
                 Err(_) => break,
             };
-            (bytes, next) = (bytes + block.bytes.len(), block.last_sequence() + 1);
+            bytes += block.bytes.len();
+            next = block.last_sequence() + 1;
             blocks.push(block);
         }
         Ok(blocks)
@@ -446,7 +452,9 @@ impl JournalStore {
         let mut index = self.index();
         index.remove_segment(segment);
         index.damaged_segment_count += 1;
-        blocks.into_iter().for_each(|block| index.enqueue(block));
+        for block in blocks {
+            index.enqueue(block);
+        }
         self.flush_needed.notify_one();
         self.repair_needed.notify_one();
         Ok(())

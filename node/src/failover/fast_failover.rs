@@ -183,7 +183,8 @@ async fn fail_over(
     cause: &str,
     may_elect: &(dyn Fn() -> bool + Sync),
 ) -> Result<(), Fatal<RaftTypes>> {
-    let (raft, dead_leader) = (&replica.raft, contact.leader());
+    let raft = &replica.raft;
+    let dead_leader = contact.leader();
     let election_timeout = Duration::from_millis(raft.config().election_timeout_max);
     // A node does not vote for others while the leader's lease lasts. End the lease by pretending that the
     // leader asked to transfer leadership to itself.

@@ -86,7 +86,9 @@ impl LaneCoordinator {
 
     /// Runs until the sender of `jobs` is dropped.
     pub(super) async fn run(mut self, mut jobs: mpsc::Receiver<CoordinatorJob>) {
-        let (mut backoff, mut next_round_at, mut should_skip_interval) = (None, Instant::now(), false);
+        let mut backoff = None;
+        let mut next_round_at = Instant::now();
+        let mut should_skip_interval = false;
         loop {
             if self.pending_requests.is_empty() {
                 let job = match backoff {
@@ -95,7 +97,9 @@ impl LaneCoordinator {
                     }
                     None => jobs.recv().await,
                 };
-                job.into_iter().for_each(|job| self.accept_job(job));
+                if let Some(job) = job {
+                    self.accept_job(job);
+                }
             }
             if !should_skip_interval && Instant::now() < next_round_at {
                 sleep_until(next_round_at).await;
@@ -168,7 +172,8 @@ impl LaneCoordinator {
         };
         let (completed_transfers, (), reported) = join3(self.run_transfers(&plan), sync, report).await;
         if let Some(reported) = reported {
-            (self.should_report_held_and_sold, self.reported_held_and_sold) = (false, reported);
+            self.should_report_held_and_sold = false;
+            self.reported_held_and_sold = reported;
         }
         self.answer_satisfied_requests(&lane_views, &completed_transfers);
 

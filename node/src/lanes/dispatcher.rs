@@ -103,7 +103,8 @@ impl LaneDispatcher {
         self.coordinators.entry(product.clone()).or_insert_with(|| {
             let (jobs, job_receiver) = mpsc::channel(QUEUED_JOBS_MAX);
             let lane_count = self.product_cache.lane_count(product);
-            let (client, stats) = (self.lane_client.clone(), Arc::clone(&self.stats));
+            let client = self.lane_client.clone();
+            let stats = Arc::clone(&self.stats);
             self.tasks.push(
                 LaneCoordinator::new(product.clone(), lane_count, client, stats).run(job_receiver).boxed(),
             );
@@ -112,7 +113,8 @@ impl LaneDispatcher {
     }
 
     fn scan_product_cache(&mut self) {
-        let (now, mut start_count) = (Instant::now(), 0);
+        let now = Instant::now();
+        let mut start_count = 0;
         for product in self.product_cache.multi_lane_products() {
             if !self.leads_first_lane(&product) {
                 self.coordinators.remove(&product);
@@ -134,8 +136,8 @@ impl LaneDispatcher {
             // also finds and finishes any stock transfer that an earlier leader started.
             if now >= handle.next_report_at && handle.jobs.try_send(CoordinatorJob::ReportHeldAndSold).is_ok()
             {
-                (handle.reported_stock_version, handle.next_report_at) =
-                    (stock_version, now + REPORT_INTERVAL);
+                handle.reported_stock_version = stock_version;
+                handle.next_report_at = now + REPORT_INTERVAL;
             } else if needs_lane_check(&lanes) {
                 // If the queue is full, the queued jobs make the coordinator check the lanes anyway.
                 drop(handle.jobs.try_send(CoordinatorJob::CheckLanes));
@@ -147,7 +149,8 @@ impl LaneDispatcher {
         let product = pending.request.product.clone();
         if !self.leads_first_lane(&product) {
             if let Some(slot) = self.first_lane_replica_slot(&product).filter(|_| !pending.is_forwarded) {
-                let (shard, leader) = (slot.shard.0, slot.leader.subscribe());
+                let shard = slot.shard.0;
+                let leader = slot.leader.subscribe();
                 self.tasks.push(forward_to_leader(self.peers.clone(), shard, leader, pending).boxed());
             }
             return;

@@ -99,7 +99,8 @@ async fn bootstrap_groups(
             return false;
         }
         let statuses = status::fetch_statuses(peers, config.peer_ids(), STATUS_TIMEOUT).await;
-        let (is_fallback_due, mut all_exist) = (Instant::now() >= fallback_at, true);
+        let is_fallback_due = Instant::now() >= fallback_at;
+        let mut all_exist = true;
         for (replica, placement) in uninitialized_groups {
             let state = group_state(&statuses, usize::from(replica.shard.0), &storage_peers);
             all_exist &= state == GroupState::Exists;

@@ -234,8 +234,8 @@ fn check_same_cluster(
     report: &NodeReport,
     cluster_report: &ClusterReport,
 ) -> Result<(), String> {
-    let (their_shard_count, our_shard_count) =
-        (report.shard_memberships.len(), cluster_report.shard_memberships.len());
+    let their_shard_count = report.shard_memberships.len();
+    let our_shard_count = cluster_report.shard_memberships.len();
     if their_shard_count != our_shard_count {
         // A member that has connected to the node remembers which data directory belongs to its node id. The
         // node therefore needs a new id if it restarts with an empty directory.

@@ -116,7 +116,8 @@ impl Node {
         let (progress, reports) = tokio::join!(coordinator.progress(&layout), join_all(report_fetches));
         for (node, report) in layout.nodes.values_mut().zip(reports) {
             if let Ok(report) = report {
-                (node.zone, node.role) = (report.node.zone, report.node.role);
+                node.zone = report.node.zone;
+                node.role = report.node.role;
             }
         }
         Ok((layout, progress))
@@ -341,7 +342,8 @@ fn change_progress(
     shard_memberships: &[Members],
     stages: &MoveStages,
 ) -> ChangeProgress {
-    let (mut moves, mut wait_reason) = (Vec::new(), None);
+    let mut moves = Vec::new();
+    let mut wait_reason = None;
     for (shard, (planned, members)) in (0..).zip(change.moves.iter().zip(shard_memberships)) {
         let stage = match stages.get(&shard) {
             Some(stage) => stage.clone(),

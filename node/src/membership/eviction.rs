@@ -69,7 +69,8 @@ async fn find_reason_to_exit(
         return None;
     }
     let MembershipCoordinator { config, replicas, cluster_view, peers, .. } = node;
-    let (mut rejections, mut changed_peers) = (BTreeMap::new(), Vec::new());
+    let mut rejections = BTreeMap::new();
+    let mut changed_peers = Vec::new();
     // A gateway of release 0.2.0 also demands exits.
     for (&peer, dispute) in
         disputes.iter().filter(|(peer, _)| config.attributes_of(**peer).role == Role::Storage)

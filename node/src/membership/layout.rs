@@ -181,10 +181,9 @@ impl ClusterLayout {
         self.added_nodes.retain(|id| !outgoing.contains(id));
         self.former_addresses.0.retain(|id, _| !outgoing.contains(id));
         self.removed_nodes.extend(outgoing);
-        self.preferred_leaders
-            .iter_mut()
-            .filter(|leader| outgoing.contains(leader))
-            .for_each(|leader| *leader = new_node_id);
+        for leader in self.preferred_leaders.iter_mut().filter(|leader| outgoing.contains(leader)) {
+            *leader = new_node_id;
+        }
     }
 
     /// Returns whether `request` has been carried out. Always `false` for the changes that are planned

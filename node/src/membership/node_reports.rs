@@ -109,8 +109,8 @@ impl MembershipCoordinator {
         });
         let (member_reports, joining_reports) =
             tokio::join!(join_all(member_fetches), join_all(joining_fetches));
-        let (mut newest_memberships, mut replacements) =
-            (self.known_shard_memberships(), self.peer_registry.replacements());
+        let mut newest_memberships = self.known_shard_memberships();
+        let mut replacements = self.peer_registry.replacements();
         for report in member_reports.iter().filter_map(|(_, report)| report.as_ref().ok()) {
             for (newest, reported) in newest_memberships.iter_mut().zip(&report.shard_memberships) {
                 *newest = std::mem::take(newest).newer(reported.clone());

@@ -164,7 +164,8 @@ fn separate_consecutive_leaders(leaders: &mut [usize], voters: &[Vec<usize>]) {
         }
         for shard in [second_shard, second_shard - 1] {
             for other_shard in 0..leaders.len() {
-                let (own_leader, other_leader) = (leaders[shard], leaders[other_shard]);
+                let own_leader = leaders[shard];
+                let other_leader = leaders[other_shard];
                 let can_swap = own_leader != other_leader
                     && voters[shard].contains(&other_leader)
                     && voters[other_shard].contains(&own_leader);
@@ -197,7 +198,9 @@ struct Reassignment {
 impl Assignment {
     fn new(nodes_by_shard: Vec<Vec<usize>>, node_count: usize) -> Assignment {
         let mut shard_counts = vec![0; node_count];
-        nodes_by_shard.iter().flatten().for_each(|&node| shard_counts[node] += 1);
+        for &node in nodes_by_shard.iter().flatten() {
+            shard_counts[node] += 1;
+        }
         Assignment { nodes_by_shard, shard_counts }
     }
 
@@ -241,7 +244,8 @@ impl Assignment {
     ) -> Vec<Reassignment> {
         let lowest_shard_count = self.shard_counts.iter().copied().min().unwrap_or(0);
         let mut reached_by: Vec<Option<Reassignment>> = vec![None; self.shard_counts.len()];
-        let (mut queue, mut chain_end) = (VecDeque::from([source]), source);
+        let mut queue = VecDeque::from([source]);
+        let mut chain_end = source;
         while let Some(from) = queue.pop_front().filter(|_| self.shard_counts[chain_end] > lowest_shard_count)
         {
             let source_shards = Vec::from_iter(

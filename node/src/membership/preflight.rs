@@ -63,7 +63,9 @@ impl Node {
     async fn fetch_status(&self, node: NodeId, deadline: Instant) -> Result<PeerStatus, String> {
         let request = StatusRequest { include_hash_secrets: false };
         if node == self.config.node {
-            let (http, peers, registry) = (&self.config.http_address, &self.peer_pool, &self.peer_registry);
+            let http = &self.config.http_address;
+            let peers = &self.peer_pool;
+            let registry = &self.peer_registry;
             return Ok(status::local_status(
                 node,
                 http,

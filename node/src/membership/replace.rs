@@ -107,7 +107,8 @@ impl Node {
         if outgoing_nodes.contains(&own_id) || (own_id == new_node_id && !is_complete) {
             return Err(ReplaceError::WrongNode);
         }
-        let (mut new_node_states, mut shard_wait_reasons) = (Vec::new(), Vec::new());
+        let mut new_node_states = Vec::new();
+        let mut shard_wait_reasons = Vec::new();
         let involved = (0..).map(ShardId).zip(&preflight.shard_memberships);
         let involved =
             involved.filter(|(_, members)| preflight::is_involved(members, &outgoing_nodes, new_node_id));
@@ -133,8 +134,8 @@ impl Node {
         let connected_to_new = preflight.nodes_connected_to(new_node_id);
         let step = |shard: ShardId| {
             let index = usize::from(shard.0);
-            let (new_node_address, new_node_state) =
-                (replacement.address.clone(), new_node_states.get(index).copied());
+            let new_node_address = replacement.address.clone();
+            let new_node_state = new_node_states.get(index).copied();
             let request = MembershipChangeRequest {
                 outgoing_nodes: outgoing_nodes.clone(),
                 new_node_id,
@@ -220,7 +221,8 @@ impl Node {
             ReplaceError::Refused(format!("node {new} cannot join: {reason}{hint}"))
         };
         let request = StatusRequest { include_hash_secrets: true };
-        let (body, deadline) = (Bytes::from(codec::encode(&request)), Instant::now() + STATUS_TIMEOUT);
+        let body = Bytes::from(codec::encode(&request));
+        let deadline = Instant::now() + STATUS_TIMEOUT;
         let response = self
             .membership_coordinator
             .call_joining_node(*new, address, call_kind::NODE_STATUS, body, deadline)
@@ -234,7 +236,8 @@ impl Node {
             fetched.map_err(|error| refuse(error.to_string()))?;
         }
         if status.shards.len() != preflight.shard_memberships.len() {
-            let (theirs, ours) = (status.shards.len(), preflight.shard_memberships.len());
+            let theirs = status.shards.len();
+            let ours = preflight.shard_memberships.len();
             return Err(refuse(format!(
                 "it has {theirs} shards, but this cluster has {ours}: correct `cluster.shards` and start it with an \
                  empty directory"
@@ -491,6 +494,8 @@ pub(crate) async fn record_replacements(
         Err(RecordReplacementError::Conflict(conflict)) => return Ok(Some(conflict.to_string())),
         Err(error) => return Err(PeerRefusal::failed(error)),
     }
-    retired.into_iter().for_each(|node| peers.remove(node));
+    for node in retired {
+        peers.remove(node);
+    }
     Ok(None)
 }

@@ -73,7 +73,8 @@ pub(crate) async fn take_replacement_step(
         Ok(view) => view,
         Err(stage) => return stage,
     };
-    let (LeaderView { leader, members, connected, .. }, new) = (&view, request.new_node_id);
+    let LeaderView { leader, members, connected, .. } = &view;
+    let new = request.new_node_id;
     if !members.contains(new)
         && let Some(stage) =
             check_new_node_state(new, request.new_node_state, status::read_hash_secret(replica).await)

@@ -39,8 +39,8 @@ impl MembershipCoordinator {
             self.read_layout().await.map_err(|error| ReplicaChangeStage::Waiting(error.to_string()))?;
         let outdated_change_error =
             || ReplicaChangeStage::Waiting("the change has ended or was superseded".to_owned());
-        let (layout, shard) =
-            (stored_layout.layout.ok_or_else(outdated_change_error)?, usize::from(replica.shard.0));
+        let layout = stored_layout.layout.ok_or_else(outdated_change_error)?;
+        let shard = usize::from(replica.shard.0);
         let planned_move = layout
             .active_change
             .as_ref()
@@ -145,8 +145,8 @@ fn next_step(
     if members.is_joint() {
         return set_voters(members.target_voters());
     }
-    let (voters, mut target_voters) =
-        (members.all_voters(), BTreeSet::from_iter(target_addresses.keys().copied()));
+    let voters = members.all_voters();
+    let mut target_voters = BTreeSet::from_iter(target_addresses.keys().copied());
     let unplanned_learners =
         members.nodes().filter(|node| !voters.contains(node) && !target_addresses.contains_key(node));
     let unplanned_learners = BTreeSet::from_iter(unplanned_learners);

@@ -48,7 +48,8 @@ pub(crate) async fn run(
 /// Tries to activate `max_state_machine_version` whenever this node leads the shard. Returns once the shard
 /// runs that version.
 async fn upgrade_shard(replica: Arc<Replica>, peers: &PeerPool, max_state_machine_version: u16) {
-    let (mut leader_info, mut backoff) = (replica.leader_info.clone(), BACKOFF_MIN);
+    let mut leader_info = replica.leader_info.clone();
+    let mut backoff = BACKOFF_MIN;
     while leader_info.wait_for(Option::is_some).await.is_ok()
         && replica.stats.active_state_machine_version() < max_state_machine_version
     {
@@ -59,7 +60,8 @@ async fn upgrade_shard(replica: Arc<Replica>, peers: &PeerPool, max_state_machin
 }
 
 async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_state_machine_version: u16) {
-    let (own_id, members) = (*replica.raft.node_id(), replica.membership.get());
+    let own_id = *replica.raft.node_id();
+    let members = replica.membership.get();
     if members.log_index.is_none() {
         return;
     }
@@ -72,7 +74,8 @@ async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_state_machine_vers
         return;
     };
     let agreed_version = peer_versions.values().copied().fold(max_state_machine_version, u16::min);
-    let (shard, active_version) = (replica.shard, replica.stats.active_state_machine_version());
+    let shard = replica.shard;
+    let active_version = replica.stats.active_state_machine_version();
     if agreed_version > active_version {
         activate_version(replica, agreed_version).await;
     } else if replica.stats.set_agreed_state_machine_version(agreed_version) {

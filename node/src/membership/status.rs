@@ -76,8 +76,8 @@ impl Node {
             .collect();
         let nodes = self.cluster_view.nodes();
         let mut http_addresses = BTreeMap::from([(own_id, self.config.http_address.clone())]);
-        let (request, deadline) =
-            (StatusRequest { include_hash_secrets: false }, Instant::now() + STATUS_TIMEOUT);
+        let request = StatusRequest { include_hash_secrets: false };
+        let deadline = Instant::now() + STATUS_TIMEOUT;
         let requests = nodes
             .into_iter()
             .filter(|&node| node != own_id)
@@ -106,8 +106,8 @@ pub(crate) async fn local_status(
     for slot in replicas.slots() {
         shards.push(shard_status(slot, cluster_view, request).await);
     }
-    let (connected_peers, replacements) =
-        (peers.connected_nodes().into_iter().collect(), registry.replacements());
+    let connected_peers = peers.connected_nodes().into_iter().collect();
+    let replacements = registry.replacements();
     PeerStatus { node, http_address: http_address.to_owned(), connected_peers, replacements, shards }
 }
 
@@ -148,7 +148,8 @@ pub(crate) async fn fetch_statuses(
     nodes: Vec<NodeId>,
     timeout: Duration,
 ) -> Vec<PeerStatus> {
-    let (request, deadline) = (StatusRequest { include_hash_secrets: false }, Instant::now() + timeout);
+    let request = StatusRequest { include_hash_secrets: false };
+    let deadline = Instant::now() + timeout;
     let requests = nodes.into_iter().map(|node| fetch_status(peers, node, request, deadline));
     futures_util::future::join_all(requests).await.into_iter().flatten().collect()
 }

@@ -75,7 +75,8 @@ impl Archiver<'_> {
                 let Some(now) = log_time_if_leader(replica) else {
                     // This node does not lead, so forget its failures. The leader retries the work.
                     failure_tracker.clear();
-                    (*due_at, *interval) = (Instant::now(), check_interval);
+                    *due_at = Instant::now();
+                    *interval = check_interval;
                     continue;
                 };
                 if Instant::now() < *due_at {
@@ -152,7 +153,8 @@ impl Archiver<'_> {
         orders: &[ArchivedOrder],
     ) -> io::Result<bool> {
         let _publishing = self.manifest_update_lock.lock().await;
-        let (checksum, mut tried_generation) = (format::checksum(bytes), None);
+        let checksum = format::checksum(bytes);
+        let mut tried_generation = None;
         for _ in 0..ADD_FILE_ATTEMPTS_MAX {
             let Some(view) = peer_calls::archive_view(replica).await else { break };
             let generation = view.manifest.generation();

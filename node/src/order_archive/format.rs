@@ -37,7 +37,8 @@ pub fn file_name(id: ArchiveFileId) -> String {
 /// The inverse of [`file_name`].
 pub fn parse_file_name(name: &str) -> Option<ArchiveFileId> {
     let mut parts = name.strip_suffix(".orders")?.split('-');
-    let (number, version) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+    let number = parts.next()?.parse().ok()?;
+    let version = parts.next()?.parse().ok()?;
     let checksum = u128::from_str_radix(parts.next()?, 16).ok()?.to_be_bytes();
     Some(ArchiveFileId { number, version, checksum }).filter(|&id| file_name(id) == name)
 }
@@ -56,7 +57,8 @@ pub(super) fn verify_checksum(id: ArchiveFileId, bytes: &[u8]) -> io::Result<()>
 
 pub(super) fn encode<'a>(orders: impl ExactSizeIterator<Item = Option<&'a ArchivedOrder>>) -> Vec<u8> {
     let records_start = offset_table_bytes(orders.len());
-    let (mut bytes, mut records) = (MAGIC.to_vec(), Vec::new());
+    let mut bytes = MAGIC.to_vec();
+    let mut records = Vec::new();
     bytes.extend(u16::try_from(orders.len()).expect("a file has a few thousand orders").to_le_bytes());
     for order in orders {
         if let Some(encoded) = order.map(codec::encode) {

@@ -207,7 +207,8 @@ impl ArchiveIndex {
         manifest: &ArchiveManifest,
         key: &OrderKey,
     ) -> io::Result<PositionsByFile> {
-        let (first, last) = (builder.entry(key, 0, 0), builder.entry(key, u64::MAX, u16::MAX));
+        let first = builder.entry(key, 0, 0);
+        let last = builder.entry(key, u64::MAX, u16::MAX);
         let positions = self.with_open_index(|open| {
             // Start the read transaction while `coverage` is locked. Otherwise an update could remove a
             // file's entries between the coverage check and the read.
@@ -217,7 +218,8 @@ impl ArchiveIndex {
             }
             let transaction = open.database.begin_read()?;
             drop(coverage);
-            let (table, mut positions) = (transaction.open_table(ENTRIES_TABLE)?, PositionsByFile::new());
+            let table = transaction.open_table(ENTRIES_TABLE)?;
+            let mut positions = PositionsByFile::new();
             for row in table.range(&first..=&last)? {
                 let [.., a, b, c, d, e, f, g, h, high, low] = *row?.0.value();
                 let number = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
@@ -243,8 +245,8 @@ impl ArchiveIndex {
     pub(super) fn update(&self, shard: ShardId, update: &IndexUpdate) -> io::Result<()> {
         self.with_open_index(|open| {
             let transaction = open.database.begin_write()?;
-            let (mut entries, mut files) =
-                (transaction.open_table(ENTRIES_TABLE)?, transaction.open_table(FILES_TABLE)?);
+            let mut entries = transaction.open_table(ENTRIES_TABLE)?;
+            let mut files = transaction.open_table(FILES_TABLE)?;
             update.removed.iter().try_for_each(|entry| entries.remove(entry).map(drop))?;
             update.added.iter().try_for_each(|entry| entries.insert(entry, ()).map(drop))?;
             for (&number, &version) in &update.file_versions {

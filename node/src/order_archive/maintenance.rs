@@ -138,13 +138,15 @@ async fn sync_with_manifest(
     state: &mut MaintenanceState,
 ) -> io::Result<bool> {
     let inspection = replica.inbox.inspect(|core| {
-        let (engine, applied) = (core.engine(), core.last_applied().map_or(0, |applied| applied.index));
+        let engine = core.engine();
+        let applied = core.last_applied().map_or(0, |applied| applied.index);
         Some((engine.archive_manifest().clone(), *engine.hash_key()?, applied, engine.order_count()))
     });
     let Some((manifest, hash_key, applied_index, order_count)) = inspection.await.flatten() else {
         return Ok(true);
     };
-    let (generation, shard_archive) = (manifest.generation(), context.archive.shard(replica.shard));
+    let generation = manifest.generation();
+    let shard_archive = context.archive.shard(replica.shard);
     if generation == 0 {
         return Ok(true);
     }
@@ -190,7 +192,8 @@ async fn fetch_missing_files(
     let members = replica.membership.get();
     let mut source_nodes: Vec<NodeId> =
         context.peers.connected_nodes().into_iter().filter(|&node| members.contains(node)).collect();
-    let (mut fetched_count, mut lost_file_id) = (0, None);
+    let mut fetched_count = 0;
+    let mut lost_file_id = None;
     for file in manifest.files().filter(|file| !shard_archive.files.has_intact_file(file.id)) {
         if fetched_count == FILES_PER_ROUND {
             return Ok(false);
@@ -297,8 +300,8 @@ fn update_index(
     obsolete_files: &[ArchiveFileId],
 ) -> io::Result<bool> {
     index.open()?;
-    let (indexed_versions, mut update) =
-        (index.indexed_file_versions(shard_archive.id)?, IndexUpdate::default());
+    let indexed_versions = index.indexed_file_versions(shard_archive.id)?;
+    let mut update = IndexUpdate::default();
     let entries_of = |file: &ArchiveFile| {
         Some(entry_builder.entries(file.id.number, &shard_archive.files.read_orders(file).ok()?))
     };
@@ -371,7 +374,8 @@ pub(super) async fn verify_files_in_rotation(context: &ArchiveContext) {
 }
 
 async fn scrub_next_file(context: &ArchiveContext, replica: &Replica) -> Option<()> {
-    let (view, shard) = (peer_calls::archive_view(replica).await?, replica.shard);
+    let view = peer_calls::archive_view(replica).await?;
+    let shard = replica.shard;
     let file = files_to_verify(context.archive.shard(shard), &view).into_iter().next()?;
     let content = verify_file(&context.archive, shard, &file).await.ok()?;
     let unfinished_erasures = context.archive.run_blocking(shard, move |shard, index| {

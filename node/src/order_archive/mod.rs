@@ -245,12 +245,15 @@ impl Node {
         file: &ArchiveFile,
         erasures: &ErasedBuyers,
     ) -> Result<Vec<ArchivedOrder>, ArchiveUnavailable> {
-        let (file, erasures) = (file.clone(), erasures.clone());
+        let file = file.clone();
+        let erasures = erasures.clone();
         let orders = self.order_archive.run_blocking(shard, move |shard, _| {
             let content = shard.files.read_orders(&file)?;
             let mut orders: Vec<_> =
                 format::unrestored_orders(&file, &content).map(|(_, order)| order.clone()).collect();
-            orders.iter_mut().for_each(|order| erasures.redact_order(file.id.number, order));
+            for order in orders.iter_mut() {
+                erasures.redact_order(file.id.number, order);
+            }
             Ok(orders)
         });
         Ok(orders.await?)

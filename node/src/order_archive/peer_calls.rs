@@ -102,7 +102,8 @@ impl Archive {
     /// Verifies files for up to [`AUDIT_TIME_BUDGET`], and returns the damage found, if any. The outer
     /// `Option` is `None` if the node is stopping.
     async fn audit(&self, replica: &Replica, product: Option<&ProductId>) -> Option<Option<DamageReport>> {
-        let (view_at_start, started_at) = (archive_view(replica).await?, Instant::now());
+        let view_at_start = archive_view(replica).await?;
+        let started_at = Instant::now();
         let mut damaged_ids = BTreeSet::new();
         for file in maintenance::files_to_verify(self.shard(replica.shard), &view_at_start) {
             if started_at.elapsed() >= AUDIT_TIME_BUDGET {
@@ -116,7 +117,8 @@ impl Archive {
         }
         // Ignore manifest changes during the audit: a replaced file is not missing, and an added file may not
         // have arrived yet.
-        let (view_at_end, files) = (archive_view(replica).await?, &self.shard(replica.shard).files);
+        let view_at_end = archive_view(replica).await?;
+        let files = &self.shard(replica.shard).files;
         let is_still_in_manifest =
             |id: &ArchiveFileId| view_at_end.manifest.file(id.number).is_some_and(|file| file.id == *id);
         let selected_files = view_at_start
@@ -178,7 +180,9 @@ pub(super) async fn store_on_quorum(
     id: ArchiveFileId,
     bytes: Vec<u8>,
 ) -> io::Result<()> {
-    let (shard, own_id, members) = (replica.shard, *replica.raft.node_id(), replica.membership.get());
+    let shard = replica.shard;
+    let own_id = *replica.raft.node_id();
+    let members = replica.membership.get();
     let request = encode_request(&ArchiveRequest::Store(id, bytes.clone()));
     context.archive.run_blocking(shard, move |shard, _| shard.files.write(id, &bytes)).await?;
     let store_on_node = |node| {
@@ -187,7 +191,8 @@ pub(super) async fn store_on_quorum(
     };
     let mut calls: FuturesUnordered<_> =
         members.nodes().filter(|&node| node != own_id).map(store_on_node).collect();
-    let (mut nodes_with_file, mut errors) = (BTreeSet::from([own_id]), Vec::new());
+    let mut nodes_with_file = BTreeSet::from([own_id]);
+    let mut errors = Vec::new();
     while !members.is_quorum(&nodes_with_file) {
         match calls.next().await {
             Some(Ok(node)) => drop(nodes_with_file.insert(node)),

@@ -248,7 +248,8 @@ fn positions_after<'a>(
     after: Option<ListCursor>,
 ) -> io::Result<&'a [u16]> {
     let Some(after) = after else { return Ok(positions) };
-    let (mut low, mut high) = (0, positions.len());
+    let mut low = 0;
+    let mut high = positions.len();
     while low < high {
         let middle = low.midpoint(high);
         if ListCursor::of_order(&reader.read(positions[middle])?.view()) <= after {

@@ -293,8 +293,8 @@ impl Node {
             let timeout = deadline.saturating_duration_since(Instant::now());
             return self.read_remote(shard, RemoteRead::RestoreErasedOrders(buyer.clone()), timeout).await;
         }
-        let (generation, key) =
-            (self.archive_generation(shard, deadline).await?, OrderKey::Buyer(buyer.clone()));
+        let generation = self.archive_generation(shard, deadline).await?;
+        let key = OrderKey::Buyer(buyer.clone());
         loop {
             let view =
                 self.inspect_shard(shard, ArchiveView::from_shard).await.ok_or(SubmitError::Unavailable)?;

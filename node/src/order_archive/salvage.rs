@@ -20,10 +20,12 @@ pub(crate) fn read(shard: ShardId, file: &ArchiveFile, dirs: &[&Path]) -> io::Re
 /// Copies the files that `state` lists. It does the rewrites that the leader had yet to do, because those
 /// remove erased buyers.
 pub(crate) fn copy(state: &mut Shard, dirs: &[&Path], out: &Path) -> io::Result<()> {
-    let (shard, erasures) = (state.id(), state.erased_buyers());
+    let shard = state.id();
+    let erasures = state.erased_buyers();
     let store = ArchiveFileStore::new(Arc::new(RealDisk), out, shard);
     for file in Vec::from_iter(state.archive_manifest().files().cloned()) {
-        let (mut id, mut bytes) = (file.id, read(shard, &file, dirs)?);
+        let mut id = file.id;
+        let mut bytes = read(shard, &file, dirs)?;
         let stored = format::decode(&file, &bytes)?;
         let mut orders = vec![None; stored.len()];
         for (position, order) in format::unrestored_orders(&file, &stored) {

@@ -102,7 +102,8 @@ impl ShardChangeFeed {
     /// Records that the cache has every change up to `summary`. Does nothing unless `summary` is newer than
     /// the current one.
     pub(super) fn advance(&mut self, summary: ShardSummary, reservations: Option<Vec<ReservationId>>) {
-        let (previous, index) = (*self.summary.borrow(), summary.applied_index);
+        let previous = *self.summary.borrow();
+        let index = summary.applied_index;
         if index <= previous.applied_index {
             return;
         }
@@ -115,7 +116,10 @@ impl ShardChangeFeed {
                 }
             }
             None if summary.event_sequence == previous.event_sequence => {}
-            None => (self.changed_reservations, self.reservations_since_index) = (VecDeque::new(), index),
+            None => {
+                self.changed_reservations = VecDeque::new();
+                self.reservations_since_index = index;
+            }
         }
         // Skip the cost of a notification if there is no subscriber. None can appear meanwhile, because
         // subscribing takes the cache's lock, which the caller holds.
@@ -190,7 +194,8 @@ impl ProductCache {
         };
         let state = self.read();
         let Some(feed) = state.change_feeds.get(&shard) else { return page };
-        let (since, after) = (request.since_index, request.after_product.as_ref());
+        let since = request.since_index;
+        let after = request.after_product.as_ref();
         page.summary = *feed.summary.borrow();
         if request.wants_reservations {
             page.changed_reservations = feed.reservations_after(since);

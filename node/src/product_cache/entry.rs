@@ -41,7 +41,9 @@ impl CachedProduct {
     pub(super) fn sales_stats(&self) -> Option<SalesStats> {
         let mut part_stats = self.shard_parts.iter().filter_map(|part| part.sales_stats.as_ref());
         let mut sum = part_stats.next()?.clone();
-        part_stats.for_each(|sales_stats| sum.add(sales_stats));
+        for sales_stats in part_stats {
+            sum.add(sales_stats);
+        }
         Some(sum)
     }
 

@@ -204,7 +204,9 @@ impl CacheState {
     /// Stores one shard's part of a product, unless the cached part is newer. Returns the product's id if the
     /// part just became frozen.
     fn insert(&mut self, mut part: ShardProductPart, should_keep_stats: bool) -> Option<ProductId> {
-        let (shard, changed_at, view) = (part.shard, part.as_of_log_index, Arc::clone(&part.view));
+        let shard = part.shard;
+        let changed_at = part.as_of_log_index;
+        let view = Arc::clone(&part.view);
         let id = &view.id;
         let entry = self.products.entry(id.clone()).or_default();
         let mut was_frozen = false;
@@ -220,7 +222,8 @@ impl CacheState {
             None => entry.shard_parts.push(part),
         }
         let previous = entry.merge();
-        let (old_sku, new_sku) = (sku(previous.as_deref()), sku(entry.merged.as_deref()));
+        let old_sku = sku(previous.as_deref());
+        let new_sku = sku(entry.merged.as_deref());
         if old_sku != new_sku {
             let key = |sku: &Sku| (sku.clone(), Some(id.clone()));
             if let Some(old_sku) = old_sku {
@@ -246,7 +249,8 @@ impl CacheState {
         if let Some(part) =
             entry.shard_parts.iter_mut().find(|part| part.shard == shard && part.as_of_log_index <= log_index)
         {
-            (part.sales_stats, part.as_of_log_index) = (Some(sales_stats), log_index);
+            part.sales_stats = Some(sales_stats);
+            part.as_of_log_index = log_index;
             self.feed(shard).record_product(product, log_index);
         }
     }

@@ -68,7 +68,8 @@ impl EventPoller {
     /// Polls every `interval` while `node` leads shard 0, starting as soon as it does.
     pub(crate) fn start(node: &Arc<Node>, provider: Arc<Provider>, interval: Duration) -> EventPoller {
         let (sender, stats) = watch::channel(PollerStats::default());
-        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+        let tasks = TaskTracker::new();
+        let stop = CancellationToken::new();
         let task_stop = stop.clone();
         let polling = run(Arc::downgrade(node), provider, interval, sender);
         tasks.spawn_local(abort_on_panic(async move {
@@ -136,7 +137,8 @@ impl AccountPollState {
 
     /// Records all events since the cursor, then advances the cursor. An error is a description for the log.
     async fn poll(&mut self, node: &Node, provider: &Provider) -> Result<(), String> {
-        let (started_at, account) = (node.log_clock_time(CURSOR_SHARD), self.account.clone());
+        let started_at = node.log_clock_time(CURSOR_SHARD);
+        let account = self.account.clone();
         let replicated_cursor = node
             .inspect_shard(CURSOR_SHARD, move |shard| shard.payment_event_cursor(&account))
             .await
@@ -147,7 +149,9 @@ impl AccountPollState {
         };
         let since_secs = since_ms / 1_000;
         self.recorded_events.retain(|_, created| *created >= since_secs);
-        let (mut after_event_id, mut has_new_events, mut result) = (None, false, Ok(()));
+        let mut after_event_id = None;
+        let mut has_new_events = false;
+        let mut result = Ok(());
         loop {
             let page = self.list_events(provider, since_secs, after_event_id.as_deref()).await?;
             for event in &page.data {

@@ -195,11 +195,13 @@ impl Node {
     /// Waits until the product cache has the shard's events up to `sequence`. If this node has a voting
     /// replica, also waits until that replica has applied them. Returns `None` for an unknown shard.
     pub async fn wait_for_event_sequence(&self, shard: ShardId, sequence: u64) -> Option<()> {
-        let (slot, state) = (self.replicas.slot(shard)?, self.remote_cache.shard(shard)?);
+        let slot = self.replicas.slot(shard)?;
+        let state = self.remote_cache.shard(shard)?;
         state.awaited_sequence.send_modify(|wanted| *wanted = sequence.max(*wanted));
         self.product_cache().wait_for_summary(shard, |summary| summary.event_sequence >= sequence).await;
         // Wait for the local replica too, because it can be behind the cache just after it becomes a voter.
-        let (mut applied_sequence, mut serving) = (slot.stats.watch_event_sequence(), slot.watch_serving());
+        let mut applied_sequence = slot.stats.watch_event_sequence();
+        let mut serving = slot.watch_serving();
         tokio::select! {
             biased;
             applied = applied_sequence.wait_for(|&newest| newest >= sequence) => applied.ok().map(drop),

@@ -72,7 +72,8 @@ async fn poll_changes(
     shard: ShardId,
     should_wait: bool,
 ) -> Option<ShardSummary> {
-    let (cache, change_tracker) = (&remote_cache.product_cache, remote_cache.product_cache.changes());
+    let cache = &remote_cache.product_cache;
+    let change_tracker = remote_cache.product_cache.changes();
     let summary_before = cache.summary(shard);
     let since_index = summary_before.applied_index;
     let changes_request = ChangesRequest {
@@ -82,7 +83,8 @@ async fn poll_changes(
     };
     let mut page =
         fetch_page(remote_cache, shard, ChangesPollRequest { changes_request, should_wait }).await?;
-    let (mut oldest_summary, changed_reservations) = (page.summary, page.changed_reservations.take());
+    let mut oldest_summary = page.summary;
+    let changed_reservations = page.changed_reservations.take();
     while let Some(last_product) = page.next_cursor.take() {
         cache.apply_changes(shard, page, None);
         let changes_request =

@@ -140,8 +140,8 @@ impl RemoteReadState {
 
     /// Handles [`call_kind::REMOTE_READ`].
     pub(crate) async fn handle_call(&self, shard: ShardId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let (request, (reply, response)) =
-            (codec::decode(body).map_err(PeerRefusal::failed)?, oneshot::channel());
+        let request = codec::decode(body).map_err(PeerRefusal::failed)?;
+        let (reply, response) = oneshot::channel();
         self.queue_sender.try_send(QueuedRead { shard, request, reply }).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => PeerRefusal::Busy,
             mpsc::error::TrySendError::Closed(_) => PeerRefusal::Stopping,

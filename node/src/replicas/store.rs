@@ -42,7 +42,8 @@ impl ReplicaStore {
         let old_tombstone_last_log_id = slot.tombstone.borrow().and_then(|earlier| earlier.last_log_id);
         // Read the snapshot's last log id too. Just after a snapshot is installed, it can be ahead of the
         // log's last id.
-        let (snapshots, shard) = (self.snapshots.clone(), slot.shard);
+        let snapshots = self.snapshots.clone();
+        let shard = slot.shard;
         let snapshot = blocking::run(move || snapshots.current(shard)).await?.map_err(io::Error::other)?;
         let snapshot_last_log_id = snapshot.and_then(|file| file.meta().last_log_id);
         let last_log_id = slot.log.last_log_id().max(snapshot_last_log_id).max(old_tombstone_last_log_id);
@@ -76,13 +77,16 @@ impl ReplicaStore {
     }
 
     async fn save_tombstone(&self, slot: &ReplicaSlot, tombstone: Tombstone) -> io::Result<()> {
-        let (tombstones, shard) = (self.tombstone_store(), slot.shard);
+        let tombstones = self.tombstone_store();
+        let shard = slot.shard;
         blocking::run(move || tombstones.save(shard, tombstone)).await?
     }
 
     async fn remove_data(&self, slot: &ReplicaSlot) -> io::Result<()> {
         slot.log.reset().await?;
-        let (disk, data_dir, shard) = (Arc::clone(&self.disk), self.data_dir.clone(), slot.shard);
+        let disk = Arc::clone(&self.disk);
+        let data_dir = self.data_dir.clone();
+        let shard = slot.shard;
         let snapshots = self.snapshots.clone();
         let removal = blocking::run(move || {
             snapshots.remove(shard).map_err(io::Error::other)?;

@@ -154,7 +154,8 @@ impl Forwarder {
 
     /// Queues `requests` for the leader that they are addressed to, or replies `Overloaded` if the queue is full.
     pub fn send(&self, requests: impl ExactSizeIterator<Item = (LeaderRequest, ReplyTo)>, deadline: Instant) {
-        let (trace_parent, mut batch) = (TraceParent::current(), Vec::with_capacity(requests.len()));
+        let trace_parent = TraceParent::current();
+        let mut batch = Vec::with_capacity(requests.len());
         for (request, reply_to) in requests {
             let queued = QueuedRequest { request, trace_parent, deadline, reply_to };
             match self.parkable_calls.queue_key(&queued.request) {
@@ -167,7 +168,9 @@ impl Forwarder {
             }
         }
         if self.queued_count.load(Ordering::Relaxed) >= QUEUE_CAPACITY {
-            batch.into_iter().for_each(QueuedRequest::shed);
+            for request in batch {
+                request.shed();
+            }
         } else if !batch.is_empty() {
             self.queued_count.fetch_add(batch.len(), Ordering::Relaxed);
             // The task outlives every sender.
@@ -283,13 +286,16 @@ impl LeaderClient {
         batch: Vec<QueuedRequest>,
         permit: Arc<OwnedSemaphorePermit>,
     ) {
-        let (leader_term, started_at) = (batch[0].request.leader_term, Instant::now());
+        let leader_term = batch[0].request.leader_term;
+        let started_at = Instant::now();
         let (batch, refusals) = tokio::select! {
             biased;
             refused = refuser.refuse(leader_term, batch) => refused,
             () = wait_for_new_leader(&mut self.leader_rx, leader_term.node) => return,
         };
-        let (request_count, mut refusals, mut rest) = (batch.len(), refusals.into_iter(), Vec::new());
+        let request_count = batch.len();
+        let mut refusals = refusals.into_iter();
+        let mut rest = Vec::new();
         for queued in batch {
             match refusals.next().flatten() {
                 Some(refusal) => queued.reply_to.send(LeaderReply::Refused(refusal)),
@@ -348,7 +354,9 @@ impl LeaderClient {
         let replies = replies.unwrap_or_else(|may_have_arrived| {
             vec![if may_have_arrived { LeaderReply::Unknown } else { not_sent }; request_count]
         });
-        waiters.into_iter().zip(replies).for_each(|((_, reply_to), reply)| reply_to.send(reply));
+        for ((_, reply_to), reply) in waiters.into_iter().zip(replies) {
+            reply_to.send(reply);
+        }
     }
 
     /// Returns the replies. On failure it returns `Err(true)`, which means that the requests may have taken

@@ -66,8 +66,11 @@ impl ParkableCalls {
         client: &LeaderClient,
         mut incoming: mpsc::Receiver<(QueueKey, QueuedRequest)>,
     ) {
-        let (mut queues, mut queued_count) = (BTreeMap::<QueueKey, Queue>::new(), 0);
-        let (mut calls, mut received, mut changed) = (FuturesUnordered::new(), Vec::new(), BTreeSet::new());
+        let mut queues = BTreeMap::<QueueKey, Queue>::new();
+        let mut queued_count = 0;
+        let mut calls = FuturesUnordered::new();
+        let mut received = Vec::new();
+        let mut changed = BTreeSet::new();
         loop {
             let has_room = queued_count < QUEUE_CAPACITY && calls.len() < NODE_CALLS_MAX;
             tokio::select! {

@@ -80,7 +80,9 @@ impl Node {
             let op = ShardOp::Command(Command::CountRefusals(counts.clone()), None);
             let result = self.request(shard, op, Instant::now() + COMMAND_TIMEOUT).await;
             if !matches!(result, Ok(CommandResult::Done { .. }) | Err(SubmitError::OutcomeUnknown)) {
-                counts.iter().for_each(|(product, count)| pending.add(product, *count));
+                for (product, count) in counts.iter() {
+                    pending.add(product, *count);
+                }
             }
         }))
         .await;

@@ -184,7 +184,9 @@ impl Refuser {
         let Some(RoundResponse { leader_info, confirmed }) = response else { return (requests, Vec::new()) };
         let round_trip = started_at.elapsed() + detour;
         self.round_trip_us.store(round_trip.as_micros().try_into().unwrap_or(0), Ordering::Relaxed);
-        leader_info.into_iter().for_each(|info| self.leader_cache.update(info));
+        if let Some(info) = leader_info {
+            self.leader_cache.update(info);
+        }
         let confirmed_refusal = |index: Option<usize>| {
             index
                 .filter(|&index| confirmed.get(index) == Some(&true))

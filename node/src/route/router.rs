@@ -54,7 +54,8 @@ impl ShardRouter {
         stop: &CancellationToken,
     ) -> ShardRouter {
         let pause_detector = Arc::new(PauseDetector::new(ClockReading::now()));
-        let (detector, stop) = (Arc::clone(&pause_detector), stop.clone());
+        let detector = Arc::clone(&pause_detector);
+        let stop = stop.clone();
         tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
         let parkable_calls = ParkableCalls::new(Arc::clone(product_cache));
         let build_both_routes = |slot: &ReplicaSlot| {
@@ -198,10 +199,11 @@ impl ShardRouter {
                 .await
                 .into_iter();
         }
-        let (mut results, mut pending_retries) = (Vec::with_capacity(ops.len()), FuturesUnordered::new());
+        let mut results = Vec::with_capacity(ops.len());
+        let mut pending_retries = FuturesUnordered::new();
         for op in &mut ops {
-            let (outcome, mut may_have_executed) =
-                (replies.next().map_or(SendOutcome::NotExecuted, classify_reply), false);
+            let outcome = replies.next().map_or(SendOutcome::NotExecuted, classify_reply);
+            let mut may_have_executed = false;
             let shard = match self.after_send(shard, op, outcome, &mut may_have_executed) {
                 NextStep::Reply(result) => {
                     results.push(result);
@@ -209,7 +211,8 @@ impl ShardRouter {
                 }
                 NextStep::Resend(shard) => shard,
             };
-            let (index, op) = (results.len(), op.clone());
+            let index = results.len();
+            let op = op.clone();
             results.push(Err(SubmitError::OutcomeUnknown));
             pending_retries.push(async move {
                 let times = (arrived_at, ClockReading::now());

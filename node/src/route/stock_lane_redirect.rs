@@ -35,7 +35,9 @@ pub(super) fn redirect_or_reply<K>(
         ShardOp::Command(Command::Purchase(purchase), _) => &mut purchase.reserve,
         _ => return NextStep::Reply(result),
     };
-    let (product, reservation, order) = (&reserve.product, reserve.reservation, reserve.order);
+    let product = &reserve.product;
+    let reservation = reserve.reservation;
+    let order = reserve.order;
     let shard_count = u16::try_from(shard_count).unwrap_or(u16::MAX);
     let shard = match *refusal {
         Refusal::WrongLane { lane_count } => {

@@ -64,7 +64,8 @@ fn layout_node(zone: Option<&str>, role: Role) -> LayoutNode {
 
 fn cluster_view_update(request: ClusterChange) -> FeedUpdate {
     let replica_moves = vec![PlannedMove { original_voters: [1].into(), target_voters: [1, 300].into() }];
-    let (joining_nodes, leaving_nodes) = ([300].into(), [2].into());
+    let joining_nodes = [300].into();
+    let leaving_nodes = [2].into();
     let layout = ClusterLayout {
         cluster_name: "shop".to_owned(),
         version: 301,

@@ -36,7 +36,8 @@ impl<R> LeaderState<R> {
         (arrived_at_us, is_leadership_confirmed): (u64, bool),
         requests: Vec<(LeaderRequest, R)>,
     ) {
-        let (request_count, backlog_before) = (requests.len(), self.backlog_len());
+        let request_count = requests.len();
+        let backlog_before = self.backlog_len();
         self.current_arrived_at_us = arrived_at_us;
         // Ignore the confirmation just after Raft failed to commit a batch, because this node may have been
         // deposed without knowing it. Also, that batch may still commit, although this node no longer tracks

@@ -64,7 +64,9 @@ impl<R> LeaderState<R> {
                 // deadlines.
                 ApplyOutcome::Refused(Refusal::TooLate | Refusal::NotReady) => {
                     let reply = LeaderReply::NotExecuted(NotExecutedReason::Expired);
-                    waiters.into_iter().for_each(|waiter| ctx.reply(waiter.reply_to, reply.clone()));
+                    for waiter in waiters {
+                        ctx.reply(waiter.reply_to, reply.clone());
+                    }
                     continue;
                 }
                 // The refusal is committed, so it can be sent without confirming that this node still leads.
@@ -72,9 +74,9 @@ impl<R> LeaderState<R> {
                     if let (Some(key), Some(now)) = (&proposal.key_fingerprint, self.now(ctx.clock_reading)) {
                         self.refused_key_fence.record_refusal(key.scope_hash, now);
                     }
-                    waiters
-                        .into_iter()
-                        .for_each(|waiter| ctx.reply(waiter.reply_to, LeaderReply::Refused(refusal.clone())));
+                    for waiter in waiters {
+                        ctx.reply(waiter.reply_to, LeaderReply::Refused(refusal.clone()));
+                    }
                     continue;
                 }
             };

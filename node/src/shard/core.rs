@@ -127,9 +127,11 @@ impl<R> ShardCore<R> {
                             requests,
                         )
                     }
-                    None => requests.into_iter().for_each(|(_, reply_to)| {
-                        ctx.reply(reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader))
-                    }),
+                    None => {
+                        for (_, reply_to) in requests {
+                            ctx.reply(reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
+                        }
+                    }
                 }
             }
             ShardMessage::ConfirmLeadership { reply_to, timeout } => {
@@ -267,7 +269,8 @@ impl<R> ShardCore<R> {
     }
 
     fn on_committed(&mut self, ctx: &mut CoreContext<'_, R>, entries: Vec<CommittedEntry>) {
-        let (mut outcomes, mut events) = (Vec::new(), self.should_collect_events.then(Vec::new));
+        let mut outcomes = Vec::new();
+        let mut events = self.should_collect_events.then(Vec::new);
         let sequence_before = self.engine.event_sequence();
         for entry in entries {
             self.last_applied = Some(entry.log_id);

@@ -61,7 +61,8 @@ impl IdempotencyKeyFence {
 
     /// Fences all requests sent before `now`, the start of the leader term.
     pub(super) fn start_term(&mut self, now: UnixMillis) {
-        (self.rotated_at, self.reject_all_before) = (now, now);
+        self.rotated_at = now;
+        self.reject_all_before = now;
     }
 
     /// Returns whether the key was, or may have been, refused at or after `sent_at`.

@@ -155,8 +155,8 @@ impl ShardInbox {
     /// treated the same way until [`ShardInbox::open`] is called.
     pub(crate) fn close(&self) {
         let (_work, queue) = {
-            let (mut work, mut requests) =
-                (lock_ignoring_poison(&self.work), lock_ignoring_poison(&self.requests));
+            let mut work = lock_ignoring_poison(&self.work);
+            let mut requests = lock_ignoring_poison(&self.requests);
             self.is_closed.store(true, Ordering::Relaxed);
             (std::mem::take(&mut *work), std::mem::take(&mut *requests))
         };
@@ -190,8 +190,9 @@ impl ShardInbox {
         queue.extend(&mut requests, origin);
         drop(queue);
         self.wake();
-        requests
-            .for_each(|(_, reply_to)| reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::Overloaded)));
+        for (_, reply_to) in requests {
+            reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
+        }
     }
 
     /// Like [`ShardInbox::push_requests`], but a batch that fits becomes a group without being copied.
@@ -233,7 +234,8 @@ impl ShardInbox {
     /// Takes the oldest groups until they hold at least `limit` requests. Also returns whether any remain.
     pub(crate) fn take_requests(&self, limit: usize) -> (Vec<RequestGroup>, bool) {
         let mut queue = lock_ignoring_poison(&self.requests);
-        let (mut groups, mut count) = (Vec::new(), 0);
+        let mut groups = Vec::new();
+        let mut count = 0;
         while let Some(group) = queue.groups.pop_front_if(|_| count < limit) {
             count += group.requests.len();
             groups.push(group);
@@ -245,7 +247,9 @@ impl ShardInbox {
 
 #[cold]
 fn reply_not_leader(requests: impl Iterator<Item = (LeaderRequest, ReplyTo)>) {
-    requests.for_each(|(_, reply_to)| reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::NotLeader)));
+    for (_, reply_to) in requests {
+        reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
+    }
 }
 
 /// Ignores poisoning, since no code panics while it holds these locks.

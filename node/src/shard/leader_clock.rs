@@ -58,8 +58,9 @@ impl LeaderClockEstimate {
             };
         }
         if reading.since_boot_ms.saturating_sub(self.window_start_ms) > SAMPLE_WINDOW.0 {
-            (self.previous_best_sample, self.best_sample, self.window_start_ms) =
-                (self.best_sample, None, reading.since_boot_ms);
+            self.previous_best_sample = self.best_sample;
+            self.best_sample = None;
+            self.window_start_ms = reading.since_boot_ms;
         }
         self.last_sample_ms = reading.since_boot_ms;
         let sample = ClockSample { log_time, received_at_ms: reading.since_boot_ms };

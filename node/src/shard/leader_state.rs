@@ -309,7 +309,9 @@ impl<R> LeaderState<R> {
         ctx.record_queue_latency(
             &expired.iter().map(|pending| pending.meta.arrived_at_us).collect::<Vec<_>>(),
         );
-        expired.into_iter().for_each(|pending| self.reject(ctx, pending, NotExecutedReason::Expired));
+        for pending in expired {
+            self.reject(ctx, pending, NotExecutedReason::Expired);
+        }
         for pending in self.unconfirmed_replies.take_expired(now) {
             ctx.reply(pending.waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Expired));
         }

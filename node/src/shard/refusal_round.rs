@@ -126,7 +126,9 @@ impl<R> LeaderState<R> {
                 return is_current;
             }
             if is_current {
-                key_hashes.iter().for_each(|&hash| self.refused_key_fence.record_refusal(hash, now));
+                for &hash in key_hashes.iter() {
+                    self.refused_key_fence.record_refusal(hash, now);
+                }
             }
             is_current
         };

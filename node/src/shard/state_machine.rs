@@ -99,7 +99,9 @@ impl ShardStateMachine {
             pending.drain(..).map(|pending| (pending.committed, pending.responder)).unzip();
         self.inbox.push_work(InternalWork::Committed { entries, payload_bytes, done_sender: applied_tx });
         applied_rx.await.map_err(|_| actor_stopped_error())?;
-        responders.into_iter().flatten().for_each(|responder| responder.send(()));
+        for responder in responders.into_iter().flatten() {
+            responder.send(());
+        }
         Ok(())
     }
 
@@ -132,7 +134,8 @@ impl ShardStateMachine {
     /// Exits the process if `batch` activates a state machine version that this node does not support. If the
     /// node continued, its state would diverge, and later entries might not decode.
     fn check_state_machine_version(&self, log_id: LogId, batch: &Batch) {
-        let (shard, max_state_machine_version) = (self.shard, self.max_state_machine_version);
+        let shard = self.shard;
+        let max_state_machine_version = self.max_state_machine_version;
         if let Some(version) =
             batch.activated_state_machine_version().filter(|&version| version > max_state_machine_version)
         {
@@ -171,7 +174,8 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
     where
         Strm: Stream<Item = Result<EntryResponder<RaftTypes>, io::Error>> + Unpin + Send,
     {
-        let (mut pending, mut bytes) = (Vec::new(), 0);
+        let mut pending = Vec::new();
+        let mut bytes = 0;
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let (committed, entry_bytes) = self.decode_entry(entry)?;
@@ -205,8 +209,9 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
         let last_log_id = meta
             .last_log_id
             .ok_or_else(|| io::Error::other("cannot install a snapshot that covers no entries"))?;
-        let (shard, max_state_machine_version, snapshot_bytes) =
-            (self.shard, self.max_state_machine_version, snapshot.file_size());
+        let shard = self.shard;
+        let max_state_machine_version = self.max_state_machine_version;
+        let snapshot_bytes = snapshot.file_size();
         let shard_state =
             blocking::run(move || load_snapshot(shard, &snapshot, max_state_machine_version)).await??;
         let (installed_tx, installed_rx) = oneshot::channel();
@@ -224,7 +229,8 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        let (snapshots, shard) = (self.snapshot_store.clone(), self.shard);
+        let snapshots = self.snapshot_store.clone();
+        let shard = self.shard;
         let current = blocking::run(move || snapshots.current(shard).map_err(io::Error::other)).await??;
         Ok(current.map(|file| Snapshot { meta: file.meta().clone(), snapshot: file }))
     }
@@ -248,7 +254,8 @@ impl RaftSnapshotBuilder<RaftTypes> for ShardSnapshotBuilder {
 
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         let state = self.state.take().ok_or_else(actor_stopped_error)?;
-        let (snapshots, shard) = (self.snapshot_store.clone(), self.shard);
+        let snapshots = self.snapshot_store.clone();
+        let shard = self.shard;
         let current = blocking::run(move || snapshots.current(shard).map_err(io::Error::other)).await??;
         match current {
             Some(current) => self.build_replacement_snapshot(state, current).await,
@@ -323,7 +330,9 @@ impl ShardSnapshotBuilder {
                 if is_full { DISK_FULL_CAUSE } else { "cannot sync the event journal for a snapshot" };
             return Ok(Err(SnapshotPostponed { cause, error: error.to_string() }));
         }
-        let (snapshots, shard, meta) = (self.snapshot_store.clone(), self.shard, self.meta.clone());
+        let snapshots = self.snapshot_store.clone();
+        let shard = self.shard;
+        let meta = self.meta.clone();
         let shutdown = self.shutdown.clone();
         let write_result =
             blocking::run(move || write_snapshot(&snapshots, shard, meta, state.chunks(), &shutdown)).await?;
@@ -407,7 +416,8 @@ pub(crate) fn decode_snapshot(
         )
     };
     let mut loader = SnapshotLoader::new(shard).with_max_state_machine_version(max_state_machine_version);
-    let (mut offset, mut buffer) = (0, Vec::new());
+    let mut offset = 0;
+    let mut buffer = Vec::new();
     loop {
         let bytes = snapshot.read_at(offset, SNAPSHOT_READ_BYTES).map_err(io::Error::other)?;
         offset += bytes.len() as u64;

@@ -37,7 +37,8 @@ pub(super) struct UnitRequest {
 impl UnitRequest {
     pub(super) fn record_answer(&mut self, request_number: u64, stock_bound: Option<StockBound>) {
         if request_number == self.request_number {
-            (self.is_answered, self.stock_bound) = (true, stock_bound);
+            self.is_answered = true;
+            self.stock_bound = stock_bound;
         }
     }
 

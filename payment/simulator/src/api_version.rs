@@ -56,10 +56,8 @@ impl ApiVersion {
     pub(crate) fn parse(name: &str) -> Result<ApiVersion, ApiError> {
         let known = SUPPORTED_VERSIONS.iter().find(|known| **known == name);
         known.map(|known| ApiVersion(known)).ok_or_else(|| {
-            let (first, last) = (
-                SUPPORTED_VERSIONS.first().unwrap_or(&DEFAULT_VERSION.0),
-                SUPPORTED_VERSIONS.last().unwrap_or(&DEFAULT_VERSION.0),
-            );
+            let first = SUPPORTED_VERSIONS.first().unwrap_or(&DEFAULT_VERSION.0);
+            let last = SUPPORTED_VERSIONS.last().unwrap_or(&DEFAULT_VERSION.0);
             ApiError::invalid_request(format!(
                 "Invalid Stripe API version: {name}. The simulator supports versions {first} through {last}."
             ))

@@ -93,7 +93,8 @@ impl ErrorResponse<'_> {
     }
 
     fn into_non_transient_outcome(self) -> CallOutcome {
-        let (status, request_id) = (self.status, self.header("request-id").map(str::to_owned));
+        let status = self.status;
+        let request_id = self.header("request-id").map(str::to_owned);
         if matches!(status, 401 | 403) {
             let refused = self.error.map(|error| Box::new(error.into_refused_request(status, request_id)));
             return CallOutcome::Retry(Retry {

@@ -60,7 +60,8 @@ impl<W> CallQueue<W> {
     pub(super) fn new(accounts: &Accounts) -> CallQueue<W> {
         let new_account_queue = |account: &crate::config::Account| {
             let endpoint_queues = EndpointQueues::new(account.rate_limits);
-            let (start_queue, admitted_payments) = (StartQueue::new(), ExpectedArrivals::default());
+            let start_queue = StartQueue::new();
+            let admitted_payments = ExpectedArrivals::default();
             (account.name.clone(), AccountQueue { start_queue, endpoint_queues, admitted_payments })
         };
         CallQueue { accounts: accounts.iter().map(new_account_queue).collect(), last_waiter_number: 0 }

@@ -66,7 +66,8 @@ impl CallRateLimiter {
         let queue = Mutex::new(CallQueue::new(accounts));
         let state = Arc::new(LimiterState { queue, waiter_added: Notify::new(), epoch: Instant::now() });
         let shutdown = CancellationToken::new();
-        let (grant_loop, task_shutdown) = (run_grant_loop(Arc::clone(&state)), shutdown.clone());
+        let grant_loop = run_grant_loop(Arc::clone(&state));
+        let task_shutdown = shutdown.clone();
         let stopped = CancellationToken::new();
         let stopped_guard = stopped.clone().drop_guard();
         let task = tokio::spawn(async move {

@@ -40,7 +40,9 @@ pub(super) fn check_intent_without_order(
     order: Option<OrderId>,
     intent: &Intent,
 ) -> Option<Difference> {
-    let (account, net_captured, held) = (account.clone(), net_captured(intent), uncaptured_amount(intent));
+    let account = account.clone();
+    let net_captured = net_captured(intent);
+    let held = uncaptured_amount(intent);
     let intent = intent.id.clone();
     if net_captured > 0 {
         Some(Difference::CaptureWithoutOrder { account, intent, reservation: reservation_id, net_captured })
@@ -63,14 +65,17 @@ pub(super) fn missing_charge_difference(paid_order: &PaidOrder, status: Option<S
 
 fn check_amount(paid_order: &PaidOrder, intent: &Intent) -> Option<Difference> {
     let currency = intent.currency.clone().unwrap_or_else(|| paid_order.paid_amount.currency.to_string());
-    let (expected, captured) =
-        (paid_order.paid_amount.to_string(), format!("{} {currency}", gross_captured(intent)));
-    let (order, intent) = (paid_order.order, intent.id.clone());
+    let expected = paid_order.paid_amount.to_string();
+    let captured = format!("{} {currency}", gross_captured(intent));
+    let order = paid_order.order;
+    let intent = intent.id.clone();
     (expected != captured).then_some(Difference::WrongCapturedAmount { order, intent, expected, captured })
 }
 
 fn check_refunds(paid_order: &PaidOrder, intent: &Intent, refund_totals: RefundTotals) -> Option<Difference> {
-    let (order, intent, expected) = (paid_order.order, intent.id.clone(), paid_order.refunded_amount);
+    let order = paid_order.order;
+    let intent = intent.id.clone();
+    let expected = paid_order.refunded_amount;
     let refunded = refund_totals.total();
     (!refund_totals.is_consistent_with(expected)).then_some(Difference::WrongRefundAmount {
         order,

@@ -59,7 +59,9 @@ impl Comparison {
     }
 
     pub(super) fn record_differences(&mut self, intent: &Intent, confirmed: Vec<Difference>) {
-        confirmed.into_iter().for_each(|difference| self.report.push_for_intent(difference, intent));
+        for difference in confirmed {
+            self.report.push_for_intent(difference, intent);
+        }
     }
 
     /// Reports a missing charge for each order whose intent was expected but not listed. These differences

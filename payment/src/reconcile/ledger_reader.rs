@@ -87,7 +87,8 @@ impl LedgerReader<'_> {
     }
 
     async fn call_with_retry(self, call: &ProviderCall) -> Result<ProviderObject, LedgerReadError> {
-        let (mut attempt_count, mut backoff) = (0, INITIAL_BACKOFF);
+        let mut attempt_count = 0;
+        let mut backoff = INITIAL_BACKOFF;
         let reason = loop {
             attempt_count += 1;
             match self.provider.call(call, None, &CancellationToken::new()).await {

@@ -133,7 +133,8 @@ impl SagaCore {
         let mut handler = OutcomeHandler { task: &entry.task, progress, now, alarms: Vec::new() };
         let decision = dispatch::on_outcome(&mut handler, endpoint, outcome);
         for cause in handler.alarms {
-            let (reservation, attempt_number) = (entry.task.reservation, entry.task.attempt);
+            let reservation = entry.task.reservation;
+            let attempt_number = entry.task.attempt;
             let is_repeat = entry.last_alarm_cause.as_ref().is_some_and(|previous| cause.repeats(previous));
             entry.last_alarm_cause = Some(cause.clone());
             self.actions.push(SagaAction::Alarm(Alarm { reservation, attempt_number, cause, is_repeat }));
@@ -216,8 +217,12 @@ impl SagaCore {
             tasks.into_iter().map(|task| (JobId::for_task(range.start().shard, &task), task)).collect();
         let obsolete: Vec<JobId> =
             self.task_table.jobs_in_range(range).filter(|job| !tasks.contains_key(job)).collect();
-        obsolete.into_iter().for_each(|job| self.remove(job));
-        tasks.into_iter().for_each(|(job, task)| self.upsert(now, job, task));
+        for job in obsolete {
+            self.remove(job);
+        }
+        for (job, task) in tasks {
+            self.upsert(now, job, task);
+        }
     }
 
     fn upsert(&mut self, now: UnixMillis, job: JobId, task: PaymentTask) {
@@ -339,7 +344,8 @@ impl SagaCore {
         let delay =
             self.jitter.equal_jitter(self.retry_policy.poll_interval(&entry.task, entry.progress.poll_count));
         entry.progress.poll_count = entry.progress.poll_count.saturating_add(1);
-        (entry.progress.failure_count, entry.progress.must_back_off) = (0, false);
+        entry.progress.failure_count = 0;
+        entry.progress.must_back_off = false;
         entry.progress.require_fetch();
         self.schedule_wakeup(now, job, entry, delay);
     }

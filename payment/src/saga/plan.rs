@@ -24,7 +24,8 @@ pub(super) enum NextStep {
 /// Returns the next step. `progress` selects which request is sent and which idempotency key it uses. It
 /// never affects the body of a POST request, so a retry sends the same body.
 pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMillis) -> NextStep {
-    let (is_overdue, exhausted_key_count) = (now >= task.deadline, progress.exhausted_key_count);
+    let is_overdue = now >= task.deadline;
+    let exhausted_key_count = progress.exhausted_key_count;
     match &task.step {
         // The shard abandons a payment at its deadline, so starting an overdue payment is pointless.
         PaymentTaskStep::Start if is_overdue => NextStep::PollLater,

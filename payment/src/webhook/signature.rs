@@ -25,7 +25,8 @@ impl SignatureHeader {
         if header.len() > HEADER_BYTES_MAX {
             return None;
         }
-        let (mut timestamp, mut signatures) = (None, Vec::new());
+        let mut timestamp = None;
+        let mut signatures = Vec::new();
         for item in header.split(',') {
             match item.trim().split_once('=')? {
                 ("t", value) if timestamp.is_none() && value.bytes().all(|digit| digit.is_ascii_digit()) => {

@@ -97,7 +97,8 @@ impl Platform for Linux {
         let mut args = read_command_line()?;
         // After `ld.so PROGRAM`, the executable is the dynamic loader, which needs its own arguments again.
         args.truncate((args.len() + 1).saturating_sub(std::env::args_os().len()));
-        let (mut command, mut args) = (Command::new("/proc/self/exe"), args.into_iter());
+        let mut command = Command::new("/proc/self/exe");
+        let mut args = args.into_iter();
         command.arg0(args.next().unwrap_or_default()).args(args);
         Ok(command)
     }

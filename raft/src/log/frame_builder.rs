@@ -42,7 +42,9 @@ impl FrameBuilder {
         self.buffer.clear();
         self.buffer.shrink_to(RETAINED_BYTES_MAX);
         self.buffer.resize(frame::HEADER_BYTES, 0);
-        (self.record_count, self.has_caller_records, self.may_free_segments) = (0, false, false);
+        self.record_count = 0;
+        self.has_caller_records = false;
+        self.may_free_segments = false;
         self.pending_locations.clear();
         self.sync_waiters.clear();
     }

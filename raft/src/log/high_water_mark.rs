@@ -103,7 +103,8 @@ impl SegmentHighWaterMark {
         dir: &Path,
         newest_segment_number: u64,
     ) -> Result<SegmentHighWaterMark, Error> {
-        let (temp_path, path) = (dir.join(TEMP_FILE_NAME), dir.join(FILE_NAME));
+        let temp_path = dir.join(TEMP_FILE_NAME);
+        let path = dir.join(FILE_NAME);
         let file = disk.create(&temp_path).map_err(Error::io("create", &temp_path))?;
         let latest_slot = MarkSlot { generation: 0, newest_segment_number };
         file.zero_fill(0, FILE_BYTES).map_err(Error::io("allocate", &temp_path))?;

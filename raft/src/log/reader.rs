@@ -115,7 +115,8 @@ impl RaftLogReader<RaftTypes> for ShardLog {
 
     /// Needs no I/O, because the shard's in-memory state records the leader of each entry.
     async fn get_key_log_ids(&mut self, range: RangeInclusive<LogId>) -> io::Result<Vec<LogId>> {
-        let (first, last) = (*range.start(), *range.end());
+        let first = *range.start();
+        let last = *range.end();
         Ok(self.shard.lock_state().entry_range.last_log_id_per_leader(first.index, last.index))
     }
 }

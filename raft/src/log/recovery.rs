@@ -94,7 +94,8 @@ impl SegmentScanner<'_> {
             if verified_frame_at(segment, &bytes, PAGE_BYTES, self.replay_state.next_sequence).is_none() {
                 return self.check_log_ends_before_segment(index, bytes);
             }
-            (self.segment_index, self.next_frame_offset) = (index, PAGE_BYTES);
+            self.segment_index = index;
+            self.next_frame_offset = PAGE_BYTES;
             self.read_segment(segment, &bytes)?;
         }
         Ok(())
@@ -173,7 +174,8 @@ impl SegmentScanner<'_> {
             if checked_index == index && later_frame.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
                 // This segment has valid frame headers after an unreadable start, so report the corruption
                 // here instead of in the previous segment.
-                (self.segment_index, self.next_frame_offset) = (index, PAGE_BYTES);
+                self.segment_index = index;
+                self.next_frame_offset = PAGE_BYTES;
             }
             self.check_no_later_frame(segment, &bytes, PAGE_BYTES)?;
         }

@@ -199,8 +199,8 @@ impl EntryLocations {
 
     /// Resizes to the shard's current index range: drops removed entries and adds `None` for appended ones.
     fn resize_to(&mut self, written_metadata: &WrittenLogMetadata) {
-        let (first, next) =
-            (written_metadata.entry_range.first_index, written_metadata.entry_range.next_index);
+        let first = written_metadata.entry_range.first_index;
+        let next = written_metadata.entry_range.next_index;
         if self.locations.is_empty() {
             self.first_index = first;
         }

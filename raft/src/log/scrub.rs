@@ -39,7 +39,8 @@ impl Log {
         let state = &self.driver.log_state;
         let Some(shard) = state.any_used_shard() else { return Ok(()) };
         let needed = NEW_SEGMENTS_MAX * u64::from(state.options.segment_bytes);
-        let (disk, dir) = (Arc::clone(&self.disk), self.dir.clone());
+        let disk = Arc::clone(&self.disk);
+        let dir = self.dir.clone();
         if let Ok(Ok(Some(available))) = blocking::run(move || disk.available_space(&dir)).await
             && available < needed
         {
@@ -69,7 +70,8 @@ impl Log {
 impl Writer {
     /// Finishes or starts a scrub if one is due. Returns whether to switch to the next segment now.
     pub(super) fn advance_scrub(&mut self) -> Result<bool, Error> {
-        let (oldest, current) = (self.segments[0].number, self.current_segment().number);
+        let oldest = self.segments[0].number;
+        let current = self.current_segment().number;
         if let Some(scrub) = self.scrub.take_if(|scrub| oldest >= scrub.first_clean_segment) {
             self.segment_pool.notify_when_freed(scrub.waiters);
         }

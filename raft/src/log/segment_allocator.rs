@@ -54,7 +54,8 @@ impl SegmentAllocator {
                 disk.remove(&path).map_err(Error::io("remove", path))?;
             }
         }
-        let (dir, throttle_bypass) = (dir.to_owned(), ThrottleBypass::default());
+        let dir = dir.to_owned();
+        let throttle_bypass = ThrottleBypass::default();
         Ok(SegmentAllocator {
             disk,
             dir,

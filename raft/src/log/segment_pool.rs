@@ -61,7 +61,8 @@ impl SegmentPool {
         preallocated: VecDeque<Segment>,
         log_state: Arc<SharedLogState>,
     ) -> Result<SegmentPool, Error> {
-        let (dir, throttle_bypass) = (allocator.dir().to_owned(), allocator.throttle_bypass().clone());
+        let dir = allocator.dir().to_owned();
+        let throttle_bypass = allocator.throttle_bypass().clone();
         if log_state.options.write_mode != WriteMode::BackgroundThreads {
             return Ok(SegmentPool {
                 preallocated,

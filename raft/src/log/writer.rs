@@ -63,7 +63,8 @@ impl Writer {
         let ResumeState { segments, next_frame_offset, next_sequence, log_end, written_metadata_by_shard } =
             resume_state;
         shared.counters.set_segment_count(segments.len());
-        let (frame_builder, is_cleaning_oldest_segment) = (FrameBuilder::default(), false);
+        let frame_builder = FrameBuilder::default();
+        let is_cleaning_oldest_segment = false;
         Writer {
             shared,
             segment_pool,
@@ -163,7 +164,8 @@ impl Writer {
                 checksum_seed,
             );
         }
-        let (shard_count, bytes) = (self.written_metadata_by_shard.len(), self.frame_builder.len());
+        let shard_count = self.written_metadata_by_shard.len();
+        let bytes = self.frame_builder.len();
         if bytes > self.shared.options.checkpoint_bytes_max() {
             return Err(Error::CheckpointTooLarge { shard_count, bytes });
         }
@@ -211,8 +213,9 @@ impl Writer {
 
     /// Adds a record to the frame and returns its segment offset and size, or `None` if it does not fit.
     pub(super) fn add_record(&mut self, shard: ShardId, record: &WalRecord) -> Option<(u32, u32)> {
-        let (checksum_seed, segment_number, remaining_bytes) =
-            (self.current_segment().checksum_seed, self.current_segment().number, self.remaining_bytes());
+        let checksum_seed = self.current_segment().checksum_seed;
+        let segment_number = self.current_segment().number;
+        let remaining_bytes = self.remaining_bytes();
         let start = self.frame_builder.len();
         self.frame_builder.add(shard, record, checksum_seed);
         if self.frame_builder.len() > remaining_bytes {

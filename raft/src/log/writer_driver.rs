@@ -59,7 +59,8 @@ impl WriterDriver {
         if self.log_state.options.write_mode != WriteMode::Deferred {
             return;
         }
-        let (record_queued, driver) = (Arc::clone(&self.record_queued), Arc::downgrade(self));
+        let record_queued = Arc::clone(&self.record_queued);
+        let driver = Arc::downgrade(self);
         tokio::spawn(async move {
             loop {
                 record_queued.notified().await;

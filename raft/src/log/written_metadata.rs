@@ -32,11 +32,13 @@ pub(super) struct SegmentSpan {
 
 impl SegmentSpan {
     fn shrink_to(&mut self, first_index: u64, next_index: u64) {
-        let (old_len, new_len) = (self.next_index - self.first_index, next_index - first_index);
+        let old_len = self.next_index - self.first_index;
+        let new_len = next_index - first_index;
         self.bytes = (u128::from(self.bytes) * u128::from(new_len) / u128::from(old_len.max(1)))
             .try_into()
             .expect("span only shrinks");
-        (self.first_index, self.next_index) = (first_index, next_index);
+        self.first_index = first_index;
+        self.next_index = next_index;
     }
 }
 
@@ -142,7 +144,8 @@ impl WrittenLogMetadata {
     }
 
     fn trim_to_entry_range(&mut self) {
-        let (first, next) = (self.entry_range.first_index, self.entry_range.next_index);
+        let first = self.entry_range.first_index;
+        let next = self.entry_range.next_index;
         self.spans.retain(|span| span.first_index < next && span.next_index > first);
         for pos in [0, self.spans.len().saturating_sub(1)] {
             if let Some(span) = self.spans.get_mut(pos) {

@@ -137,7 +137,8 @@ impl PeerRegistry {
         storage: Option<(Arc<dyn Disk>, AtomicFile)>,
         is_detached: bool,
     ) -> PeerRegistry {
-        let (data, eviction_reason) = (watch::Sender::new(data), watch::Sender::new(None));
+        let data = watch::Sender::new(data);
+        let eviction_reason = watch::Sender::new(None);
         let write_lock = Mutex::default();
         PeerRegistry(Arc::new(Inner {
             own_instance_id,

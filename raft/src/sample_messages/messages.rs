@@ -67,7 +67,8 @@ fn raft_messages() -> Vec<FrameSample> {
         EntryPayload::Membership(joint_membership()),
         EntryPayload::Normal(Payload::from(Bytes::from_static(b"another"))),
     ];
-    let (prev_log_id, leader_commit) = (Some(log_id(3, 2, 7)), Some(log_id(3, 2, 6)));
+    let prev_log_id = Some(log_id(3, 2, 7));
+    let leader_commit = Some(log_id(3, 2, 6));
     let entries = (8..).zip(payloads).map(|(index, payload)| Entry { log_id: log_id(4, 1, index), payload });
     let vote = committed_vote(5, 1);
     let mut samples = vec![

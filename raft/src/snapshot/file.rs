@@ -68,7 +68,8 @@ impl SnapshotFile {
             let (chunk, _) = self.inner.read_chunk(chunk_number)?;
             let end = chunk.len().min(skip_len + wanted_len - content.len());
             content.extend_from_slice(&chunk[skip_len..end]);
-            (skip_len, chunk_number) = (0, chunk_number + 1);
+            skip_len = 0;
+            chunk_number += 1;
         }
         Ok(content.freeze())
     }

@@ -151,7 +151,8 @@ async fn send_all(
     deadline: Instant,
 ) -> Result<(), SendError> {
     let (report_tx, mut delivery_reports) = mpsc::channel(indexes.len().max(1));
-    let (mut failures, mut enqueue_failure) = (Vec::new(), None);
+    let mut failures = Vec::new();
+    let mut enqueue_failure = None;
     let enqueue_all = async {
         let report_tx = report_tx;
         for &index in indexes {

@@ -176,7 +176,8 @@ impl Pool {
     }
 
     async fn connect(&self) -> Result<AsyncSmtpConnection, Box<dyn std::error::Error + Send + Sync>> {
-        let (server, name) = (&self.server, ClientId::Domain(self.from.domain().to_owned()));
+        let server = &self.server;
+        let name = ClientId::Domain(self.from.domain().to_owned());
         let address = (&*server.host, server.port);
         if server.security == Security::Tls {
             return Ok(AsyncSmtpConnection::connect_tokio1(

@@ -172,7 +172,8 @@ impl Templates {
         }
         for kind in Kind::ALL {
             let rows = || vec![Row { label: "a".to_owned(), value: "b".to_owned() }];
-            let (code, link) = ("48151623".to_owned(), "link-to-the-sale".to_owned());
+            let code = "48151623".to_owned();
+            let link = "link-to-the-sale".to_owned();
             let sample = Content {
                 kind,
                 code,

@@ -53,7 +53,8 @@ pub(super) async fn run(
 
     let backfill = Backfill { database, writer, shard, id: backfill_id };
     let snapshot = backfill.copy_archive(replica).await?;
-    let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erased_buyers());
+    let sequence = snapshot.event_sequence();
+    let erasures = snapshot.erased_buyers();
     backfill.copy_in_memory_state(snapshot).await?;
     for table in rows::TABLES_WITH_BUYER_DATA.into_iter().filter(|_| !erasures.is_empty()) {
         backfill.apply_missed_erasures(table, sequence, &erasures).await?;
@@ -102,7 +103,8 @@ impl Backfill<'_> {
         let mut copied_file_numbers = BTreeSet::new();
         'snapshots: loop {
             let snapshot = replica.snapshot().await?;
-            let (sequence, erasures) = (snapshot.event_sequence(), snapshot.erased_buyers());
+            let sequence = snapshot.event_sequence();
+            let erasures = snapshot.erased_buyers();
             for file in snapshot.archive_manifest().files() {
                 let number = file.id.number;
                 if copied_file_numbers.contains(&number) {
@@ -117,7 +119,8 @@ impl Backfill<'_> {
                     }
                     Err(error) => return Err(error),
                 };
-                let (cluster_name, shard) = (self.writer.cluster_name.clone(), self.shard);
+                let cluster_name = self.writer.cluster_name.clone();
+                let shard = self.shard;
                 let statements = spawn_blocking(move || {
                     let refunds = orders.iter().flat_map(ArchivedOrder::refund_views);
                     let orders = upsert_statements(
@@ -136,8 +139,9 @@ impl Backfill<'_> {
     }
 
     async fn copy_in_memory_state(&self, snapshot: StateSnapshot) -> Result<(), Error> {
-        let (cluster_name, shard, sequence) =
-            (self.writer.cluster_name.clone(), self.shard, snapshot.event_sequence());
+        let cluster_name = self.writer.cluster_name.clone();
+        let shard = self.shard;
+        let sequence = snapshot.event_sequence();
         let (sender, mut receiver) = mpsc::channel(1);
         // The thread ends early if the receiver is dropped.
         let producer = spawn_blocking(move || {
@@ -167,8 +171,8 @@ impl Backfill<'_> {
         sequence: u64,
         erasures: &ErasedBuyers,
     ) -> Result<(), Error> {
-        let (cluster_name, mut after_id) =
-            (&self.writer.cluster_name, "00000000-0000-0000-0000-000000000000".to_owned());
+        let cluster_name = &self.writer.cluster_name;
+        let mut after_id = "00000000-0000-0000-0000-000000000000".to_owned();
         loop {
             let scan = Statement::new(format!(
                 "WITH page AS (

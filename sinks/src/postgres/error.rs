@@ -32,7 +32,8 @@ impl Error {
     pub(super) fn from_driver(error: &tokio_postgres::Error, address: &str) -> Error {
         let Some(db_error) = error.as_db_error() else { return Error::from_connection(error, address) };
         // The error's detail is left out, because it can quote a buyer's data.
-        let (code, message) = (db_error.code(), db_error.message());
+        let code = db_error.code();
+        let message = db_error.message();
         let remedy = match *code {
             SqlState::UNDEFINED_TABLE => return Error::MissingTable(message.to_owned()),
             SqlState::LOCK_NOT_AVAILABLE => return Error::Locked,

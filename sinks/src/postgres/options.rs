@@ -198,7 +198,8 @@ fn split_url(url: &str) -> Option<Vec<(String, String)>> {
         .map(|address| address.rsplit_once(':').filter(|_| !address.ends_with(']')).unwrap_or((address, "")))
         .map(|(host, port)| (host.trim_matches(['[', ']']), port))
         .unzip();
-    let (hosts, ports) = (hosts.join(","), ports.join(","));
+    let hosts = hosts.join(",");
+    let ports = ports.join(",");
     let parts =
         [("user", user), ("password", password), ("host", &hosts), ("port", &ports), ("dbname", database)];
     let query = query.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('='));
@@ -220,7 +221,8 @@ fn split_pairs(mut text: &str) -> Option<Vec<(String, String)>> {
         let key =
             Some(key.trim_end()).filter(|key| key.chars().all(|c| c.is_ascii_lowercase() || c == '_'))?;
         let quoted = rest.trim_start().strip_prefix('\'');
-        let (mut chars, mut value) = (quoted.unwrap_or(rest.trim_start()).chars(), String::new());
+        let mut chars = quoted.unwrap_or(rest.trim_start()).chars();
+        let mut value = String::new();
         loop {
             match (chars.next(), quoted.is_some()) {
                 (None, true) => return None,

@@ -22,9 +22,12 @@ const TIME_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
 /// Returns the statements that apply `events`, in order.
 pub(super) fn statements_for_events(cluster_name: &str, shard: ShardId, events: &[Event]) -> Vec<Statement> {
     // An event carries the whole state of its object, so only the last event for each row is written.
-    let (mut products, mut reservations) = (BTreeMap::new(), BTreeMap::new());
-    let (mut orders, mut refunds) = (BTreeMap::new(), BTreeMap::new());
-    let (mut stock_totals, mut erasures) = (BTreeMap::<&str, _>::new(), BTreeMap::<&str, _>::new());
+    let mut products = BTreeMap::new();
+    let mut reservations = BTreeMap::new();
+    let mut orders = BTreeMap::new();
+    let mut refunds = BTreeMap::new();
+    let mut stock_totals = BTreeMap::<&str, _>::new();
+    let mut erasures = BTreeMap::<&str, _>::new();
     for &Event { sequence, ref payload, .. } in events {
         match payload {
             EventPayload::Product(view) => _ = products.insert(&view.id, (sequence, &**view)),
@@ -137,7 +140,9 @@ pub(super) fn upsert_statement<'a, R: TableRow>(
 }
 
 fn upsert_sql<R: TableRow>() -> String {
-    let (mut names, mut values, mut updates) = (String::new(), String::new(), String::new());
+    let mut names = String::new();
+    let mut values = String::new();
+    let mut updates = String::new();
     for (parameter, column) in (4..).zip(R::COLUMNS) {
         let (name, cast) = match *column {
             Column::Cast(name, sql_type, _) => (name, format!("::{sql_type}")),

@@ -30,7 +30,9 @@ pub(super) async fn lock_and_migrate(
         .execute(&Statement::new(format!("SELECT pg_advisory_xact_lock({ADVISORY_LOCK_KEY})")))
         .await?;
     let row = transaction.execute(&Statement::new(SELECT_ENCODING_AND_TABLES)).await?.remove(0);
-    let (encoding, has_schema, tables): (String, bool, Vec<String>) = (row.get(0), row.get(1), row.get(2));
+    let encoding: String = row.get(0);
+    let has_schema: bool = row.get(1);
+    let tables: Vec<String> = row.get(2);
     // Require UTF-8. With another encoding, one unsupported character could stop the export during a sale.
     if encoding != "UTF8" {
         return Err(Error::Refused(format!(

@@ -186,7 +186,8 @@ fn held_line_json(line: &Line) -> Value {
 
 fn sold_line_json(line: &Line) -> Value {
     let mut json = held_line_json(line);
-    (json["sku"], json["returned_quantity"]) = (line.sku.as_deref().into(), line.returned_units.into());
+    json["sku"] = line.sku.as_deref().into();
+    json["returned_quantity"] = line.returned_units.into();
     json
 }
 

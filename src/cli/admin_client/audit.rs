@@ -45,7 +45,8 @@ fn format_report(report: &AuditReport) -> String {
 
 fn format_summary(report: &AuditReport) -> String {
     let mut lines = report.violations.clone();
-    let (reached, not_reached) = (format_nodes(&report.reached), format_nodes(&report.not_reached));
+    let reached = format_nodes(&report.reached);
+    let not_reached = format_nodes(&report.not_reached);
     match (report.ok, report.not_reached.is_empty()) {
         (true, true) => lines.push("audit passed".to_owned()),
         (true, false) => {
@@ -116,7 +117,8 @@ fn alarm_summary(payments: &PaymentAudit) -> Option<String> {
 }
 
 fn has_payments(payments: &PaymentCounts) -> bool {
-    let (orders, refunds) = (&payments.orders, &payments.refunds);
+    let orders = &payments.orders;
+    let refunds = &payments.refunds;
     let counts = [orders.pending, orders.captured, orders.failed, refunds.pending, refunds.failed];
     counts.into_iter().chain([payments.paying, alarm_count(&payments.alarms)]).any(|count| count > 0)
 }

@@ -49,7 +49,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let mut node_urls: Vec<String> =
         connection.api_client_per_node()?.into_iter().map(|(url, _)| url).collect();
     node_urls.sort_by_key(|url| url.trim_end_matches('/') != status_response.url.trim_end_matches('/'));
-    let (api, status) = (connection.api_client_for(&node_urls)?, status_response.json::<ClusterStatus>()?);
+    let api = connection.api_client_for(&node_urls)?;
+    let status = status_response.json::<ClusterStatus>()?;
     backup::private_files::ensure_empty_dir(&out)?;
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let dir = out.clone();
@@ -63,7 +64,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         output::print_json(&json!({ "out": out.display().to_string(), "manifest": manifest }));
     } else {
         let bytes = manifest.total_bytes();
-        let (out, taken_at) = (out.display(), manifest.taken_at);
+        let out = out.display();
+        let taken_at = manifest.taken_at;
         output::print_line(format!("{out} has {shard_count} shards, {bytes} bytes, taken at {taken_at}"));
     }
     Ok(())

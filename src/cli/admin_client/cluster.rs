@@ -95,7 +95,9 @@ pub(super) async fn fetch_healthiest_status(
         .iter()
         .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, fetch_node_status(api)).await) })
         .collect();
-    let (mut degraded_status, mut last_error, mut failures) = (None, None, Vec::new());
+    let mut degraded_status = None;
+    let mut last_error = None;
+    let mut failures = Vec::new();
     while let Some((url, view)) = status_requests.next().await {
         match view {
             Ok(Ok(view)) if leaderless_shards(&view.1).next().is_none() => return Ok(view),
@@ -116,7 +118,8 @@ async fn fetch_node_status(api: &ApiClient) -> Result<(String, ClusterStatus), E
     let deadline = Instant::now() + ELECTION_WAIT;
     loop {
         let reply = api.call(ApiRequest::get("/v1/cluster")).await?;
-        let (json, status) = (reply.raw_body.clone(), reply.json()?);
+        let json = reply.raw_body.clone();
+        let status = reply.json()?;
         if !leaderless_shards(&status).any(has_reachable_quorum) || Instant::now() >= deadline {
             return Ok((json, status));
         }
@@ -140,7 +143,8 @@ fn format_status(cluster: ClusterStatus) -> String {
     let mut node_table = Table::new(["node", "", "http", "peer", "role", "zone", "replicas", "leads"]);
     for node in &cluster.nodes {
         let reachable = if node.reachable { "reachable" } else { "not reachable" };
-        let (role, zone) = (node.role.as_deref().unwrap_or("storage"), node.zone.as_deref().unwrap_or("-"));
+        let role = node.role.as_deref().unwrap_or("storage");
+        let zone = node.zone.as_deref().unwrap_or("-");
         let members = cluster.shards.iter().flat_map(|shard| &shard.members);
         let replica_count = members.filter(|member| member.node == node.id).count();
         let led_shard_count = cluster.shards.iter().filter(|shard| shard.leader == Some(node.id)).count();
@@ -168,8 +172,8 @@ fn format_status(cluster: ClusterStatus) -> String {
     let heading = format!("cluster {}, as seen by node {}", cluster.name, cluster.answered_by);
     let mut sections = vec![heading, node_table.render(), shard_table.render()];
     if let Some(change) = &cluster.change {
-        let (description, progress) =
-            (cluster_change::describe_change(change), cluster_change::format_progress(change));
+        let description = cluster_change::describe_change(change);
+        let progress = cluster_change::format_progress(change);
         sections.push(format!("in progress: {description}\n{progress}"));
         sections.extend(cluster_change::change_warnings(change));
     } else if let Some((old, new)) = cluster.unfinished_replacement {

@@ -150,7 +150,8 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
         return connection.call_and_print(request(&body), |change: ClusterChange| format_plan(&change)).await;
     }
     let api = connection.api_client()?;
-    let (started_at, mut last_progress) = (Instant::now(), None);
+    let started_at = Instant::now();
+    let mut last_progress = None;
     loop {
         let reply = match api.call(request(&body)).await {
             Err(Error::NoResponse { reasons } | Error::Unavailable { reasons })
@@ -184,7 +185,9 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
             None => {}
         }
         if last_progress.is_none() {
-            change_warnings(&change).into_iter().for_each(output::print_note);
+            for warning in change_warnings(&change) {
+                output::print_note(warning);
+            }
         }
         let progress = format_progress(&change);
         if last_progress.as_ref() != Some(&progress) {

@@ -172,17 +172,17 @@ impl SetArgs {
             return Err(Error::Usage("a new set needs --skip-queue, --unlock or both".to_owned()));
         }
         let mut terms = stored.cloned().unwrap_or(json!({}));
-        changes
-            .into_iter()
-            .filter_map(|(name, value)| Some((name, value?)))
-            .for_each(|(name, value)| terms[name] = value);
+        for (name, value) in changes.into_iter().filter_map(|(name, value)| Some((name, value?))) {
+            terms[name] = value;
+        }
         let path = set_path(&self.group, &self.set);
         let changed = stored.map(|stored| changed_terms(stored, &terms));
         if changed.as_ref().is_some_and(String::is_empty) {
             return Ok((api, path));
         }
         if let Some(changed) = changed.filter(|_| !may_change) {
-            let (group, set) = (&self.group.name, &self.set);
+            let group = &self.group.name;
+            let set = &self.set;
             return Err(Error::Usage(format!(
                 "{set} has other terms ({changed}); use a new set, or change all its codes with `code create {group} {set} --count 0`"
             )));
@@ -316,8 +316,10 @@ fn format_sets(sets: CodeSets) -> String {
         "unlocks",
     ]);
     for CodeSet { name, skips_queue, unlocks, max_uses, valid_from, valid_until, counts } in sets.data {
-        let (from, until) = (valid_from.unwrap_or_default(), valid_until.unwrap_or_default());
-        let (uses, skips) = (format_uses(max_uses), if skips_queue { "yes" } else { "no" });
+        let from = valid_from.unwrap_or_default();
+        let until = valid_until.unwrap_or_default();
+        let uses = format_uses(max_uses);
+        let skips = if skips_queue { "yes" } else { "no" };
         table.push_row([
             &name,
             &counts.codes,

@@ -38,7 +38,8 @@ pub(super) async fn run(Args { connection }: Args) -> Result<(), Error> {
     // Selects a node that responds, so that a hung one does not cost the long timeout.
     api.call(ApiRequest::get("/v1/cluster")).await?;
     let response = api.call(ApiRequest::post("/v1/cluster/compactions", None).timeout(TIMEOUT)).await?;
-    let (json, Compaction { done, nodes }) = (response.raw_body.clone(), response.json()?);
+    let json = response.raw_body.clone();
+    let Compaction { done, nodes } = response.json()?;
     let lines = nodes.into_iter().map(|NodeCompaction { id, error }| match error {
         None => format!("node {id}: compacted"),
         Some(error) => format!("node {id}: not compacted: {error}"),

@@ -333,8 +333,8 @@ async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
 
 /// Returns an order's refunds, both parsed and as JSON.
 async fn list_refunds(api: &ApiClient, id: &str) -> Result<(Vec<RefundDetails>, Vec<Value>), Error> {
-    let (mut pages, mut refunds) =
-        (Paginator::new(api, ApiRequest::get(order_path(id, "/refunds"))), Vec::new());
+    let mut pages = Paginator::new(api, ApiRequest::get(order_path(id, "/refunds")));
+    let mut refunds = Vec::new();
     while let Some(page) = pages.next_page().await? {
         refunds.extend(page);
     }
@@ -386,7 +386,9 @@ fn format_details(details: OrderDetails) -> String {
     let fields = fields.chain(lines).filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let metadata = metadata.into_iter().map(|(key, value)| (format!("metadata.{key}"), value));
     let mut table = Table::new(["order", &order.id]);
-    fields.chain(metadata).for_each(|(name, value)| table.push_row([&name, &value]));
+    for (name, value) in fields.chain(metadata) {
+        table.push_row([&name, &value]);
+    }
     table.render()
 }
 
@@ -394,7 +396,8 @@ fn format_line(
     OrderLine { product_id, sku, quantity, unit_amount, returned_quantity }: OrderLine,
     currency: &str,
 ) -> String {
-    let (price, sku) = (format_with_currency(unit_amount, currency), sku.map(|sku| format!(", SKU {sku}")));
+    let price = format_with_currency(unit_amount, currency);
+    let sku = sku.map(|sku| format!(", SKU {sku}"));
     format!("{quantity} × {product_id} at {price}{}, {returned_quantity} returned", sku.unwrap_or_default())
 }
 
@@ -426,8 +429,8 @@ fn format_refunds(refunds: Vec<RefundDetails>) -> String {
     }
     let mut table = Table::new(["refund", "status", "amount", "source", "restock", "created", "failure"]);
     for RefundDetails { refund, source, restock, failure_reason, created_at } in refunds {
-        let (amount, failure) =
-            (format_with_currency(refund.amount, &refund.currency), failure_reason.unwrap_or_default());
+        let amount = format_with_currency(refund.amount, &refund.currency);
+        let failure = failure_reason.unwrap_or_default();
         let restock = if restock { "yes" } else { "no" };
         table.push_row([&refund.id, &refund.status, &amount, &source, &restock, &created_at, &failure]);
     }

@@ -56,9 +56,9 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let transport = outbound_http::payment_provider_transport(&payment_config, proxy.as_ref());
     let provider =
         Provider::new(transport.map_err(|source| Error::PaymentProviderClient { source })?, &payment_config);
-    args.since.iter().for_each(|text| {
-        crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref())
-    });
+    if let Some(text) = &args.since {
+        crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref());
+    }
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
     let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));

@@ -52,14 +52,17 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let api = connection.api_client()?;
     let request =
         ApiRequest::put(format!("/v1/cluster/nodes/{old}/replacement"), json!({ "new": new, "peer": peer }));
-    let (started_at, mut last_progress_line) = (Instant::now(), String::new());
+    let started_at = Instant::now();
+    let mut last_progress_line = String::new();
     let mut has_warned = false;
     loop {
         let reply = api.call(request.clone()).await?;
         let response_body = reply.raw_body.clone();
         let progress: ReplacementStatus = reply.json()?;
         if !has_warned {
-            progress.warnings.iter().for_each(|warning| output::print_note(format!("warning: {warning}")));
+            for warning in progress.warnings.iter() {
+                output::print_note(format!("warning: {warning}"));
+            }
             has_warned = !progress.warnings.is_empty();
         }
         let status = format_progress(&progress);
@@ -82,8 +85,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
 
 /// Formats progress as one line: the number of finished shards and the stage of the first unfinished one.
 fn format_progress(progress: &ReplacementStatus) -> String {
-    let (done_count, shard_count) =
-        (progress.shards.iter().filter(|shard| is_done(shard)).count(), progress.shards.len());
+    let done_count = progress.shards.iter().filter(|shard| is_done(shard)).count();
+    let shard_count = progress.shards.len();
     let detail =
         progress.waiting.clone().or_else(|| progress.shards.iter().find(|s| !is_done(s)).map(describe_stage));
     let summary = format!("{done_count} of {shard_count} shards done");

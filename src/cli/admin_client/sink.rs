@@ -53,7 +53,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Status { check, connection } => {
             let response = connection.api_client()?.call(ApiRequest::get("/v1/sinks")).await?;
-            let (json, list) = (response.raw_body.clone(), response.json::<SinkList>()?);
+            let json = response.raw_body.clone();
+            let list = response.json::<SinkList>()?;
             let is_failing =
                 |sink: &&SinkStatus| sink.shards.iter().any(|shard| delivery_problem(shard).is_some());
             let names =
@@ -105,7 +106,8 @@ fn format_status(SinkList { sinks }: SinkList) -> String {
     for SinkStatus { name, kind, lag_events, lag_seconds, missed_events, shards } in &sinks {
         let mut state = if *lag_events == 0 { "up to date" } else { "delivering" };
         for (shard, problem) in shards.iter().filter_map(|shard| Some((shard, delivery_problem(shard)?))) {
-            (state, has_problems) = ("failing", true);
+            state = "failing";
+            has_problems = true;
             problem_table.push_row([name, &shard.shard, &shard.failures, &problem]);
         }
         let lag = Duration::try_from_secs_f64(lag_seconds.round()).unwrap_or_default();

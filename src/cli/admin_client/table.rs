@@ -29,7 +29,8 @@ impl<const COLUMNS: usize> Table<COLUMNS> {
         });
         let lines = self.rows.iter().map(|row| {
             let cells = (0..COLUMNS).map(|column| {
-                let (cell, width) = (&row[column], widths[column]);
+                let cell = &row[column];
+                let width = widths[column];
                 if is_numeric[column] { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
             });
             cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()

@@ -97,9 +97,12 @@ fn open_sources(
 ) -> Result<(Vec<Source>, Vec<VerifiedBackup>), Error> {
     let existing_out =
         Path::new(".").join(out).ancestors().find_map(|dir| dir.canonicalize().ok()).unwrap_or_default();
-    let (mut sources, mut other_paths, mut backups) = (Vec::new(), Vec::new(), Vec::new());
+    let mut sources = Vec::new();
+    let mut other_paths = Vec::new();
+    let mut backups = Vec::new();
     for path in &args.from_data {
-        let (count, mut dirs) = (sources.len(), children(path));
+        let count = sources.len();
+        let mut dirs = children(path);
         dirs.retain(|dir| {
             dir.is_dir() && dir.file_name().is_some_and(|name| name.to_string_lossy().starts_with("node-"))
         });
@@ -149,7 +152,9 @@ fn write(
     out: &Path,
     warn: &mut dyn FnMut(String),
 ) -> Result<(Manifest, Vec<SalvagedShard>), Error> {
-    let (mut shards, mut snapshots, mut files) = (Vec::new(), Vec::new(), Vec::new());
+    let mut shards = Vec::new();
+    let mut snapshots = Vec::new();
+    let mut files = Vec::new();
     for shard in 0..sources[0].shard_count {
         shards.push(salvage::write_shard(sources, ShardId(shard), out, warn).map_err(salvage_error)?);
         let path = out.join(manifest::snapshot_file_name(shard));
@@ -165,7 +170,9 @@ fn write(
             "the lanes of {product} disagree: a restore keeps its orders, but no units are available until you set \
              its stock"
         ));
-        snapshots.iter_mut().for_each(|snapshot| snapshot.stock_lanes.retain(|(id, _)| *id != product));
+        for snapshot in snapshots.iter_mut() {
+            snapshot.stock_lanes.retain(|(id, _)| *id != product);
+        }
     }
     // Logs have only peer addresses. They serve as well for `restore` to detect that an old node still runs.
     let nodes = BTreeMap::from_iter(shards.iter().flat_map(|shard| shard.peer_addresses.clone()));

@@ -65,7 +65,8 @@ pub fn run(args: &Args) -> Result<(), Error> {
         return Err(Error::SameClusterName { path: args.config.clone(), name: manifest.cluster });
     }
     if usize::from(config.cluster.shards) != manifest.shards.len() {
-        let (configured, in_backup) = (config.cluster.shards, manifest.shards.len());
+        let configured = config.cluster.shards;
+        let in_backup = manifest.shards.len();
         return Err(Error::ShardCountMismatch { path: args.config.clone(), configured, in_backup });
     }
     if config.payment.is_some() {
@@ -89,7 +90,9 @@ pub fn run(args: &Args) -> Result<(), Error> {
             &json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored, "backup": id, "paused": is_paused, "reset_products": reset_products }),
         );
     } else {
-        let (name, old_name, taken_at) = (&config.cluster.name, &manifest.cluster, &manifest.taken_at);
+        let name = &config.cluster.name;
+        let old_name = &manifest.cluster;
+        let taken_at = &manifest.taken_at;
         output::print_line(format!(
             "restored cluster {name} from the backup of cluster {old_name} taken at {taken_at}"
         ));
@@ -121,7 +124,8 @@ fn ensure_old_cluster_stopped(manifest: &Manifest) -> Result<(), Error> {
         for node in &manifest.nodes {
             let connecting = tokio::net::TcpStream::connect(&node.http);
             if let Ok(Ok(_)) = tokio::time::timeout(PROBE_TIMEOUT, connecting).await {
-                let (cluster, http) = (manifest.cluster.clone(), node.http.clone());
+                let cluster = manifest.cluster.clone();
+                let http = node.http.clone();
                 return Err(Error::OldClusterRunning { node: node.id, cluster, http });
             }
         }

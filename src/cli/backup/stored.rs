@@ -46,7 +46,8 @@ pub(crate) fn run(command: &Command) -> Result<(), Error> {
     let location = Location::from_args(args.from.as_deref(), args.config.as_deref()).map_err(Error::Usage)?;
     let Command::Verify { backup, .. } = command else { return list(&location, args.json) };
     let VerifiedBackup { id, manifest, .. } = open(&location, backup.as_deref(), &std::env::temp_dir())?;
-    let (bytes, Manifest { cluster, taken_at, .. }) = (manifest.total_bytes(), manifest);
+    let bytes = manifest.total_bytes();
+    let Manifest { cluster, taken_at, .. } = manifest;
     if args.json {
         output::print_json(
             &json!({ "ok": true, "id": id, "cluster": cluster, "taken_at": taken_at, "bytes": bytes }),
@@ -79,7 +80,8 @@ fn list(location: &Location, is_json: bool) -> Result<(), Error> {
             dir.display()
         )));
     }
-    let ((store, only_series), mut rows) = (open_store(location)?, Vec::new());
+    let (store, only_series) = open_store(location)?;
+    let mut rows = Vec::new();
     for (series, ids) in find_series(&*store, only_series.as_deref())? {
         let parts = series.parts()?;
         for id in ids {
@@ -198,7 +200,8 @@ fn choose<'a>(
             |id: &BackupId| choice.is_none_or(|choice| [cluster, &series.name, &id.text].contains(&choice));
         ids.into_iter().rfind(is_chosen).map(|id| (series, id))
     });
-    let (mut candidates, location) = (Vec::from_iter(candidates), store.describe(""));
+    let mut candidates = Vec::from_iter(candidates);
+    let location = store.describe("");
     if candidates.len() > 1 {
         let newest: Vec<_> =
             candidates.iter().map(|(series, id)| format!("{} of {}", id.text, series.name)).collect();

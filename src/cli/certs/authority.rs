@@ -57,7 +57,8 @@ impl CertificateAuthority {
         let private_key = pem::read_private_key(key)?;
         // `CertifiedKey::from_der` fails if the key does not match the certificate.
         let matches_key = |certificate: &&CertificateDer<'static>| {
-            let (chain, provider) = (vec![(*certificate).clone()], ring::default_provider());
+            let chain = vec![(*certificate).clone()];
+            let provider = ring::default_provider();
             CertifiedKey::from_der(chain, private_key.clone_key(), &provider).is_ok()
         };
         let signing_certificate = trusted_certificates.iter().find(matches_key).cloned();

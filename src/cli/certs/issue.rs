@@ -86,7 +86,8 @@ fn prepare_ca(
     let certificates = authority.trusted_certificates.iter();
     let trusted = certificates.map(|certificate| CertificateInfo::parse(certificate, &paths.bundle));
     let expires = trusted.map(|parsed| Ok(parsed?.expiry_date())).collect::<Result<_, Error>>()?;
-    let (file, key) = (paths.bundle.clone(), paths.key.clone());
+    let file = paths.bundle.clone();
+    let key = paths.key.clone();
     Ok((CaReport { file, key, is_new, expires }, authority))
 }
 
@@ -124,7 +125,8 @@ fn issue_for_node(
         write_atomically(&peer_paths.certificate, &certificate, CERTIFICATE_FILE_MODE)?;
     }
     let info = read_certificate(&peer_paths.certificate)?;
-    let (expires, names) = (info.expiry_date(), info.subject_alt_names);
+    let expires = info.expiry_date();
+    let names = info.subject_alt_names;
     // A restored cluster has a new name, for which its predecessor's certificates are not valid.
     let node_uri = raft::peer::tls::node_uri(request.cluster_name, node.id);
     let mut required_names = request.extra_host_names.iter().chain([&node_uri]);
@@ -218,7 +220,8 @@ impl Display for IssuanceReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let IssuanceReport { ca, nodes, mode, .. } = self;
         let action = |is_new| if is_new { "created" } else { "kept" };
-        let (ca_bundle_path, ca_key) = (ca.file.display(), ca.key.display());
+        let ca_bundle_path = ca.file.display();
+        let ca_key = ca.key.display();
         let bundle_status = if *mode == IssuanceMode::DropOldCa { "changed" } else { action(ca.is_new) };
         writeln!(f, "{bundle_status:<7} {ca_bundle_path}, valid until {}", ca.expires.join(" and "))?;
         writeln!(f, "{:<7} {ca_key}, keep it safe and do not copy it to any node", action(ca.is_new))?;

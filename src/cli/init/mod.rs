@@ -140,7 +140,8 @@ fn render_config(answers: &Answers, secret: &dyn Fn(&str) -> String) -> String {
 /// Both a shell and systemd read single quotes literally, and no answer contains one.
 fn render_secrets(answers: &Answers, secrets: &[(&str, String)]) -> String {
     let lines: String = secrets.iter().map(|(name, value)| format!("{name}='{value}'\n")).collect();
-    let (admin_token, port) = (&secrets[0].1, answers.admin_port);
+    let admin_token = &secrets[0].1;
+    let port = answers.admin_port;
     format!(
         "# Secrets that {CONFIG_FILE} refers to. Load them with: set -a; . ./{SECRETS_FILE}; set +a\n{lines}\n\
          # For the commands that administer the shop.\nFLASHSALE_TOKEN='{admin_token}'\nFLASHSALE_URL='http://127.0.0.1:{port}'\n"

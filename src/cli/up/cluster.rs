@@ -163,7 +163,9 @@ impl LocalCluster {
     /// Stops the nodes with SIGTERM, then stops the payment provider simulator. Kills the nodes that do not
     /// stop within `STOP_TIMEOUT`, and returns their ids.
     pub async fn stop(mut self) -> Vec<u64> {
-        self.nodes.iter().for_each(|node| node.send_signal(Signal::TERM));
+        for node in self.nodes.iter() {
+            node.send_signal(Signal::TERM);
+        }
         let mut killed = Vec::new();
         for node in &mut self.nodes {
             if timeout(STOP_TIMEOUT, node.wait()).await.is_err() {

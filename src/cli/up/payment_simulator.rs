@@ -74,8 +74,9 @@ pub(super) fn config_section(ports: ClusterPorts, provider_options: &PaymentSimu
     );
     for number in 1..=ACCOUNT_COUNT {
         let account = Account::numbered(number);
-        let (secret, publishable, file) =
-            (account.secret_key, account.publishable_key, webhook_secret_file_name(number));
+        let secret = account.secret_key;
+        let publishable = account.publishable_key;
+        let file = webhook_secret_file_name(number);
         text += &format!(
             "\n[[payment.account]]\nname = \"account-{number}\"\nsecret_key = \"{secret}\"\n\
              publishable_key = \"{publishable}\"\nwebhook_secrets = [\"file:{file}\"]\n\

@@ -171,8 +171,8 @@ fn sample_curl_command(cluster: &LocalCluster) -> String {
 /// Prints what the user needs to try the cluster: node addresses, token paths, a curl command and links. The
 /// text output ends with the line `ready`.
 fn print_ready(cluster: &LocalCluster, as_json: bool) {
-    let (admin_token_path, curl) =
-        (cluster.cluster_dir.file_path("admin.token"), sample_curl_command(cluster));
+    let admin_token_path = cluster.cluster_dir.file_path("admin.token");
+    let curl = sample_curl_command(cluster);
     let beacon_chain_path = cluster.cluster_dir.randomness_beacon_info_path();
     let viewer_token_path = cluster.cluster_dir.file_path("viewer.token");
     let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();

@@ -43,7 +43,8 @@ impl NodeCertificates {
     /// Loads the certificates of node `node_id`, or returns `None` if TLS is not configured. Blocks briefly.
     pub fn open(config: &Config, node_id: u64) -> Result<Option<NodeCertificates>, Error> {
         let Some(paths) = config.tls.as_ref().map(|tls| tls.paths(node_id)) else { return Ok(None) };
-        let (expiry_metric, cluster_name) = (ExpiryMetric::default(), config.cluster.name.clone());
+        let expiry_metric = ExpiryMetric::default();
+        let cluster_name = config.cluster.name.clone();
         let TlsPaths { ca, peer: CertKeyPaths { certificate, key }, http } = paths.clone();
         let metric = expiry_metric.clone();
         let peer = config.nodes.iter().any(|node| node.peer.is_some()).then(|| {
@@ -102,8 +103,12 @@ impl NodeCertificates {
                 () = stop.cancelled() => return,
             }
             let task = tokio::task::spawn_blocking(move || {
-                self.peer_reloader.iter_mut().for_each(FileReloader::reload_if_changed);
-                self.https_reloader.iter_mut().for_each(FileReloader::reload_if_changed);
+                if let Some(reloader) = &mut self.peer_reloader {
+                    reloader.reload_if_changed();
+                }
+                if let Some(reloader) = &mut self.https_reloader {
+                    reloader.reload_if_changed();
+                }
                 self
             });
             self = task.await.expect("reading files does not panic");
@@ -118,7 +123,8 @@ pub fn load_peer_credentials(
     node_id: u64,
 ) -> Result<(Credentials, CertificateInfo), Error> {
     let path = &paths.peer.certificate;
-    let (chain, key) = (pem::read_certificates(path)?, pem::read_private_key(&paths.peer.key)?);
+    let chain = pem::read_certificates(path)?;
+    let key = pem::read_private_key(&paths.peer.key)?;
     let certificate = CertificateInfo::parse(&chain[0], path)?;
     let credentials = Credentials::new(cluster_name, node_id, chain, key, pem::read_certificates(&paths.ca)?);
     let credentials =
@@ -131,7 +137,8 @@ pub(super) fn load_https_certificate(
     cert_key_paths: &CertKeyPaths,
 ) -> Result<(CertifiedKey, CertificateInfo), Error> {
     let path = &cert_key_paths.certificate;
-    let (chain, key) = (pem::read_certificates(path)?, pem::read_private_key(&cert_key_paths.key)?);
+    let chain = pem::read_certificates(path)?;
+    let key = pem::read_private_key(&cert_key_paths.key)?;
     let certificate = CertificateInfo::parse(&chain[0], path)?;
     let certified_key = CertifiedKey::from_der(chain, key, &ring::default_provider());
     let certified_key =

@@ -28,7 +28,8 @@ pub fn summarize_certificates(
     nodes: &[&NodeSection],
     require_all: bool,
 ) -> Result<(Vec<CertificateSummary>, Vec<String>), Error> {
-    let (mut summaries, mut warnings) = (Vec::new(), Vec::new());
+    let mut summaries = Vec::new();
+    let mut warnings = Vec::new();
     let Some(tls) = &config.tls else { return Ok((summaries, warnings)) };
     for node in nodes {
         let paths = tls.paths(node.id);
@@ -41,7 +42,8 @@ pub fn summarize_certificates(
         let separate_http_cert_paths = paths.http.as_ref().filter(|&http| Some(http) != peer_cert_paths);
         let mut add_summary = |shown_to, path: &Path, certificate: CertificateInfo| {
             warnings.extend(expiry_warning(&certificate, path));
-            let (file, expires) = (path.display().to_string(), certificate.expiry_date());
+            let file = path.display().to_string();
+            let expires = certificate.expiry_date();
             summaries.push(CertificateSummary {
                 node: node.id,
                 shown_to,

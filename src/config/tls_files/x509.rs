@@ -34,7 +34,8 @@ impl CertificateInfo {
         let subject_alt_names =
             names.iter().flat_map(|names| &names.value.general_names).filter_map(format_name).collect();
         let not_after = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0);
-        let (mut subject_key_id, mut authority_key_id) = (None, None);
+        let mut subject_key_id = None;
+        let mut authority_key_id = None;
         for extension in parsed.extensions() {
             match extension.parsed_extension() {
                 ParsedExtension::SubjectKeyIdentifier(id) => subject_key_id = Some(id.0.to_vec()),

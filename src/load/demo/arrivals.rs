@@ -36,8 +36,8 @@ pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
     let started_at = generator.stats.borrow().started_at;
     let arrived_count = send_new_buyers(&plan, generator, started_at).await;
     if let Some(rate) = plan.arrivals_per_sec {
-        let (attempt_count, buyer_numbers) =
-            ((plan.buyer_count - arrived_count).into(), arrived_count.into()..plan.buyer_count.into());
+        let attempt_count = (plan.buyer_count - arrived_count).into();
+        let buyer_numbers = arrived_count.into()..plan.buyer_count.into();
         let schedule = ArrivalSchedule {
             attempts_per_sec: rate.into(),
             attempt_count,
@@ -66,7 +66,9 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         if plan.batch_size.is_some() { BATCHED_PEAK_ARRIVALS_PER_SEC } else { PEAK_ARRIVALS_PER_SEC };
     let mut ticks = interval(TICK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (mut rate, mut last_tick, mut next_buyer) = (ArrivalRate::new(plan.stock, peak_rate), started_at, 0);
+    let mut rate = ArrivalRate::new(plan.stock, peak_rate);
+    let mut last_tick = started_at;
+    let mut next_buyer = 0;
     let mut warming_up = true;
     while next_buyer < plan.buyer_count {
         ticks.tick().await;
@@ -127,7 +129,9 @@ async fn send_returning_buyers(generator: &Rc<LoadGenerator>, deadline: Instant)
             let count = limit.min(queued.len());
             queued.drain(..count).collect()
         };
-        returning.into_iter().for_each(|attempt| start_reservation(generator, attempt));
+        for attempt in returning {
+            start_reservation(generator, attempt);
+        }
     }
 }
 

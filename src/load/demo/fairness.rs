@@ -42,7 +42,8 @@ pub(super) async fn verify(
     cluster: &LocalCluster,
     stats: &ClientStats,
 ) -> Result<FairnessReport, Error> {
-    let (api, entrant_stats) = (cluster.api_client()?, &stats.queue_or_draw_stats);
+    let api = cluster.api_client()?;
+    let entrant_stats = &stats.queue_or_draw_stats;
     let orders = loadgen::fetch_orders(&api, DemoPlan::PRODUCT_ID).await?;
     let mut unauthorized_buyers: BTreeSet<_> =
         orders.iter().map(|order| &*order.buyer_id).chain(stats.buyers_with_holds()).collect();
@@ -58,8 +59,8 @@ pub(super) async fn verify(
         let path = cluster.cluster_dir.file_path("proof.json");
         api.download(&ApiRequest::get(product_group_path("/draw/proof")), &path).await?;
         let read = |path| std::fs::read(path).map_err(|source| Error::ReadDrawProof { source });
-        let (proof, beacon_info_json) =
-            (read(path)?, read(cluster.cluster_dir.randomness_beacon_info_path())?);
+        let proof = read(path)?;
+        let beacon_info_json = read(cluster.cluster_dir.randomness_beacon_info_path())?;
         violations.extend(
             check_proof(&proof, &beacon_info_json, entrant_stats).err().map(|error| format!("draw: {error}")),
         );

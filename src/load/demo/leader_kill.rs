@@ -70,7 +70,8 @@ fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
         return progress.units_in_payment.get() > 0;
     }
     let stock = i64::from(plan.stock);
-    let (granted, paying) = (progress.granted_holds.get(), progress.units_in_payment.get());
+    let granted = progress.granted_holds.get();
+    let paying = progress.units_in_payment.get();
     granted * 3 >= stock
         && progress.available_units(plan.stock.into()) * 5 > stock
         && paying > 0

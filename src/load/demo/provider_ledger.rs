@@ -68,7 +68,8 @@ fn compare_orders_with_payments(orders: &[Order], intents: &[AuditedIntent]) -> 
             let format_money = |amount| catalog::money::format_with_currency(amount, &order.currency);
             let charges: Vec<String> =
                 amounts.iter().map(|amount| format_money(amount.unsigned_abs())).collect();
-            let (price, charges) = (format_money(order.amount), charges.join(", "));
+            let price = format_money(order.amount);
+            let charges = charges.join(", ");
             violations.push(format!("order {} of {price} was charged [{charges}]", order.id));
         }
         if order.capture != "captured" {

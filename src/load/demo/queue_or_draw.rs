@@ -62,8 +62,8 @@ pub(super) async fn run_buyers(
     let mut buyers = JoinSet::new();
     for number in 0..plan.buyer_count {
         let buyer = QueueOrDrawBuyer::new(generator, BuyerAttempt::first(number.into()));
-        let (delay, draw_done) =
-            (plan.watch_delay(WatchPace::join_period) * number / plan.buyer_count, draw_done.clone());
+        let delay = plan.watch_delay(WatchPace::join_period) * number / plan.buyer_count;
+        let draw_done = draw_done.clone();
         buyers.spawn_local(async move {
             sleep(delay).await;
             match mode {

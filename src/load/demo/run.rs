@@ -54,7 +54,8 @@ pub async fn run(args: &Args) -> Result<(), Error> {
         plan.stock, plan.buyer_count, plan.seed
     ));
     let ports = ClusterPorts::pick_free(DEFAULT_NODE_COUNT)?;
-    let (cluster_dir, options) = (ClusterDir::open(temp_dir.path(), false)?, LocalClusterOptions::default());
+    let cluster_dir = ClusterDir::open(temp_dir.path(), false)?;
+    let options = LocalClusterOptions::default();
     let mut cluster =
         LocalCluster::start(cluster_dir, ports, plan.payment_simulator_options()?, &options).await?;
     let mut prompts = plan.watch_pace.map(WatchPrompts::new);
@@ -182,7 +183,8 @@ async fn run_sale(
         progress: Arc::clone(&progress),
         outage_tracker: Arc::clone(outage_tracker),
     };
-    let (owned_plan, api) = (*plan, cluster.api_client()?);
+    let owned_plan = *plan;
+    let api = cluster.api_client()?;
     let stats_future =
         loadgen::spawn_load_generator(config, async move |generator| match owned_plan.access_mode {
             Some(mode) => queue_or_draw::run_buyers(owned_plan, mode, &api, generator).await,

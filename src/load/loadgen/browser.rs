@@ -116,7 +116,9 @@ struct Fetch {
 impl BrowserPlan {
     /// Runs until each browser has a hold, has lost or has given up, and all holds have ended.
     pub(crate) async fn run(self, generator: &Rc<LoadGenerator>) {
-        let (started_at, count, opens_at) = (Instant::now(), self.count, self.opens_at);
+        let started_at = Instant::now();
+        let count = self.count;
+        let opens_at = self.opens_at;
         let connections = Semaphore::new(generator.workload.requests_in_flight_max);
         let crowd = Rc::new(Crowd {
             generator: Rc::clone(generator),
@@ -185,7 +187,8 @@ pub(crate) async fn check_page(
 
 impl Browser {
     fn new(crowd: &Rc<Crowd>, number: u64) -> Browser {
-        let (attempt, workload) = (BuyerAttempt::first(number), &crowd.generator.workload);
+        let attempt = BuyerAttempt::first(number);
+        let workload = &crowd.generator.workload;
         let buyer = attempt.buyer_id(workload);
         let credentials = match (&crowd.plan.signer, &workload.bearer_token) {
             (Some(signer), _) => format!("authorization: Bearer {}\r\n", signer.sign(&buyer)),
@@ -271,7 +274,8 @@ impl Browser {
     async fn wait_in_queue(&self, mut stock: Stock) -> Option<bool> {
         let join = [self.queue_fetch("place", "GET"), self.queue_fetch("join", "POST")];
         let mut place: Place = self.read(&join).await?;
-        let (mut stock_at, mut place_at) = (Instant::now() + stock.poll_delay(), place.next_poll());
+        let mut stock_at = Instant::now() + stock.poll_delay();
+        let mut place_at = place.next_poll();
         while place.status == "waiting" && stock.has_units() {
             if stock_at <= place_at || place.can_follow(&stock) {
                 sleep_until(stock_at.into()).await;
@@ -319,15 +323,16 @@ impl Browser {
     }
 
     async fn burst(&self, fetches: &[Fetch]) -> Option<RawResponse> {
-        let ((mut client, _permit), mut last) = (self.connect().await, None);
+        let (mut client, _permit) = self.connect().await;
+        let mut last = None;
         for (index, Fetch { kind, method, path, is_public }) in fetches.iter().enumerate() {
             let mut headers = if *is_public { String::new() } else { self.credentials.clone() };
             if index + 1 == fetches.len() {
                 // The side that closes first keeps the port for a minute, and this machine would run out of them.
                 headers += "connection: close\r\n";
             }
-            let (request, started_at) =
-                (RawRequest::from_browser(method, path, &headers, ""), Instant::now());
+            let request = RawRequest::from_browser(method, path, &headers, "");
+            let started_at = Instant::now();
             last = client.send(&request, false).await.response.ok();
             // The page looks for the buyer's place before it joins.
             let may_be_missing = *kind == "place" && index + 1 < fetches.len();

@@ -104,7 +104,8 @@ impl ActiveHold<'_> {
     /// Polls the payment until it resolves, completing card authentication when required. Returns `None` if
     /// the card was declined and the hold is still active.
     async fn await_payment(&self, card: TestCard, auth_time: Duration) -> Option<HoldOutcome> {
-        let (started_at, mut authenticated_url) = (Instant::now(), None);
+        let started_at = Instant::now();
+        let mut authenticated_url = None;
         while started_at.elapsed() < PAYMENT_POLL_TIMEOUT {
             sleep(PAYMENT_POLL_INTERVAL).await;
             let Some(PolledReservation { status, order_id, payment }) = self.poll().await else { continue };

@@ -81,8 +81,9 @@ impl FailoverClient {
     /// until its outcome is known. If `retry_rejected` is set, also retries on 429 and 503.
     pub(super) async fn send(&mut self, request: &RawRequest, retry_rejected: bool) -> RetryOutcome {
         let first_sent_at = Instant::now();
-        let (mut last_sent_at, mut node, mut failure) =
-            (first_sent_at, self.preferred_node, RetriesExhausted::NotExecuted);
+        let mut last_sent_at = first_sent_at;
+        let mut node = self.preferred_node;
+        let mut failure = RetriesExhausted::NotExecuted;
         let response = loop {
             while self.nodes.is_in_backoff(node) && !self.nodes.is_in_backoff(self.next_node(node)) {
                 node = self.next_node(node);
@@ -104,7 +105,8 @@ impl FailoverClient {
                 break Err(failure);
             }
             tokio::time::sleep(RETRY_DELAY).await;
-            (node, last_sent_at) = (self.next_node(node), Instant::now());
+            node = self.next_node(node);
+            last_sent_at = Instant::now();
         };
         RetryOutcome {
             response,

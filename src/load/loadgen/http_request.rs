@@ -19,7 +19,8 @@ impl RawRequest {
         const BROWSER_HEADERS: &str = "user-agent: flashsale-rehearse (a stand-in for the sale page in a buyer's browser)\r\n\
             accept: */*\r\naccept-encoding: gzip, deflate, br, zstd\r\naccept-language: en-US,en;q=0.9\r\n\
             sec-fetch-site: same-origin\r\nsec-fetch-mode: cors\r\nsec-fetch-dest: empty\r\n";
-        let (content_type, length) = (if body.is_empty() { "" } else { JSON_CONTENT_TYPE }, body.len());
+        let content_type = if body.is_empty() { "" } else { JSON_CONTENT_TYPE };
+        let length = body.len();
         RawRequest {
             request_line: format!("{method} {path} HTTP/1.1\r\n"),
             headers_and_body: format!(
@@ -52,7 +53,8 @@ impl RequestFactory {
     pub(super) fn new(workload: &Workload) -> RequestFactory {
         let token = workload.bearer_token.as_ref();
         let token = token.map(|token| format!("authorization: Bearer {}\r\n", token.expose()));
-        let (product, buyer_prefix) = (serde_json::json!(workload.product), &workload.buyer_prefix);
+        let product = serde_json::json!(workload.product);
+        let buyer_prefix = &workload.buyer_prefix;
         RequestFactory {
             batch_item_json_prefix: format!(
                 r#"{{"product_id":{product},"quantity":1,"buyer_id":"{buyer_prefix}-"#
@@ -64,7 +66,8 @@ impl RequestFactory {
 
     /// Builds a request. Each line of `headers` must end in CRLF.
     fn build(&self, method: &str, path: &str, buyer: &str, headers: &str, body: &str) -> RawRequest {
-        let (shared_headers, length) = (&self.shared_headers, body.len());
+        let shared_headers = &self.shared_headers;
+        let length = body.len();
         let request_line = format!("{method} {path} HTTP/1.1\r\n");
         let headers_and_body =
             format!("{shared_headers}buyer-id: {buyer}\r\n{headers}content-length: {length}\r\n\r\n{body}");
@@ -106,7 +109,8 @@ impl RequestFactory {
     }
 
     pub(super) fn batch_request_with_body(&self, body: &str) -> RawRequest {
-        let (shared_headers, length) = (&self.shared_headers, body.len());
+        let shared_headers = &self.shared_headers;
+        let length = body.len();
         let request_line = "POST /v1/reservations/batch HTTP/1.1\r\n".to_owned();
         let headers_and_body =
             format!("{shared_headers}{JSON_CONTENT_TYPE}content-length: {length}\r\n\r\n{body}");

@@ -57,12 +57,14 @@ pub(crate) async fn show_progress(
     let bar = ProgressBar::new(total);
     let style = ProgressStyle::with_template("{bar:32} {pos}/{len} buyers  {msg}");
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
-    let (mut last_tick, mut last_completed) = (Instant::now(), 0);
+    let mut last_tick = Instant::now();
+    let mut last_completed = 0;
     loop {
         tokio::time::sleep(REFRESH_INTERVAL).await;
         let completed = progress.completed_requests.get();
         let rate = per_second(completed.abs_diff(last_completed), last_tick.elapsed());
-        (last_tick, last_completed) = (Instant::now(), completed);
+        last_tick = Instant::now();
+        last_completed = completed;
         bar.set_position(progress.arrived_buyers.get().unsigned_abs());
         bar.set_message(format_message(progress, outage_tracker, rate));
     }

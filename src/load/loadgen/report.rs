@@ -195,7 +195,8 @@ impl fmt::Display for LoadReport {
         let SalesTotals { sold, oversold, captured, refunded } = self.totals;
         self.browsers.iter().try_for_each(|browsers| write!(f, "{browsers}"))?;
         writeln!(f, "attempts   {} by {} buyers in {:.1} s", self.attempts, self.buyers, self.seconds)?;
-        let (mean, peak) = (self.attempts_per_second, self.attempts_in_best_second);
+        let mean = self.attempts_per_second;
+        let peak = self.attempts_in_best_second;
         // Browsers mostly wait, so their mean says nothing.
         if self.browsers.is_none() {
             write!(f, "           {mean} per second in the {:.2} s of arrivals", self.arrival_seconds)?;

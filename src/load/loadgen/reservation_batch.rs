@@ -115,7 +115,9 @@ impl BatchQueue {
             sleep(delay).await;
             queue.delayed_count.set(queue.delayed_count.get() - attempts.len());
             let mut ready = queue.ready_attempts.borrow_mut();
-            attempts.into_iter().rev().for_each(|attempt| ready.push_front(attempt));
+            for attempt in attempts.into_iter().rev() {
+                ready.push_front(attempt);
+            }
             queue.batch_ready.notify_one();
         });
     }
@@ -155,7 +157,9 @@ fn record_results(
 ) -> Duration {
     let count = batch.len();
     let results = outcome.response.as_ref().map(|response| parse_results(response, count));
-    let (done_at, mut delay, mut index) = (Instant::now(), RETRY_DELAY, 0);
+    let done_at = Instant::now();
+    let mut delay = RETRY_DELAY;
+    let mut index = 0;
     let should_retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
     batch.retain_mut(|pending| {
         let mut result = results.as_ref().map(|results| results[index]).map_err(|timeout| **timeout);

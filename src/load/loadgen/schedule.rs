@@ -74,7 +74,9 @@ impl ArrivalSchedule {
     async fn send_attempts(&self, generator: &Rc<LoadGenerator>, started_at: Instant) -> (u64, Duration) {
         let mut ticks = interval(TICK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut arrival_count, mut lag, mut due_at) = (0, Duration::ZERO, started_at);
+        let mut arrival_count = 0;
+        let mut lag = Duration::ZERO;
+        let mut due_at = started_at;
         while arrival_count < self.attempt_count {
             tokio::select! {
                 _ = ticks.tick() => {}

@@ -133,7 +133,8 @@ async fn check_holds(nodes: &[NodeToVerify], holds: &[HoldRecord]) -> Result<Vec
     for (index, chunk) in holds.chunks(HOLD_CHECK_CONCURRENCY).enumerate() {
         let mut checks = JoinSet::new();
         for hold in chunk {
-            let (api, hold) = (Arc::clone(&nodes[index % nodes.len()].api), hold.clone());
+            let api = Arc::clone(&nodes[index % nodes.len()].api);
+            let hold = hold.clone();
             checks.spawn(async move { check_hold(&api, &hold).await });
         }
         for result in checks.join_all().await {

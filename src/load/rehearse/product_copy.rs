@@ -71,7 +71,8 @@ impl ProductCopy {
         let access_path =
             |product: &str| format!("/v1/groups/{}/access", product.split('.').next().unwrap_or(product));
         let access: Value = api.call(ApiRequest::get(access_path(original))).await?.json()?;
-        let (queue, body) = (&access["queue"], &self.create_request_body);
+        let queue = &access["queue"];
+        let body = &self.create_request_body;
         let opens_at = humantime::format_rfc3339_millis(opens_at).to_string();
         if queue.is_null() {
             let change = json!({ "opens_at": opens_at });

@@ -184,7 +184,8 @@ async fn run_browsers(
     api: &ApiClient,
     signals: &mut ShutdownSignals,
 ) -> Result<(), Error> {
-    let (buyer_api, countdown) = (buyer_api(args)?, Duration::from_secs(args.duration));
+    let buyer_api = buyer_api(args)?;
+    let countdown = Duration::from_secs(args.duration);
     let prepare = async {
         let workload = prepare_workload(args, &copy.id, api, &buyer_api).await?;
         let opens_at = Instant::now() + countdown;
@@ -195,14 +196,18 @@ async fn run_browsers(
         prepared = prepare => prepared?,
         () = signals.recv() => return Err(Error::Interrupted),
     };
-    let (count, stop, stock) = (plan.count, plan.stop.clone(), workload.initial_stock);
+    let count = plan.count;
+    let stop = plan.stop.clone();
+    let stock = workload.initial_stock;
     output::print_note(format_args!(
         "{stock} units of {}, for {count} browsers in {} s",
         copy.id, args.duration
     ));
     let run = async move |generator: &Rc<LoadGenerator>| plan.run(generator).await;
     let stats = generate_load_with_progress(&workload, &buyer_api, (count, stop), run, signals).await?;
-    stats.browsers.iter().for_each(|browsers| browsers.print_warnings());
+    if let Some(browsers) = &stats.browsers {
+        browsers.print_warnings();
+    }
     tokio::select! {
         result = verify_and_report(args, &workload, api, &stats, count) => result,
         () = signals.recv() => Err(Error::Interrupted),
@@ -337,8 +342,8 @@ async fn generate_load_with_progress(
     run: impl AsyncFnOnce(&Rc<LoadGenerator>) + Send + 'static,
     signals: &mut ShutdownSignals,
 ) -> Result<ClientStats, Error> {
-    let (progress, outage_tracker) =
-        (Arc::new(LoadProgress::default()), Arc::new(LeaderOutageTracker::default()));
+    let progress = Arc::new(LoadProgress::default());
+    let outage_tracker = Arc::new(LeaderOutageTracker::default());
     let config = LoadConfig {
         workload: workload.clone(),
         nodes: buyer_api.endpoints().await?,

@@ -134,7 +134,8 @@ async fn check_lane_totals(
         }
         // The first `views` come from the audits, whose replicas may lag, so they do not count as a round.
         previous = is_linearizable.then_some(views);
-        (views, is_linearizable) = (read_lanes(node, product, lane_count, deadline).await?, true);
+        views = read_lanes(node, product, lane_count, deadline).await?;
+        is_linearizable = true;
     }
 }
 

@@ -65,7 +65,9 @@ pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
     let (counted_held, counted_sold) =
         cap_at_total(sum_over_lanes(|audit| audit.counted_held), sum_over_lanes(|audit| audit.counted_sold));
     let mut payments = PaymentStats::default();
-    lanes.iter().for_each(|lane| payments.add(&lane.audit.payments));
+    for lane in lanes.iter() {
+        payments.add(&lane.audit.payments);
+    }
     Some(ProductAudit {
         product_id: first_lane.audit.product.to_string(),
         node: first_lane.node_id,

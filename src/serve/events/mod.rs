@@ -64,12 +64,13 @@ impl EventDeliveryTasks {
         webhook_http_client: Client,
     ) -> EventDeliveryTasks {
         metrics::event_delivery::register(registry, node);
-        let (stop_token, tasks) = (CancellationToken::new(), TaskTracker::new());
+        let stop_token = CancellationToken::new();
+        let tasks = TaskTracker::new();
         let mut delivery_tasks =
             EventDeliveryTasks { node: Arc::clone(node), consumers: Vec::new(), runtime, stop_token, tasks };
         for webhook in &config.webhooks {
-            let (name, host) =
-                (webhook.endpoint.name.clone(), Some(webhook.endpoint.host_and_port().to_owned()));
+            let name = webhook.endpoint.name.clone();
+            let host = Some(webhook.endpoint.host_and_port().to_owned());
             let destination = WebhookDestination {
                 config: webhook.clone(),
                 client: webhook_http_client.clone(),
@@ -78,13 +79,16 @@ impl EventDeliveryTasks {
             let consumer = Consumer { name, kind: ConsumerKind::Webhook, host };
             delivery_tasks.spawn_delivery(consumer, destination, DeliveryTiming::default());
         }
-        config.event_sinks.iter().for_each(|sink| delivery_tasks.start_sink(sink));
+        for sink in config.event_sinks.iter() {
+            delivery_tasks.start_sink(sink);
+        }
         mail::start(config, &mut delivery_tasks, registry);
         let event_feed_consumer =
             config.cluster.keep_events.then(|| EVENT_FEED_CONSUMER.parse().expect("a valid name"));
         let consumer_names: BTreeSet<_> =
             delivery_tasks.consumers.iter().map(Consumer::cursor_name).chain(event_feed_consumer).collect();
-        let (node, stop) = (Arc::clone(node), delivery_tasks.stop_token.clone());
+        let node = Arc::clone(node);
+        let stop = delivery_tasks.stop_token.clone();
         delivery_tasks.tasks.spawn(async move {
             stop.run_until_cancelled(delivery::sync_subscriptions(&node, &consumer_names)).await
         });

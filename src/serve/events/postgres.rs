@@ -68,7 +68,8 @@ impl EventDestination for PostgresDestination {
     }
 
     async fn resume_cursor(&self, shard: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
-        let (writer, replica) = (self.writer_identity().await?, LocalReplica { node: &self.node, shard });
+        let writer = self.writer_identity().await?;
+        let replica = LocalReplica { node: &self.node, shard };
         Box::pin(self.sink.resume(writer, sink_position(shard, position), &replica))
             .await
             .map_err(|error| self.delivery_error(error))
@@ -81,8 +82,8 @@ impl EventDestination for PostgresDestination {
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
-        let (writer, start_position) =
-            (self.writer_identity().await?, sink_position(batch.shard, batch.start_position));
+        let writer = self.writer_identity().await?;
+        let start_position = sink_position(batch.shard, batch.start_position);
         Box::pin(self.sink.write(writer, start_position, &batch.events))
             .await
             .map_err(|error| self.delivery_error(error))

@@ -53,7 +53,8 @@ impl ListCache {
         let (requests, receiver) = sync_channel(QUEUED_REQUESTS_MAX);
         let is_stale = Arc::new(AtomicBool::new(false));
         let worker = ListWorker::new(Arc::downgrade(node), Handle::current(), Arc::clone(&is_stale));
-        let (node, page_permits) = (Arc::downgrade(node), Arc::new(Semaphore::new(QUEUED_REQUESTS_MAX)));
+        let node = Arc::downgrade(node);
+        let page_permits = Arc::new(Semaphore::new(QUEUED_REQUESTS_MAX));
         (ListCache { requests, is_stale, node, page_permits }, spawn_blocking(move || worker.run(&receiver)))
     }
 

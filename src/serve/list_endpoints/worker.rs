@@ -141,7 +141,9 @@ impl ListWorker {
             return None;
         }
         if self.is_cache_invalidated.swap(false, Ordering::Acquire) {
-            self.lists_by_shard.values_mut().for_each(|cached| cached.is_stale = true);
+            for cached in self.lists_by_shard.values_mut() {
+                cached.is_stale = true;
+            }
         }
         let is_fresh = |cached: &CachedLists| {
             !cached.is_stale
@@ -161,7 +163,8 @@ impl ListWorker {
         if stale_shards.is_empty() {
             return Some(());
         }
-        let (refreshed_at, node) = (Instant::now(), self.node.upgrade()?);
+        let refreshed_at = Instant::now();
+        let node = self.node.upgrade()?;
         let snapshots =
             self.runtime.block_on(join_all(stale_shards.iter().map(|&shard| node.state_snapshot(shard))));
         drop(node);

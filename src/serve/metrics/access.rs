@@ -102,7 +102,9 @@ fn write_draws(writer: &mut MetricWriter<'_, '_>, groups: &RankedProductGroups<'
 }
 
 fn with_label(mut series: Vec<(Labels, u64)>, name: &'static str, value: &str) -> Vec<(Labels, u64)> {
-    series.iter_mut().for_each(|(labels, _)| labels.push((name, value.to_owned())));
+    for (labels, _) in series.iter_mut() {
+        labels.push((name, value.to_owned()));
+    }
     series
 }
 

@@ -26,7 +26,8 @@ impl Collector for PaymentMetrics {
 }
 
 fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResult {
-    let (metrics, saga_stats) = (worker.provider_handle.provider.metrics(), worker.saga.stats());
+    let metrics = worker.provider_handle.provider.metrics();
+    let saga_stats = worker.saga.stats();
     let calls = metrics
         .call_counts
         .iter()

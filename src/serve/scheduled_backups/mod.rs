@@ -47,7 +47,9 @@ struct IoThreads(Option<Runtime>);
 
 impl Drop for IoThreads {
     fn drop(&mut self) {
-        self.0.take().into_iter().for_each(Runtime::shutdown_background);
+        if let Some(runtime) = self.0.take() {
+            runtime.shutdown_background();
+        }
     }
 }
 
@@ -106,9 +108,13 @@ impl ScheduledBackups {
     ) -> Infallible {
         let runtime =
             Builder::new_current_thread().thread_name("backup").build().expect("it needs no resources");
-        let (io_threads, _owner) = (runtime.handle().clone(), IoThreads(Some(runtime)));
-        let (mut backup_at, mut prune_at) = (Instant::now(), Instant::now());
-        let (mut last_duration, mut last_problem, mut has_backed_up) = (Duration::ZERO, None, false);
+        let io_threads = runtime.handle().clone();
+        let _owner = IoThreads(Some(runtime));
+        let mut backup_at = Instant::now();
+        let mut prune_at = Instant::now();
+        let mut last_duration = Duration::ZERO;
+        let mut last_problem = None;
+        let mut has_backed_up = false;
         loop {
             sleep(LEADER_POLL_INTERVAL).await;
             let started_at = Instant::now();
@@ -119,8 +125,10 @@ impl ScheduledBackups {
             }
             let Some(history) = node.history_id() else { continue };
             let name = format!("{}-{history}", node.config().cluster_name);
-            let (source, should_prune) = (NodeSource::new(node, term, shutdown), started_at >= prune_at);
-            let (settings, dir) = (config.clone(), node.config().data_dir.join(WORK_DIR));
+            let source = NodeSource::new(node, term, shutdown);
+            let should_prune = started_at >= prune_at;
+            let settings = config.clone();
+            let dir = node.config().data_dir.join(WORK_DIR);
             let round =
                 io_threads.spawn_blocking(move || run_round(&source, &settings, name, &dir, should_prune));
             let result = round.await.unwrap_or_else(|panic| Err(Error::Cluster(panic.to_string())));
@@ -129,7 +137,8 @@ impl ScheduledBackups {
             let slow_pause = (duration.min(last_duration) * PAUSE_FACTOR).min(SLOW_PAUSE_MAX);
             let interval =
                 if result.is_ok() { config.interval } else { config.interval.min(RETRY_INTERVAL_MAX) };
-            (backup_at, last_duration) = (Instant::now() + interval.max(slow_pause), duration);
+            backup_at = Instant::now() + interval.max(slow_pause);
+            last_duration = duration;
             let problem = match result {
                 Ok((id, pruned)) => {
                     current_at.send_replace(started_at);

@@ -41,7 +41,8 @@ pub(super) struct NodeSource {
 
 impl NodeSource {
     pub(super) fn new(node: &Arc<Node>, term: u64, shutdown: &CancellationToken) -> NodeSource {
-        let (node, node_runtime) = (Arc::downgrade(node), Handle::current());
+        let node = Arc::downgrade(node);
+        let node_runtime = Handle::current();
         NodeSource { node, node_runtime, term, shutdown: shutdown.clone(), cut: RefCell::default() }
     }
 
@@ -101,7 +102,8 @@ impl Source for NodeSource {
         name: Option<String>,
         path: &Path,
     ) -> Result<VerifiedSnapshot, Error> {
-        let (id, deadline) = (ShardId(shard), Instant::now() + SNAPSHOT_TIMEOUT);
+        let id = ShardId(shard);
+        let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
         let cut = name.as_deref().and_then(CutSnapshotId::parse);
         let failed = |reason: &dyn ToString| match cut {
             Some(_) => Error::NamedSnapshotLost { shard, reason: reason.to_string() },

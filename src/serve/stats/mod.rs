@@ -120,7 +120,8 @@ async fn read_all_product_totals(node: Arc<Node>) -> ((SaleTotals, Arc<[ProductG
 }
 
 async fn read_product_group_totals(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
-    let (shard, queried_group) = (ProductId::from(&group).shard(node.config().shard_count), group.clone());
+    let shard = ProductId::from(&group).shard(node.config().shard_count);
+    let queried_group = group.clone();
     let access_view = if node.serves_shard(shard) {
         node.inspect_shard(shard, move |engine| engine.group_access(&queried_group).ok()).await.flatten()
     } else if let Some(Ok(ShardResponse::Access(access))) =

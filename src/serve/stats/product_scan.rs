@@ -33,7 +33,9 @@ pub(super) fn sum_group(
     access_view: Option<&AccessView>,
 ) -> SaleTotals {
     let mut totals = sum_products(cache, Some(group), |_| {});
-    access_view.into_iter().for_each(|view| totals.add_access(view));
+    if let Some(view) = access_view {
+        totals.add_access(view);
+    }
     totals
 }
 
@@ -61,7 +63,8 @@ fn sum_products(
     mut visit: impl FnMut(&ProductView),
 ) -> SaleTotals {
     let mut totals = SaleTotals { read_at: super::now(), ..SaleTotals::default() };
-    let (filter, mut last_product_id) = (ProductFilter { sku: None, group }, None);
+    let filter = ProductFilter { sku: None, group };
+    let mut last_product_id = None;
     loop {
         let page = cache.search(&filter, last_product_id.as_ref(), PAGE_SIZE);
         let Some(last) = page.last() else { return totals };

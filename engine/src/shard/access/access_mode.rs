@@ -221,7 +221,9 @@ fn replace_access_mode(shard: &mut Shard, group: &GroupId, product: StorageSlot,
     };
     // Drop the group's waitlists. Otherwise their buyers would get units without passing through the new
     // queue or draw.
-    shard.waitlists_of_group(product).into_iter().for_each(|id| shard.drop_list(id));
+    for id in shard.waitlists_of_group(product) {
+        shard.drop_list(id);
+    }
     shard.create_list(product, kind);
 }
 

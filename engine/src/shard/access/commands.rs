@@ -145,7 +145,8 @@ impl Shard {
             EntryPosition::EndOfTier(tier) => tier.sort_key(self.take_entry_number(list)),
             EntryPosition::AtSortKey(key) => key,
         };
-        let (status, deadline) = (EntryStatus::Waiting, UnixMillis::NEVER);
+        let status = EntryStatus::Waiting;
+        let deadline = UnixMillis::NEVER;
         self.add_entry(AccessEntry {
             buyer: buyer.clone(),
             list,

@@ -76,9 +76,10 @@ pub(super) fn run_due_step(shard: &mut Shard, id: AccessListId) -> bool {
                 (slot, (units, units))
             };
             let stock = shard.products.group_slots(&draw.group).into_iter().map(closing_stock_of).collect();
-            shard
-                .access
-                .change_draw(id, |draw| (draw.progress.phase, draw.stock) = (DrawPhase::Closed, stock));
+            shard.access.change_draw(id, |draw| {
+                draw.progress.phase = DrawPhase::Closed;
+                draw.stock = stock;
+            });
         }
         DrawPhase::Done => shard.access.change_draw(id, |draw| draw.progress.phase = DrawPhase::Purged),
         _ => return shard.remove_any_entry(id),
@@ -105,10 +106,12 @@ pub(super) fn record_commitment(
     id: AccessListId,
     commitment: [u8; 32],
 ) -> Result<StorageSlot, Refusal> {
-    let ((_, product), now) = (require_phase(shard, id, DrawPhase::Closed)?, shard.now);
+    let (_, product) = require_phase(shard, id, DrawPhase::Closed)?;
+    let now = shard.now;
     shard.access.change_draw(id, |DrawRecord { progress, .. }| {
         progress.phase = DrawPhase::Committed;
-        (progress.commitment, progress.committed_at) = (Some(commitment), Some(now));
+        progress.commitment = Some(commitment);
+        progress.committed_at = Some(now);
     });
     Ok(product)
 }
@@ -121,7 +124,8 @@ pub(super) fn record_beacon_signature(
 ) -> Result<StorageSlot, Refusal> {
     let (_, product) = require_phase(shard, id, DrawPhase::Committed)?;
     shard.access.change_draw(id, |DrawRecord { progress, .. }| {
-        (progress.phase, progress.signature) = (DrawPhase::Allocating, Some(signature));
+        progress.phase = DrawPhase::Allocating;
+        progress.signature = Some(signature);
     });
     finish_if_all_entries_decided(shard, id);
     Ok(product)
@@ -145,10 +149,9 @@ pub(super) fn allocate_units(
         |&number: &u32| Some(undecided_entries.get(PriorityTier::Early.sort_key(number.into()))?.entry_slot);
     let slots: Option<Vec<StorageSlot>> =
         is_valid_next_batch.then(|| entry_numbers.iter().map(find_entry_slot).collect()).flatten();
-    slots
-        .ok_or(conflict_refusal(AccessConflict::Stale))?
-        .into_iter()
-        .for_each(|slot| decide_entry(ctx, id, slot));
+    for slot in slots.ok_or(conflict_refusal(AccessConflict::Stale))? {
+        decide_entry(ctx, id, slot);
+    }
     finish_if_all_entries_decided(ctx.shard, id);
     Ok(product)
 }
@@ -191,10 +194,13 @@ fn decide_entry(ctx: &mut ApplyContext<'_>, id: AccessListId, slot: StorageSlot)
 fn finish_if_all_entries_decided(shard: &mut Shard, id: AccessListId) {
     if shard.access.index(id).waiting.len() == 0 {
         let now = shard.now;
-        shard
-            .access
-            .change_draw(id, |draw| (draw.progress.phase, draw.done_at) = (DrawPhase::Done, Some(now)));
+        shard.access.change_draw(id, |draw| {
+            draw.progress.phase = DrawPhase::Done;
+            draw.done_at = Some(now);
+        });
         let waitlists = shard.waitlists_of_group(shard.access.list(id).product);
-        waitlists.into_iter().for_each(|waitlist| shard.access.reschedule(waitlist));
+        for waitlist in waitlists {
+            shard.access.reschedule(waitlist);
+        }
     }
 }

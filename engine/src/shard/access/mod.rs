@@ -112,7 +112,8 @@ impl Shard {
     /// Stores a list as the current queue or draw of its group, or as the current waitlist of its product.
     /// Returns the list that it replaces.
     pub(crate) fn register_list(&mut self, list: AccessList) -> Option<AccessListId> {
-        let (id, product) = (list.id, list.product);
+        let id = list.id;
+        let product = list.product;
         self.products.enable_access_checks(product);
         let group = self.access.groups.entry(self.products.at(product).group_number).or_default();
         let replaced = match list.kind {
@@ -129,12 +130,15 @@ impl Shard {
     /// list.
     pub(crate) fn update_access_schedules(&mut self) {
         while let Some(product) = self.products.pop_access_recheck() {
-            self.waitlist_of(product).into_iter().for_each(|id| self.access.reschedule(id));
+            if let Some(id) = self.waitlist_of(product) {
+                self.access.reschedule(id);
+            }
             self.update_supply(product);
         }
         while let Some(id) = self.access.lists_to_reschedule.pop() {
             let Some(list) = self.access.get_list(id) else { continue };
-            let (product, is_waitlist) = (list.product, matches!(list.kind, AccessKind::Waitlist));
+            let product = list.product;
+            let is_waitlist = matches!(list.kind, AccessKind::Waitlist);
             let schedule = self.schedule_of(list);
             self.access.set_schedule(id, schedule);
             if is_waitlist {
@@ -317,7 +321,10 @@ impl Shard {
     fn end_entry(&mut self, slot: StorageSlot, status: EntryStatus) {
         self.release_admission_slot(slot);
         let deadline = self.now.after(RECORD_RETENTION);
-        self.change_entry(slot, |entry| (entry.status, entry.deadline) = (status, deadline));
+        self.change_entry(slot, |entry| {
+            entry.status = status;
+            entry.deadline = deadline;
+        });
     }
 }
 

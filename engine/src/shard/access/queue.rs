@@ -55,7 +55,8 @@ impl Shard {
     /// Frees the admission slot, if any, of the queue entry at storage index `entry_slot`. Call this before
     /// the admission ends.
     pub(super) fn release_admission_slot(&mut self, entry_slot: StorageSlot) {
-        let (entry, now) = (self.access.entry(entry_slot), self.now);
+        let entry = self.access.entry(entry_slot);
+        let now = self.now;
         if entry.has_admission_slot() {
             self.access.change_queue(entry.list, |queue| {
                 queue.admission_slots.release(now, queue.settings.max_active)
@@ -132,8 +133,8 @@ pub(super) fn admit_by_operator(
             kept_place.map(|_| Box::new(details)),
         );
         shard.change_entry(slot, |entry| {
-            (entry.status, entry.deadline) =
-                (EntryStatus::Admitted, deadline.max(old_deadline.unwrap_or_default()));
+            entry.status = EntryStatus::Admitted;
+            entry.deadline = deadline.max(old_deadline.unwrap_or_default());
         });
         if old_deadline.is_none() {
             ctx.emit_entry_event(slot);
@@ -212,7 +213,8 @@ fn purge_time(shard: &Shard, id: AccessListId, queue: &QueueRecord) -> Option<Un
 }
 
 pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool {
-    let (now, shard) = (ctx.now(), &mut *ctx.shard);
+    let now = ctx.now();
+    let shard = &mut *ctx.shard;
     let list = shard.access.list(id);
     let Some(queue) = list.queue() else { return false };
     let first_waiting_slot = shard.access.index(id).waiting.first().map(|waiter| waiter.entry_slot);
@@ -243,8 +245,10 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool
 
 fn admit(shard: &mut Shard, id: AccessListId, entry_slot: StorageSlot, deadline: UnixMillis) {
     let now = shard.now;
-    shard
-        .change_entry(entry_slot, |entry| (entry.status, entry.deadline) = (EntryStatus::Admitted, deadline));
+    shard.change_entry(entry_slot, |entry| {
+        entry.status = EntryStatus::Admitted;
+        entry.deadline = deadline;
+    });
     shard.access.change_queue(id, |queue| {
         let earliest_us = now.0.saturating_mul(1_000).saturating_sub(ADMISSION_CATCH_UP_MAX_US);
         queue.next_admission_us =
@@ -261,22 +265,25 @@ fn admit(shard: &mut Shard, id: AccessListId, entry_slot: StorageSlot, deadline:
 fn end_admission(shard: &mut Shard, entry_slot: StorageSlot) {
     let entry = shard.access.entry(entry_slot);
     let buyer_hash = hashing::hash_text(&shard.hash_key.unwrap_or_default(), &entry.buyer);
-    let (buyer, group) =
-        (shard.buyers.find(buyer_hash, &entry.buyer), shard.purchase_limit_key(entry.product).group);
+    let buyer = shard.buyers.find(buyer_hash, &entry.buyer);
+    let group = shard.purchase_limit_key(entry.product).group;
     let supply = shard.supply_of_group(entry.product);
     if buyer.is_some_and(|buyer| shard.buyers.live_reservations_of_group(buyer, group).next().is_some()) {
         shard.end_entry(entry_slot, EntryStatus::Done);
     } else if let Some(sort_key) = entry.details().kept_place.filter(|_| supply != StockSupply::SaleEnded) {
         shard.change_entry(entry_slot, |entry| {
-            (entry.status, entry.deadline) = (EntryStatus::Waiting, UnixMillis::NEVER);
-            (entry.sort_key, entry.details) = (sort_key, None);
+            entry.status = EntryStatus::Waiting;
+            entry.deadline = UnixMillis::NEVER;
+            entry.sort_key = sort_key;
+            entry.details = None;
         });
     } else if !entry.has_admission_slot() || supply == StockSupply::SaleEnded {
         shard.end_entry(entry_slot, EntryStatus::Expired);
     } else if supply != StockSupply::Available {
         shard.release_admission_slot(entry_slot);
         shard.change_entry(entry_slot, |waiting_entry| {
-            (waiting_entry.status, waiting_entry.deadline) = (EntryStatus::Waiting, UnixMillis::NEVER)
+            waiting_entry.status = EntryStatus::Waiting;
+            waiting_entry.deadline = UnixMillis::NEVER;
         });
     } else {
         shard

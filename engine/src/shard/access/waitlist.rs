@@ -198,7 +198,9 @@ fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Re
 pub(super) fn clear_waitlist(shard: &mut Shard, product: &ProductId) -> Result<(), Refusal> {
     let product = shard.find_product(product)?;
     shard.check_no_draw_in_progress(product)?;
-    shard.waitlist_of(product).into_iter().for_each(|id| shard.drop_list(id));
+    if let Some(id) = shard.waitlist_of(product) {
+        shard.drop_list(id);
+    }
     Ok(())
 }
 

@@ -28,7 +28,8 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     }
     let slot = product_edit::find_editable(ctx, &command.product)?;
     let product = ctx.shard.products.at(slot);
-    let (stock_before, is_read_only) = (product.stock, product.archived || product.frozen);
+    let stock_before = product.stock;
+    let is_read_only = product.archived || product.frozen;
     let all_lanes_stock = product.view_across_lanes(ctx.now()).stock;
     let delta = resolve_delta(command.change, &all_lanes_stock)?;
     ctx.check_idempotency_key_unused()?;

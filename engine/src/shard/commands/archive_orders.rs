@@ -36,7 +36,9 @@ pub(super) fn archive_orders(ctx: &mut ApplyContext<'_>, command: &ArchiveOrders
         .ok_or(STALE_ARCHIVE_REFUSAL)?;
 
     let keeps_buyer_unit_count = may_count_against_group_limit(shard, shard.orders.at(slots[0]).product);
-    slots.into_iter().for_each(|slot| remove_order(shard, slot, keeps_buyer_unit_count));
+    for slot in slots {
+        remove_order(shard, slot, keeps_buyer_unit_count);
+    }
     release_unused_memory(shard);
     shard.archive_manifest.put(file, &mut shard.digest);
     shard.archive_manifest.advance_generation(&mut shard.digest);
@@ -74,7 +76,9 @@ fn build_file_metadata(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<Ar
         oldest_at,
         totals: ArchiveTotals::from_orders(orders),
     };
-    orders.iter().for_each(|order| file.combine_line_totals(order, u64::saturating_add));
+    for order in orders.iter() {
+        file.combine_line_totals(order, u64::saturating_add);
+    }
     Some(file)
 }
 
@@ -89,7 +93,8 @@ fn may_count_against_group_limit(shard: &Shard, product_slot: StorageSlot) -> bo
 
 fn remove_order(shard: &mut Shard, slot: StorageSlot, keeps_buyer_unit_count: bool) {
     let order = shard.orders.at(slot);
-    let (buyer, lines) = (order.buyer, shard.sold_lines(order));
+    let buyer = order.buyer;
+    let lines = shard.sold_lines(order);
     shard.remove_buyer_units(buyer, &lines);
     if keeps_buyer_unit_count && !shard.buyers.id(buyer).is_erased() {
         for (product, units) in lines {

@@ -16,7 +16,8 @@ use crate::types::{ConflictingStatus, InvalidField, LineRefusal, ProductId, Refu
 
 /// Checks a cart's shape and that the buyer can see its products. Returns the first.
 pub(super) fn validate(shard: &Shard, cart: &Reserve) -> Result<StorageSlot, Refusal> {
-    let (group, more) = (cart.product.group(), cart.more_lines());
+    let group = cart.product.group();
+    let more = cart.more_lines();
     let is_repeated =
         |index: usize, id: &ProductId| *id == cart.product || more[..index].iter().any(|line| line.0 == *id);
     if more.len() >= CART_LINES_MAX
@@ -69,7 +70,8 @@ pub(super) fn check_reservable(
     first: StorageSlot,
     buyer: BuyerLookup,
 ) -> Result<Availability, Refusal> {
-    let (request, lines) = (attempt.reserve, lines_of(shard, attempt.reserve, first));
+    let request = attempt.reserve;
+    let lines = lines_of(shard, attempt.reserve, first);
     let payment_terms = |slot| {
         let terms = &shard.products.at(slot).terms;
         (terms.price.currency, terms.payment_mode)
@@ -91,7 +93,8 @@ pub(super) fn check_reservable(
     let mut claim = UncommittedStockClaim::new(request.quantity, first, None, buyer.hash);
     let mut take =
         |hash| claims.iter().position(|it| it.hash == hash).map_or(0, |index| claims.swap_remove(index).room);
-    let (available, allowance) = (take(claim.product_hash), take(claim.product_buyer_hash));
+    let available = take(claim.product_hash);
+    let allowance = take(claim.product_buyer_hash);
     claim.more = claims[..].into();
     Ok(Availability { available, allowance, group_allowance: None, claim })
 }
@@ -142,7 +145,8 @@ fn claim_line(
     checks::check_sale_open(shard, product)?;
     let allowance = checks::check_product_allowance(shard, units, product, buyer.slot)?;
     let group_allowance = checks::check_group_allowance(shard, total_units, product, buyer.slot)?;
-    let (mut room, record) = (checks::free_room(shard, product), shard.products.at(product));
+    let mut room = checks::free_room(shard, product);
+    let record = shard.products.at(product);
     for (claim, (_, quota)) in quota_claims(shard, product, units).zip(shard.quotas.of_product(product)) {
         #[cfg(feature = "injected-bugs")]
         if crate::injected_bugs::is_active(crate::injected_bugs::Bug::QuotaPerLine) {

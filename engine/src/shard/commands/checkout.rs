@@ -11,7 +11,8 @@ use crate::types::view::ReservationStatus;
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Checkout) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
-    let (product, pay_by) = (reservation.product_slot, reservation.confirm_by());
+    let product = reservation.product_slot;
+    let pay_by = reservation.confirm_by();
     ctx.check_buyer_idempotency_key_limit(Some(reservation.buyer_slot))?;
     ctx.check_idempotency_key_unused()?;
     ctx.check_status(slot, &[ReservationStatus::Held])?;

@@ -70,7 +70,8 @@ pub(super) fn add_claim(claims: &mut Claims, claim: LimitClaim) -> u32 {
         return 0;
     };
     let units = earlier.units;
-    (earlier.units, earlier.room) = (units.saturating_add(claim.units), earlier.room.min(claim.room));
+    earlier.units = units.saturating_add(claim.units);
+    earlier.room = earlier.room.min(claim.room);
     units
 }
 

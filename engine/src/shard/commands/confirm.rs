@@ -11,7 +11,9 @@ use crate::types::{CommandSuccess, InvalidField, Refusal};
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
     let reservation = ctx.shard.reservations.at(slot);
-    let (status, product, price) = (reservation.status, reservation.product_slot, reservation.price());
+    let status = reservation.status;
+    let product = reservation.product_slot;
+    let price = reservation.price();
     if command.paid.amount != price.amount {
         return Err(Refusal::Invalid(InvalidField::Amount { expected: price.amount }));
     }

@@ -24,7 +24,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     validate(command)?;
     let hold_slot = lookup_result?;
     let hold = ctx.shard.reservations.at(hold_slot);
-    let (product, buyer) = (hold.product_slot, hold.buyer_slot);
+    let product = hold.product_slot;
+    let buyer = hold.buyer_slot;
     let is_contact_only = command.is_contact_details && command.quantity.is_none();
     let can_edit = |&(slot, _): &(StorageSlot, u32)| ctx.shard.products.at(slot).details.buyer_can_edit;
     let is_shop_only_edit = command.expires_at.is_some()
@@ -185,7 +186,8 @@ fn move_units_for_quantity(
 /// Stores the edited hold and reschedules its expiry timer.
 fn store_edited_hold(shard: &mut Shard, hold_slot: StorageSlot, edited: Reservation) {
     let hold = shard.reservations.at(hold_slot);
-    let (old_amount, old_deadline) = (hold.amount, hold.expires_at());
+    let old_amount = hold.amount;
+    let old_deadline = hold.expires_at();
     // A payment attempt from state machine version 1 stores no amount and uses the hold's amount instead.
     // Such an attempt may still be being cancelled, so copy the old amount into it before the edit takes
     // effect.

@@ -33,9 +33,13 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, gives_up_limit: b
         let placeholder_slot = shard.buyers.find_or_add(&hash_key, &BuyerId::erased());
         // Hold an extra reference to both buyers while the reservations, orders and idempotency records move.
         // Otherwise a buyer could be removed midway, when its reference count reaches zero.
-        [buyer_slot, placeholder_slot].into_iter().for_each(|slot| shard.buyers.add_ref(slot));
+        for slot in [buyer_slot, placeholder_slot] {
+            shard.buyers.add_ref(slot);
+        }
         move_records(shard, buyer_slot, placeholder_slot);
-        [buyer_slot, placeholder_slot].into_iter().for_each(|slot| shard.buyers.remove_ref(slot));
+        for slot in [buyer_slot, placeholder_slot] {
+            shard.buyers.remove_ref(slot);
+        }
     }
     // Old orders are moved to archive files in the background, and a file that is being written now could
     // contain the buyer's data. Advance the archive's generation, so that the shard refuses files that were
@@ -125,7 +129,8 @@ fn move_records(shard: &mut Shard, buyer_slot: StorageSlot, placeholder_slot: St
     }
     for slot in shard.orders.of_buyer(buyer_slot).collect::<Vec<_>>() {
         shard.change_order(slot, |order| {
-            (order.buyer, order.annotations) = (placeholder_slot, order.annotations.without_metadata())
+            order.buyer = placeholder_slot;
+            order.annotations = order.annotations.without_metadata();
         });
         shard.add_buyer_units(placeholder_slot, &shard.sold_lines(shard.orders.at(slot)));
         shard.buyers.add_ref(placeholder_slot);
@@ -134,7 +139,8 @@ fn move_records(shard: &mut Shard, buyer_slot: StorageSlot, placeholder_slot: St
     for slot in shard.reservations.snapshot().slots_where(|reservation| reservation.buyer_slot == buyer_slot)
     {
         shard.change_reservation(slot, |hold| {
-            (hold.buyer_slot, hold.annotations) = (placeholder_slot, hold.annotations.without_metadata())
+            hold.buyer_slot = placeholder_slot;
+            hold.annotations = hold.annotations.without_metadata();
         });
         shard.buyers.add_ref(placeholder_slot);
         shard.buyers.remove_ref(buyer_slot);

@@ -30,9 +30,11 @@ pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Handl
     if destination_link.units_in_transit > 0 || transfer.number - destination_link.last_sent_number > 1 {
         return refuse_transfer_mismatch(destination_link.last_sent_number);
     }
-    let (available, total) = (stock.available - transfer.units, stock.total.saturating_sub(transfer.units));
+    let available = stock.available - transfer.units;
+    let total = stock.total.saturating_sub(transfer.units);
     update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.to, |link| {
-        (link.last_sent_number, link.units_in_transit) = (transfer.number, transfer.units);
+        link.last_sent_number = transfer.number;
+        link.units_in_transit = transfer.units;
     })
 }
 

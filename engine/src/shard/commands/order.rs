@@ -73,8 +73,11 @@ pub(in crate::shard) fn create(
     if !annotations.more_lines().is_empty() {
         let products = &ctx.shard.products;
         let sku_of = |id: &str| products.at(products.slot_of(id)?).details.sku.clone();
-        annotations
-            .change_edits(|edits| edits.more_lines.0.iter_mut().for_each(|it| it.sku = sku_of(&it.product)));
+        annotations.change_edits(|edits| {
+            for it in edits.more_lines.0.iter_mut() {
+                it.sku = sku_of(&it.product);
+            }
+        });
     }
     let (payment_reference, provider_payment) = match payment {
         OrderPayment::Free => (None, None),

@@ -79,7 +79,8 @@ fn update(
 ) -> HandlerResult {
     ctx.check_idempotency_key_unused()?;
     let product = ctx.shard.products.at(slot);
-    let (old, new) = (&product.terms, &command.terms);
+    let old = &product.terms;
+    let new = &command.terms;
     product_edit::check_revision(ctx, slot, command.if_revision)?;
     if product.archived || product.frozen || old.stock != new.stock || old.lane_count != new.lane_count {
         return product_edit::refuse_with_status_conflict(ctx, slot);
@@ -102,7 +103,8 @@ fn check_lane_conflicts(
     command: &PutProduct,
     options: SaveOptions<'_>,
 ) -> Result<(), Refusal> {
-    let (products, has_lanes) = (&shard.products, command.terms.lane_count > 1);
+    let products = &shard.products;
+    let has_lanes = command.terms.lane_count > 1;
     let oldest_in_group = products.oldest_in_group(command.product.group());
     let group_has_lanes = oldest_in_group.is_some_and(|member| products.has_lanes_in_group_of(member));
     let has_group_limit =

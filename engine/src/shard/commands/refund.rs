@@ -14,7 +14,9 @@ use crate::types::{CommandSuccess, ConflictingStatus, InvalidField, Refusal};
 pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult {
     let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(order_slot);
-    let (status, product, is_unrefundable) = (order.status, order.product, has_nothing_to_refund(order));
+    let status = order.status;
+    let product = order.product;
+    let is_unrefundable = has_nothing_to_refund(order);
     ctx.check_buyer_idempotency_key_limit(Some(order.buyer))?;
     let amount = validated_amount(order, command)?;
     ctx.check_idempotency_key_unused()?;
@@ -77,7 +79,9 @@ fn start_provider_refund(
     let origin =
         if refunds_whole_remainder { RefundOrigin::Remainder(amount) } else { RefundOrigin::FixedAmount };
     let provider_refund = Some(Box::new(ProviderRefund::new(origin)));
-    let (id, created_at, restock) = (command.id, ctx.now(), command.restock);
+    let id = command.id;
+    let created_at = ctx.now();
+    let restock = command.restock;
     let slot = ctx.shard.add_refund(Record {
         id,
         created_at,
@@ -100,7 +104,9 @@ fn record_external_refund(
         order.set_refunded_amount(order.refunded_amount.saturating_add(amount));
         order.restocked |= command.restock;
     });
-    let (id, created_at, restock) = (command.id, ctx.now(), command.restock);
+    let id = command.id;
+    let created_at = ctx.now();
+    let restock = command.restock;
     let slot = ctx.shard.add_refund(Record {
         id,
         created_at,

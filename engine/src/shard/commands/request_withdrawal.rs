@@ -7,7 +7,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, buyer: Option<&BuyerI
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.find_order(id, buyer).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
-    let (order, now) = (ctx.shard.orders.at(slot), ctx.now());
+    let order = ctx.shard.orders.at(slot);
+    let now = ctx.now();
     if order.annotations.sale().withdrawal_requested_at.is_none() {
         if !order.can_be_withdrawn() {
             return Err(Refusal::Conflict(ConflictingStatus::Order(order.status)));

@@ -182,12 +182,17 @@ fn add_extras(
         more_lines.push(Line { product: id.clone(), sku: None, quantity, unit_amount, returned_units: 0 });
     }
     hold.amount = cart_checks::subtotal(shard, lines);
-    hold.annotations.change_edits(|edits| (edits.more_lines.0, edits.sale.0.code) = (more_lines, code));
+    hold.annotations.change_edits(|edits| {
+        edits.more_lines.0 = more_lines;
+        edits.sale.0.code = code;
+    });
     #[cfg(feature = "injected-bugs")]
     if crate::injected_bugs::is_active(crate::injected_bugs::Bug::CodeUseUncounted) {
         return;
     }
-    code.into_iter().for_each(|code| shard.codes.count_use(code, 1, &mut shard.digest));
+    if let Some(code) = code {
+        shard.codes.count_use(code, 1, &mut shard.digest);
+    }
 }
 
 /// Adds the charges as an edit would, because later edits derive the unit price from the original amount.
@@ -195,6 +200,8 @@ fn add_charges(hold: &mut Reservation, Quote { charges, tax }: Quote) {
     let original = hold.to_original();
     hold.amount = hold.amount.saturating_add_signed(ExtraChargeLine::sum(Some(&charges)));
     hold.annotations.change_edits(|edits| {
-        (edits.sale.0.tax, edits.charges, edits.original) = (Some(tax), Some(charges), Some(original));
+        edits.sale.0.tax = Some(tax);
+        edits.charges = Some(charges);
+        edits.original = Some(original);
     });
 }

@@ -11,7 +11,8 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     ctx.check_operator_idempotency_key_limit()?;
     let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(order_slot);
-    let (lines, quantity) = (ctx.shard.sold_lines(order), command.quantity);
+    let lines = ctx.shard.sold_lines(order);
+    let quantity = command.quantity;
     let index = match &*command.product {
         Some(id) => lines.iter().position(|&(slot, _)| ctx.shard.products.at(slot).id == *id),
         None => (lines.len() == 1).then_some(0),

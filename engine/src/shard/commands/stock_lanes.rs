@@ -55,11 +55,13 @@ pub(in crate::shard) fn add_lane(
 }
 
 pub(in crate::shard) fn copy_terms(shard: &mut Shard, slot: StorageSlot, source: &SharedProductState) {
-    let (now, products) = (shard.now, &mut shard.products);
+    let now = shard.now;
+    let products = &mut shard.products;
     products.clear_sale_timers(slot);
     let product = products.mark_changed_mut(slot);
     product.revise(source.terms.clone(), source.details.clone());
-    (product.revision, product.paused) = (source.revision, source.paused);
+    product.revision = source.revision;
+    product.paused = source.paused;
     product.archived |= source.archived;
     if let Some(lane) = &mut product.lane {
         lane.terms_version = source.sync_version;
@@ -83,7 +85,9 @@ pub(super) fn record_usage_reports(
     }
     ctx.check_idempotency_key_unused()?;
     if let Some(lane) = &mut ctx.shard.products.mark_digest_stale_mut(slot).lane {
-        reports.iter().filter(|report| report.lane > 0).for_each(|report| lane.record_usage(*report));
+        for report in reports.iter().filter(|report| report.lane > 0) {
+            lane.record_usage(*report);
+        }
     }
     OK_NO_RESPONSE
 }

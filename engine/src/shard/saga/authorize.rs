@@ -114,8 +114,10 @@ impl ApplyContext<'_> {
         attempt_number: u8,
     ) -> Option<(OrderId, ProviderPayment)> {
         let payment = self.payment_attempt(reservation_slot, attempt_number).ok()?;
-        let (changes_at_provider, capture_status) = (OmittedIfDefault(None), CaptureStatus::Pending);
-        let (account, intent) = (payment.account.clone(), payment.intent.clone()?);
+        let changes_at_provider = OmittedIfDefault(None);
+        let capture_status = CaptureStatus::Pending;
+        let account = payment.account.clone();
+        let intent = payment.intent.clone()?;
         Some((
             payment.order,
             ProviderPayment {

@@ -85,7 +85,9 @@ impl ApplyContext<'_> {
             payment.fail(stage, PaymentError::CaptureFailed(code.clone()))
         });
         let reservation = self.shard.reservations.at(slot);
-        let (id, order, product) = (reservation.id, reservation.order_slot, reservation.product_slot);
+        let id = reservation.id;
+        let order = reservation.order_slot;
+        let product = reservation.product_slot;
         if order != NO_SLOT {
             let restock_result = self.restock_remaining_units(order);
             let is_restocked = self.freeze_on_violation(product, restock_result).is_ok();

@@ -64,8 +64,8 @@ impl ApplyContext<'_> {
         }
         let now = self.now();
         self.change_payment_attempt(slot, attempt, |payment| {
-            (payment.compensating_refund_id, payment.step_started_at) =
-                (None, now.max(payment.step_started_at.after(DurationMillis(1))));
+            payment.compensating_refund_id = None;
+            payment.step_started_at = now.max(payment.step_started_at.after(DurationMillis(1)));
             payment.set_stage(PaymentStage::Compensating);
         });
         Ok(())

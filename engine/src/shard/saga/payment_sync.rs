@@ -56,8 +56,8 @@ impl ApplyContext<'_> {
         let is_requested = order
             .changes_at_provider()
             .is_some_and(|changes| changes.sync_requests.poll_covers_pending_event(last_covered_request));
-        let (order_total, order_state_before) =
-            (order.amount, (order.status, order.refunded_amount, order.restocked));
+        let order_total = order.amount;
+        let order_state_before = (order.status, order.refunded_amount, order.restocked);
         let covers_all_requests =
             order.pending_sync_request().is_some_and(|request| last_covered_request >= request);
         let captured_amount = payment.captured_amount.min(order_total);
@@ -91,14 +91,18 @@ impl ApplyContext<'_> {
             // its read may have finished before these refunds failed, so request a new one.
             self.request_payment_sync(order_slot);
         }
-        failures.into_iter().chain(other_updates).for_each(|update| self.update_refund(order_slot, update));
+        for update in failures.into_iter().chain(other_updates) {
+            self.update_refund(order_slot, update);
+        }
         self.shard.change_order(order_slot, |order| order.set_refunded_amount(order.refunded_amount));
         self.restock_if_due(order_slot);
         let order = self.shard.orders.at(order_slot);
         if (order.status, order.refunded_amount, order.restocked) != order_state_before {
             self.emit_order_event(order_slot);
         }
-        payment.disputes.iter().for_each(|dispute| self.update_dispute(order_slot, dispute));
+        for dispute in payment.disputes.iter() {
+            self.update_dispute(order_slot, dispute);
+        }
         if payment.disputes.len() > DISPUTES_PER_ORDER_MAX && self.is_state_machine_v4() {
             self.keep_most_urgent_disputes(order_slot, &payment.disputes);
         }
@@ -114,7 +118,8 @@ impl ApplyContext<'_> {
         observed: &'a [ObservedRefund],
         covers_all_requests: bool,
     ) -> Vec<RefundUpdate<'a>> {
-        let (mut by_provider_id, mut unlinked_by_refund_id) = (BTreeMap::new(), BTreeMap::new());
+        let mut by_provider_id = BTreeMap::new();
+        let mut unlinked_by_refund_id = BTreeMap::new();
         for slot in self.shard.refunds.iter_for_order(order_slot, None) {
             let refund = self.shard.refunds.at(slot);
             if let Some(id) = refund.provider_refund.as_ref().and_then(|provider| provider.id.as_ref()) {
@@ -169,7 +174,8 @@ impl ApplyContext<'_> {
         let is_new = record_slot.is_none();
         let slot = record_slot.unwrap_or_else(|| self.add_refund_made_at_provider(order_slot, observed));
         let refund = self.shard.refunds.at(slot);
-        let (old_status, is_resized) = (refund.status(), refund.amount != observed.amount);
+        let old_status = refund.status();
+        let is_resized = refund.amount != observed.amount;
         self.change_provider_refund(slot, |refund| refund.id = Some(observed.id.clone()));
         if is_resized {
             self.set_refund_amount(slot, observed.amount);
@@ -192,7 +198,8 @@ impl ApplyContext<'_> {
         order_slot: StorageSlot,
         observed: &ObservedRefund,
     ) -> StorageSlot {
-        let (created_at, amount) = (self.now(), observed.amount);
+        let created_at = self.now();
+        let amount = observed.amount;
         let hash = hashing::hash_text(&self.shard.hash_key.unwrap_or_default(), &observed.id);
         let mut ids =
             (0..).map(|offset| RefundId::new(self.shard.id, created_at.0, hash.wrapping_add(offset)));

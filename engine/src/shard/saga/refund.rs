@@ -75,10 +75,8 @@ impl ApplyContext<'_> {
         }
         self.finish_refund(refund_slot, RefundStatus::Succeeded, None);
         self.emit_order_event(order_slot);
-        let (refunded, paid) = (
-            self.shard.orders.at(order_slot).refunded_amount,
-            self.shard.orders.at(order_slot).paid_amount(),
-        );
+        let refunded = self.shard.orders.at(order_slot).refunded_amount;
+        let paid = self.shard.orders.at(order_slot).paid_amount();
         if refunded > paid {
             // The provider never refunds more than was paid, so another refund that is recorded as succeeded
             // must have failed since. Reread the payment to find that refund.
@@ -91,7 +89,8 @@ impl ApplyContext<'_> {
     /// were already restocked stay on sale.
     fn on_refund_failed(&mut self, refund_slot: StorageSlot, code: &ProviderErrorCode) -> TransitionResult {
         let refund = self.shard.refunds.at(refund_slot);
-        let (order_slot, status) = (refund.order, refund.status());
+        let order_slot = refund.order;
+        let status = refund.status();
         if status == RefundStatus::Failed {
             return Ok(());
         }
@@ -135,7 +134,9 @@ impl ApplyContext<'_> {
     /// Changes a refund's amount and the order's totals.
     pub(super) fn set_refund_amount(&mut self, refund_slot: StorageSlot, amount: u64) {
         let refund = self.shard.refunds.at(refund_slot);
-        let (order_slot, old_amount, status) = (refund.order, refund.amount, refund.status());
+        let order_slot = refund.order;
+        let old_amount = refund.amount;
+        let status = refund.status();
         let adjust = |sum: u64| sum.saturating_sub(old_amount).saturating_add(amount);
         self.shard.change_refund(refund_slot, |refund| refund.amount = amount);
         match status {
@@ -157,7 +158,9 @@ impl ApplyContext<'_> {
         error: Option<&ProviderErrorCode>,
     ) {
         let refund = self.shard.refunds.at(refund_slot);
-        let (order_slot, amount, old_status) = (refund.order, refund.amount, refund.status());
+        let order_slot = refund.order;
+        let amount = refund.amount;
+        let old_status = refund.status();
         let has_succeeded = status == RefundStatus::Succeeded;
         let wants_restock = refund.wants_restock && has_succeeded;
         self.change_provider_refund(refund_slot, |refund| {
@@ -168,7 +171,9 @@ impl ApplyContext<'_> {
             if let (RefundStatus::Pending, Some(payment)) = (old_status, &mut order.provider_payment) {
                 payment.pending_refund_amount = payment.pending_refund_amount.saturating_sub(amount);
             }
-            order.provider_payment.iter_mut().for_each(|payment| payment.wants_restock |= wants_restock);
+            if let Some(payment) = &mut order.provider_payment {
+                payment.wants_restock |= wants_restock;
+            }
             match (old_status, status) {
                 (_, RefundStatus::Succeeded) => {
                     order.set_refunded_amount(order.refunded_amount.saturating_add(amount))
@@ -188,10 +193,12 @@ impl ApplyContext<'_> {
     pub(in crate::shard) fn change_provider_refund(
         &mut self,
         refund_slot: StorageSlot,
-        change: impl FnMut(&mut ProviderRefund),
+        change: impl FnOnce(&mut ProviderRefund),
     ) {
         self.shard.change_refund(refund_slot, |refund| {
-            refund.provider_refund.as_deref_mut().into_iter().for_each(change)
+            if let Some(provider_refund) = refund.provider_refund.as_deref_mut() {
+                change(provider_refund);
+            }
         });
     }
 

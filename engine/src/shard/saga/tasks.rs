@@ -80,7 +80,8 @@ impl Shard {
                 self.postpone_if_restored(payment, payment.pay_by(release_by)),
             ),
             PaymentStage::Created => {
-                let (intent, method) = (payment.intent.clone()?, payment.payment_method.clone()?);
+                let intent = payment.intent.clone()?;
+                let method = payment.payment_method.clone()?;
                 let return_url = payment.return_url.clone();
                 (PaymentTaskStep::Confirm { intent, method, return_url }, payment.pay_by(release_by))
             }
@@ -95,8 +96,8 @@ impl Shard {
                 (PaymentTaskStep::Cancel { intent: payment.intent.clone()? }, UnixMillis::NEVER)
             }
             PaymentStage::Compensating => {
-                let (intent, provider_refund) =
-                    (payment.intent.clone()?, payment.compensating_refund_id.clone());
+                let intent = payment.intent.clone()?;
+                let provider_refund = payment.compensating_refund_id.clone();
                 (PaymentTaskStep::Compensate { intent, provider_refund }, UnixMillis::NEVER)
             }
             PaymentStage::Closed if payment.needs_poll() => {
@@ -137,11 +138,13 @@ impl Shard {
     fn refund_task(&self, slot: StorageSlot) -> Option<PaymentTask> {
         let refund = self.refunds.at(slot);
         let order = self.orders.at(refund.order);
-        let (provider_state, payment) = (refund.provider_refund.as_ref()?, order.provider_payment.as_ref()?);
+        let provider_state = refund.provider_refund.as_ref()?;
+        let payment = order.provider_payment.as_ref()?;
 
         let deadline = refund.open_until().filter(|until| self.now < *until)?;
-        let (intent, amount, provider_refund) =
-            (payment.intent.clone(), refund.amount, provider_state.id.clone());
+        let intent = payment.intent.clone();
+        let amount = refund.amount;
+        let provider_refund = provider_state.id.clone();
         let step = match provider_refund {
             Some(provider_refund) if deadline != UnixMillis::NEVER => {
                 PaymentTaskStep::Recheck { provider_refund, refund: Some(refund.id) }
@@ -152,8 +155,8 @@ impl Shard {
                 PaymentTaskStep::Refund { refund: refund.id, intent, amount, remainder_of, provider_refund }
             }
         };
-        let (step_started_at, pending_event) =
-            (refund.created_at, provider_state.event_counter.pending_event());
+        let step_started_at = refund.created_at;
+        let pending_event = provider_state.event_counter.pending_event();
         Some(PaymentTask { step_started_at, deadline, pending_event, ..self.order_task(order, step)? })
     }
 

@@ -18,8 +18,8 @@ impl ApplyContext<'_> {
         report: &PaymentTaskReport,
     ) -> TransitionResult {
         let attempt_number = report.attempt;
-        let (old_view, old_event_count) =
-            (self.shard.reservation_view(reservation_slot), self.reservation_event_count);
+        let old_view = self.shard.reservation_view(reservation_slot);
+        let old_event_count = self.reservation_event_count;
         self.apply_provider_result(reservation_slot, attempt_number, &report.result)?;
         if self.payment_attempt(reservation_slot, attempt_number)?.event_counter.pending_event().is_some() {
             self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
@@ -113,7 +113,8 @@ impl ApplyContext<'_> {
         }
         let now = self.now();
         self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
-            (payment.started_at, payment.step_started_at) = (Some(now), now);
+            payment.started_at = Some(now);
+            payment.step_started_at = now;
             payment.settings.0.authorization_window = authorization_window;
             payment.set_stage(PaymentStage::Started);
         });

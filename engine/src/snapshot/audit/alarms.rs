@@ -63,7 +63,8 @@ impl OpenAlarms {
             (order.has_open_dispute(), &mut self.disputed.0),
         ];
         for (_, alarms) in kinds.into_iter().filter(|(is_open, _)| *is_open) {
-            let (product, intent) = (product.clone(), Some(payment.intent.clone()));
+            let product = product.clone();
+            let intent = Some(payment.intent.clone());
             alarms.add(OpenAlarm {
                 reservation: order.reservation,
                 attempt: payment.attempt_number,
@@ -84,7 +85,8 @@ impl OpenAlarms {
                 (capture_failed, &mut self.capture_failed),
             ];
             for (_, alarms) in kinds.into_iter().filter(|(count, _)| *count > 0) {
-                let (product, intent) = (product.clone(), payment.intent.clone());
+                let product = product.clone();
+                let intent = payment.intent.clone();
                 alarms.add(OpenAlarm { reservation: saga.reservation, attempt, product, intent });
             }
         }

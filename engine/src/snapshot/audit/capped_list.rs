@@ -30,7 +30,9 @@ impl<T: Ord> CappedList<T> {
     /// Adds the items and the count of `other`.
     pub fn append(&mut self, other: CappedList<T>) {
         self.count = self.count.saturating_add(other.count);
-        other.items.into_iter().for_each(|item| self.insert(item));
+        for item in other.items {
+            self.insert(item);
+        }
     }
 
     fn insert(&mut self, item: T) {

@@ -85,7 +85,8 @@ impl StateSnapshot {
                 }
             }
         }
-        let (sagas, refunds) = (self.sagas_by_reservation(), self.refund_sums_by_order());
+        let sagas = self.sagas_by_reservation();
+        let refunds = self.refund_sums_by_order();
         for order in self.orders.iter().filter(|order| is_selected(order.product)) {
             audit.alarms.add_order_alarms(order, &self.products.at(order.product).id);
             let refund_sums = refunds.get(&order.id).copied().unwrap_or_default();
@@ -133,7 +134,8 @@ fn provider_payment_mismatches(
     order_payment: &ProviderPayment,
     saga: Option<&Saga>,
 ) -> impl Iterator<Item = MismatchKind> {
-    let (is_cancelled, capture) = (order.status == OrderStatus::Cancelled, order_payment.capture_status);
+    let is_cancelled = order.status == OrderStatus::Cancelled;
+    let capture = order_payment.capture_status;
     let is_captured = capture == CaptureStatus::Captured;
     let checks = [
         (!capture_matches_saga(order_payment, saga), MismatchKind::CaptureStatus),

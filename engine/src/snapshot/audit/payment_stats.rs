@@ -39,9 +39,13 @@ impl PaymentStats {
             (&mut self.refunds_pending, other.refunds_pending),
             (&mut self.refunds_failed, other.refunds_failed),
         ];
-        counts.into_iter().for_each(|(count, added)| *count = count.saturating_add(added));
+        for (count, added) in counts {
+            *count = count.saturating_add(added);
+        }
         self.alarms = self.alarms.saturating_add(other.alarms);
-        other.totals.iter().for_each(|totals| totals.add_to(&mut self.totals));
+        for totals in other.totals.iter() {
+            totals.add_to(&mut self.totals);
+        }
     }
 
     pub(super) fn of_archive_file(ArchiveFile { totals, currency, .. }: &ArchiveFile) -> PaymentStats {

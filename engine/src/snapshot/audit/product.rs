@@ -60,10 +60,9 @@ impl StateSnapshot {
         let indexes: BTreeMap<&str, usize> =
             self.products.iter().map(|product| &*product.id).zip(0..).collect();
         self.recount_units(&mut audits, &indexes);
-        audits
-            .iter_mut()
-            .zip(self.recount_payments())
-            .for_each(|(audit, payments)| audit.payments = payments);
+        for (audit, payments) in audits.iter_mut().zip(self.recount_payments()) {
+            audit.payments = payments;
+        }
         self.add_archived_totals(&mut audits, &indexes);
         self.check_quotas(&mut audits);
         audits.retain(|audit| product.is_none_or(|product| audit.product == *product));
@@ -77,7 +76,9 @@ impl StateSnapshot {
             let units =
                 members.clone().flat_map(|index| [audits[index].counted_held, audits[index].counted_sold]);
             if units.fold(0, u64::saturating_add) > quota.capacity {
-                members.for_each(|index| audits[index].is_over_quota.0 = true);
+                for index in members {
+                    audits[index].is_over_quota.0 = true;
+                }
             }
         }
     }

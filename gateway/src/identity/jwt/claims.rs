@@ -30,7 +30,8 @@ impl ClaimsPolicy {
     /// `validate_at` runs those checks on every request, including requests with a cached token.
     pub(super) fn build_validation(&self, algorithm: Algorithm) -> Validation {
         let mut validation = Validation::new(algorithm);
-        (validation.validate_exp, validation.validate_nbf) = (false, false);
+        validation.validate_exp = false;
+        validation.validate_nbf = false;
         // `sub` is required too, but the library would refuse an integer.
         let mut required = vec!["exp"];
         if !self.issuers.is_empty() {

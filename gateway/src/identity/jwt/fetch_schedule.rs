@@ -58,7 +58,8 @@ impl FetchSchedule {
 
     /// Calls `fetch` at once, then every `interval` and on request. `fetch` returns whether it succeeded.
     pub(super) async fn run(&self, interval: Duration, mut fetch: impl AsyncFnMut() -> bool) {
-        let (mut state, mut was_requested) = (self.0.subscribe(), false);
+        let mut state = self.0.subscribe();
+        let mut was_requested = false;
         loop {
             self.0.send_replace(FetchState::Fetching);
             let has_succeeded = fetch().await;

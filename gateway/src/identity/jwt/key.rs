@@ -95,7 +95,8 @@ impl VerificationKey {
             (Algorithm::ES256, SecretOrDer(point)) if point.len() == P256_POINT_BYTES => Some(self),
             (Algorithm::EdDSA, SecretOrDer(key)) if key.len() == ED25519_KEY_BYTES => Some(self),
             (Algorithm::RS256 | Algorithm::PS256, RsaModulusExponent { n, e }) => {
-                let (n, e) = (strip_leading_zeros(n), strip_leading_zeros(e));
+                let n = strip_leading_zeros(n);
+                let e = strip_leading_zeros(e);
                 let is_valid = RSA_MODULUS_BYTES.contains(&n.len()) && !e.is_empty();
                 let decoding_key = is_valid.then(|| DecodingKey::from_rsa_raw_components(n, e))?;
                 Some(VerificationKey { decoding_key, ..self })

@@ -34,7 +34,8 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
             return Err(card_error("exp_year", "invalid_expiry_year", message));
         }
         let (id, serial) = txn.next_id("pm");
-        let (created, card) = (txn.now_secs(), test_card.payment_method_id.to_owned());
+        let created = txn.now_secs();
+        let card = test_card.payment_method_id.to_owned();
         txn.put_payment_method(PaymentMethod {
             id: id.clone(),
             serial,
@@ -72,8 +73,10 @@ pub(super) fn attach(id: String, mut fields: FormFields) -> Result<Operation, Ap
         check_customer_exists(txn, &customer)?;
         check_attachable(card)?;
         let mut method = txn.store.payment_methods.get(&id).cloned().unwrap_or_else(|| {
-            let ((id, serial), (exp_month, exp_year)) = (txn.next_id("pm"), TEST_CARD_EXPIRY);
-            let (created, card) = (txn.now_secs(), card.payment_method_id.to_owned());
+            let (id, serial) = txn.next_id("pm");
+            let (exp_month, exp_year) = TEST_CARD_EXPIRY;
+            let created = txn.now_secs();
+            let card = card.payment_method_id.to_owned();
             PaymentMethod { id, serial, created, card, exp_month, exp_year, customer: None }
         });
         if method.customer.as_ref().is_some_and(|owner| *owner != customer) {

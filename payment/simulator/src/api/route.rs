@@ -90,7 +90,8 @@ pub(crate) fn find_route<'p>(method: &Method, path: &'p str) -> Result<(&'static
 
 /// Matches `path` against `pattern` and returns the id, which is empty if the pattern has none.
 fn match_path<'p>(pattern: &str, path: &'p str) -> Option<&'p str> {
-    let (mut expected, mut actual) = (pattern.split('/'), path.split('/'));
+    let mut expected = pattern.split('/');
+    let mut actual = path.split('/');
     let mut id = "";
     loop {
         match (expected.next(), actual.next()) {

@@ -77,7 +77,9 @@ fn new_endpoint(txn: &mut Transaction<'_>, url: String, enabled_events: Vec<Stri
 pub(crate) fn replace_all_endpoints(txn: &mut Transaction<'_>, url: String) -> String {
     let existing: Vec<WebhookEndpoint> =
         txn.store.webhook_endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).cloned().collect();
-    existing.into_iter().for_each(|endpoint| txn.put_endpoint(WebhookEndpoint { deleted: true, ..endpoint }));
+    for endpoint in existing {
+        txn.put_endpoint(WebhookEndpoint { deleted: true, ..endpoint });
+    }
     let endpoint = new_endpoint(txn, url, vec!["*".to_owned()]);
     let secret = endpoint.secret.0.clone();
     txn.put_endpoint(endpoint);

@@ -39,7 +39,8 @@ fn parse_frame(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let (length, header) = header.split_first_chunk::<4>()?;
     let (number, header) = header.split_first_chunk::<8>()?;
     let (crc, _) = header.split_first_chunk::<4>()?;
-    let (length, number) = (u32::from_le_bytes(*length), u64::from_le_bytes(*number));
+    let length = u32::from_le_bytes(*length);
+    let number = u64::from_le_bytes(*number);
     let size = usize::try_from(length).ok().filter(|size| *size <= PAYLOAD_BYTES_MAX)?;
     let payload = rest.get(..size)?;
     let is_valid = magic == FRAME_MAGIC && u32::from_le_bytes(*crc) == checksum(length, number, payload);

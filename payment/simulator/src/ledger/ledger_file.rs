@@ -69,7 +69,8 @@ fn replay(
         offset: u64::try_from(offset).unwrap_or(u64::MAX),
         reason,
     };
-    let (mut offset, mut next_frame_number) = (FILE_HEADER.len(), 1);
+    let mut offset = FILE_HEADER.len();
+    let mut next_frame_number = 1;
     while let Some(rest) = bytes.get(offset..).filter(|rest| !rest.is_empty()) {
         let Some(payload) = frame::decode(rest, next_frame_number) else {
             if frame::has_later_frame(rest, next_frame_number) {

@@ -37,9 +37,9 @@ struct InFlightGuard {
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
         let mut state = self.provider.lock_state();
-        self.intent_number
-            .iter()
-            .for_each(|&intent_number| state.id_counters.intent_numbers.release(intent_number));
+        if let Some(intent_number) = self.intent_number {
+            state.id_counters.intent_numbers.release(intent_number);
+        }
         if let (Some(key), Some(store)) = (&self.idempotency_key, state.stores.get_mut(self.account_index)) {
             store.idempotency_keys.release(key);
         }

@@ -258,7 +258,8 @@ fn read_that_started_before_the_deadline_is_repeated() {
 fn refusal_raises_alarm_unless_caused_by_buyer_input() {
     let missing_resource_outcome = |param: &str| {
         let CallOutcome::Refused(refusal) = refused_outcome("resource_missing") else { unreachable!() };
-        let (message, request_id) = (Some("No such\nthing".to_owned()), Some("req_1".to_owned()));
+        let message = Some("No such\nthing".to_owned());
+        let request_id = Some("req_1".to_owned());
         CallOutcome::Refused(RefusedRequest { param: Some(param.to_owned()), message, request_id, ..refusal })
     };
     for (step, endpoint) in
@@ -307,9 +308,11 @@ fn invalid_api_key_raises_alarm_and_retries() {
 fn missing_permission_fails_the_attempt_at_once_without_counting() {
     let forbidden = |request_id: &str| {
         let error = crate::client::ErrorTypeAndCode { kind: "invalid_request_error".to_owned(), code: None };
-        let (message, request_id) = (Some("lacks rak_charge_read".to_owned()), Some(request_id.to_owned()));
+        let message = Some("lacks rak_charge_read".to_owned());
+        let request_id = Some(request_id.to_owned());
         let refused = crate::client::RefusedRequest { status: 403, error, param: None, message, request_id };
-        let (reason, refused) = (RetryReason::Unauthorized(403), Some(Box::new(refused)));
+        let reason = RetryReason::Unauthorized(403);
+        let refused = Some(Box::new(refused));
         CallOutcome::Retry(crate::client::Retry { delay_min: None, reason, refused })
     };
     for (step, calls) in [
@@ -317,7 +320,9 @@ fn missing_permission_fails_the_attempt_at_once_without_counting() {
         (confirm_step(), &[Endpoint::ConfirmIntent, Endpoint::GetIntent]),
     ] {
         let mut harness = SagaCoreHarness::with_step(step);
-        calls.iter().for_each(|&endpoint| _ = harness.respond_to_call(endpoint, forbidden("req_1")));
+        for &endpoint in calls.iter() {
+            _ = harness.respond_to_call(endpoint, forbidden("req_1"));
+        }
         assert_eq!(
             harness.take_results(),
             [ProviderResult::RequestFailed(decline_code("invalid_request_error"))]

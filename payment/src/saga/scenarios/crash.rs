@@ -122,7 +122,9 @@ impl CrashScenario {
         }
         // Let deposed leaders run their remaining actions, which must have no effect.
         for leader in 0..self.leaders.len() {
-            (0..10).for_each(|_| self.run_next_action(leader, Fault::None, true));
+            for _ in 0..10 {
+                self.run_next_action(leader, Fault::None, true);
+            }
         }
         let expected_charges = usize::from(!self.reservation_model.is_abandoned);
         let is_correct = self.is_finished()
@@ -163,7 +165,9 @@ fn saga_recovers_from_fault_at_any_step() {
     for fault in FAULTS {
         for fault_step in 0..12 {
             let mut scenario = CrashScenario::new(ReservationModel::new());
-            (0..fault_step).for_each(|_| scenario.run_next_action(0, Fault::None, true));
+            for _ in 0..fault_step {
+                scenario.run_next_action(0, Fault::None, true);
+            }
             scenario.run_next_action(0, fault, true);
             scenario.finish_and_verify(fault_step);
         }

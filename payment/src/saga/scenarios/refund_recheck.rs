@@ -23,7 +23,8 @@ fn recheck_harness(is_operator_refund: bool) -> SagaCoreHarness {
 #[test]
 fn succeeded_refund_is_polled_daily_until_recheck_period_ends() {
     let mut harness = recheck_harness(true);
-    let (mut poll_count, period_end) = (0, START_TIME.after(RECHECK_PERIOD));
+    let mut poll_count = 0;
+    let period_end = START_TIME.after(RECHECK_PERIOD);
     while harness.core.next_wake_time(SHARD).is_some_and(|at| at < period_end) {
         assert!(harness.advance_to_timer() <= DAY);
         let call = harness.respond_to_call(Endpoint::GetRefund, full_refund_outcome("re_1", "succeeded"));

@@ -95,7 +95,8 @@ impl DiskState {
         self.faults_and_counters.count_operation()?;
         let id = self.dir_entries.remove(from).ok_or(io::ErrorKind::NotFound)?;
         self.dir_entries.insert(to.to_owned(), id);
-        let (removed, added) = (Some(from.to_owned()), Some((to.to_owned(), id)));
+        let removed = Some(from.to_owned());
+        let added = Some((to.to_owned(), id));
         self.unsynced_changes.push(DirChange { dir: dir_of(to), removed, added });
         Ok(())
     }

@@ -130,7 +130,8 @@ impl CallResponder {
     }
 
     fn check_size(&self, response: Result<Bytes, PeerRefusal>) -> Result<Bytes, PeerRefusal> {
-        let (body, bytes_max) = (response?, self.response_bytes_max);
+        let body = response?;
+        let bytes_max = self.response_bytes_max;
         match body.len() {
             bytes if bytes > bytes_max => Err(PeerRefusal::failed(format!(
                 "a response of {bytes} bytes exceeds the frame limit of {bytes_max}"

@@ -168,8 +168,10 @@ impl<H: PeerRequestHandler> Acceptor<H> {
         increment(&self.counters.connects);
         let node = established.node;
         tracing::debug!(node, %address, "accepted");
-        let (handler, options) = (self.handler.clone(), self.options.clone());
-        let (counters, log_limiter) = (self.counters.clone(), self.log_limiter.clone());
+        let handler = self.handler.clone();
+        let options = self.options.clone();
+        let counters = self.counters.clone();
+        let log_limiter = self.log_limiter.clone();
         let reason = serve_connection(handler, established, options, counters, log_limiter, &self.stop).await;
         increment(&self.counters.disconnects);
         if reason.is_protocol_violation() {

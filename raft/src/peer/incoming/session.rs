@@ -116,7 +116,8 @@ where
         closed: CancellationToken::new(),
         options,
     };
-    let (registry, from) = (session.options.peer_registry.clone(), session.peer_id);
+    let registry = session.options.peer_registry.clone();
+    let from = session.peer_id;
     let reason = tokio::select! {
         reason = session.read_loop(established.reader) => reason,
         written = writing => written.map_or_else(CloseReason::Write, |()| CloseReason::Closed),
@@ -413,7 +414,8 @@ impl<H: PeerRequestHandler> Session<H> {
             };
             let call_responder = CallResponder::new(responder, body_bytes_max(self.options.frame_bytes_max));
             if is_replication {
-                let (registry, log_limiter) = (self.options.peer_registry.clone(), self.log_limiter.clone());
+                let registry = self.options.peer_registry.clone();
+                let log_limiter = self.log_limiter.clone();
                 self.tasks.spawn(handle_voter_instances(registry, incoming, call_responder, log_limiter));
             } else if let Some((incoming, call_responder)) =
                 self.handler.call_inline(incoming, call_responder)

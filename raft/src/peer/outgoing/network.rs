@@ -45,7 +45,8 @@ impl<S: SnapshotSource> NetworkFactory<S> {
 
     fn client(&self, target: NodeId, node: &BasicNode, purpose: ClientPurpose) -> RaftClient<S> {
         self.peers.set_address_if_unknown(target, &node.addr);
-        let (peers, membership) = (self.peers.clone(), self.membership.clone());
+        let peers = self.peers.clone();
+        let membership = self.membership.clone();
         RaftClient { peers, shard: self.shard, membership, target, purpose, snapshot_type: PhantomData }
     }
 }
@@ -159,7 +160,8 @@ impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            let (peers, target) = (&self.peers, self.target);
+            let peers = &self.peers;
+            let target = self.target;
             let to_rpc_error = move |error: &Error| {
                 error.to_rpc_error(peers.options().node, target, RPCTypes::AppendEntries)
             };

@@ -211,9 +211,10 @@ impl PeerPool {
             return Err(Error::Unreachable { node, reason: "this node is shutting down".into() });
         }
         if peer.try_start() {
-            let (peer, options) = (peer.clone(), self.inner.options.clone());
-            let (counters, refused_dials) =
-                (self.inner.traffic_counters.clone(), self.inner.refused_dials.clone());
+            let peer = peer.clone();
+            let options = self.inner.options.clone();
+            let counters = self.inner.traffic_counters.clone();
+            let refused_dials = self.inner.refused_dials.clone();
             let stopped = self.inner.stop.clone().cancelled_owned();
             let task = async move {
                 tokio::select! {

@@ -277,7 +277,8 @@ fn fingerprint(instance_id: u128) -> u64 {
 
 /// Converts a rejection by `peer` into an error, and evicts this node if the peer has that authority.
 fn handle_rejection(response: &Frame, options: &Options, peer: NodeId) -> HelloError {
-    let (registry, sender) = (&options.peer_registry, response.header.request_id);
+    let registry = &options.peer_registry;
+    let sender = response.header.request_id;
     let is_registered = registry.instance_ids(&[peer]).into_values().any(|id| fingerprint(id) == sender);
     match codec::decode::<HelloRejection>(&response.body) {
         Ok(HelloRejection { reason, is_permanent }) => {

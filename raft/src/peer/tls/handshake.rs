@@ -85,8 +85,9 @@ impl Tls {
     fn client_config(&self, cluster: &str, node: NodeId) -> ClientConfig {
         let credentials = Arc::clone(&self.credentials.borrow());
         let Credentials { certified_key, authorities, .. } = &*credentials;
-        let (cluster, trusted_roots, provider) =
-            (cluster.to_owned(), Arc::clone(authorities), crypto_provider());
+        let cluster = cluster.to_owned();
+        let trusted_roots = Arc::clone(authorities);
+        let provider = crypto_provider();
         let verifier =
             NodeCertVerifier { cluster, node, trusted_roots, crypto_provider: Arc::clone(&provider) };
         let mut config = ClientConfig::builder_with_details(provider, Arc::new(WallClock))

@@ -59,7 +59,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         output::print_line(if group.connection.json { json() } else { buyer_ids.join("\n") });
         return Ok(());
     }
-    let (api, mut admitted_count) = (group.connection.api_client()?, 0);
+    let api = group.connection.api_client()?;
+    let mut admitted_count = 0;
     for chunk in buyer_ids.chunks(ADMIT_BUYERS_MAX) {
         let body = json!({ "buyer_ids": chunk, "expires_at": expires_at });
         match api.call_with_backoff(ApiRequest::post(group.api_path("/queue/admissions"), Some(body))).await {

@@ -57,9 +57,9 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if let Some(message) = misuse {
         return Err(Error::Usage(message.to_owned()));
     }
-    args.since.iter().for_each(|text| {
-        crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref())
-    });
+    if let Some(text) = &args.since {
+        crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref());
+    }
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
     let skipped_shards = if args.partial { unavailable_shards(&args.connection).await? } else { None };
@@ -164,7 +164,9 @@ impl OrderExport {
         let mut key_counts = MetadataKeyCounts::default();
         if options.needs_frequent_keys() {
             self.for_each_order(|order, _| {
-                order.metadata.into_keys().for_each(|key| key_counts.add(key));
+                for key in order.metadata.into_keys() {
+                    key_counts.add(key);
+                }
                 Ok(())
             })
             .await?;

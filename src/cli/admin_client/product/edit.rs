@@ -234,7 +234,8 @@ pub(super) async fn write_and_print(
 fn describe_changes(old: &Value, new: &Value) -> String {
     let mut changes = product::diff(old, new);
     if old["status"] != new["status"] {
-        let (from, to) = (old["status"].clone(), new["status"].clone());
+        let from = old["status"].clone();
+        let to = new["status"].clone();
         changes.push(FieldChange { field: "status".to_owned(), from, to });
     }
     let lines: Vec<_> = changes.iter().map(|change| format!("changed {change}")).collect();

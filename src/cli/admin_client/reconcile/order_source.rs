@@ -110,7 +110,8 @@ pub(super) async fn list_paid_orders(
     fetch_since_secs: u64,
     period_start_secs: u64,
 ) -> Result<Vec<PaidOrder>, Error> {
-    let (mut paid_orders, mut page_cursor) = (Vec::new(), None);
+    let mut paid_orders = Vec::new();
+    let mut page_cursor = None;
     loop {
         let request = ApiRequest::get("/v1/orders").query("limit", Some("100")).query("after", page_cursor);
         let page: ListPage<Order> = api.call(request).await?.json()?;

@@ -94,14 +94,16 @@ fn describe_difference(difference: &Difference, currency_by_payment: &HashMap<St
             )
         }
         Difference::WrongCapturedAmount { order, intent, expected, captured } => {
-            let (expected, captured) = (reformat_money(expected), reformat_money(captured));
+            let expected = reformat_money(expected);
+            let captured = reformat_money(captured);
             format!(
                 "order {order}: payment {intent} captured {captured} instead of {expected}; {}",
                 remedy(order)
             )
         }
         Difference::WrongRefundAmount { order, intent, expected, refunded } => {
-            let (expected, refunded) = (format_money(*expected, intent), format_money(*refunded, intent));
+            let expected = format_money(*expected, intent);
+            let refunded = format_money(*refunded, intent);
             format!(
                 "order {order}: payment {intent} refunded {refunded} instead of {expected}; {}",
                 remedy(order)

@@ -83,11 +83,13 @@ impl Cancellation {
 }
 
 pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: Args) -> Result<(), Error> {
-    let (api, path) = (connection.api_client()?, group_path(&group, "cancellation"));
+    let api = connection.api_client()?;
+    let path = group_path(&group, "cancellation");
     let mut shown = String::new();
     let mut call = async |request| {
         let response = api.call_with_backoff(request).await?;
-        let (json, cancellation) = (response.body.clone(), response.json::<Cancellation>()?);
+        let json = response.body.clone();
+        let cancellation = response.json::<Cancellation>()?;
         let line = cancellation.describe();
         if !connection.json && line != shown {
             output::print_line(&line);
@@ -128,8 +130,8 @@ pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: 
 }
 
 async fn list_orders(api: &ApiClient, path: &str) -> Result<(Vec<ListedOrder>, Vec<Value>), Error> {
-    let (mut pages, mut orders) =
-        (Paginator::new(api, ApiRequest::get(format!("{path}/orders"))), Vec::new());
+    let mut pages = Paginator::new(api, ApiRequest::get(format!("{path}/orders")));
+    let mut orders = Vec::new();
     while let Some(page) = pages.next_page().await? {
         orders.extend(page);
     }

@@ -158,7 +158,8 @@ impl Composer {
                 sale = Some(*view);
             }
         }
-        let (settings, shop) = (sale.as_ref().map(|sale| &sale.settings), &self.shop);
+        let settings = sale.as_ref().map(|sale| &sale.settings);
+        let shop = &self.shop;
         let language = settings
             .and_then(|settings| settings.language.as_ref())
             .filter(|tag| shop.messages.contains_key(*tag));
@@ -233,7 +234,8 @@ impl Draft<'_> {
     }
 
     fn price_lines(&self, order: &OrderView, names: &[String]) -> Vec<Row> {
-        let (currency, charges) = (order.price.currency, order.charges.as_deref().unwrap_or_default());
+        let currency = order.price.currency;
+        let charges = order.charges.as_deref().unwrap_or_default();
         let units = order.lines().into_iter().zip(names).map(|(line, name)| Row {
             label: format!("{} × {name}", line.quantity),
             value: self.money(line.amount(), currency),
@@ -304,8 +306,8 @@ impl Draft<'_> {
         };
         let [subject, heading, text, button, note] =
             ["subject", "heading", "text", "button", "note"].map(text);
-        let (content, config) =
-            (Content { subject, heading, text, button, note, ..self.content }, &self.composer.config);
+        let content = Content { subject, heading, text, button, note, ..self.content };
+        let config = &self.composer.config;
         let mail = Mail::new(&config.sender, to, object_id, &content, &config.templates)?;
         Some(Letter { kind: content.kind, mail, useless_after, is_retry: false })
     }

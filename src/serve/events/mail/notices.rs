@@ -92,7 +92,8 @@ impl Notifier {
         let node = self.node.upgrade().ok_or_else(|| unavailable("the node is stopping"))?;
         if let (EventPayload::Access(change), Kind::Turn) = (&event.payload, kind) {
             // A presale list has unverified addresses, and would delay real turns.
-            let (list, buyer) = (change.list.clone(), change.buyer.clone());
+            let list = change.list.clone();
+            let buyer = change.buyer.clone();
             if node.inspect_shard(shard, move |shard| shard.is_admitted_by_operator(&list, &buyer)).await
                 == Some(true)
             {

@@ -142,7 +142,8 @@ impl ShardReader<'_> {
     }
 
     async fn has_units(&self, buyer: &BuyerId, product: &ProductId) -> Result<bool, SendError> {
-        let (buyer, product) = (buyer.clone(), product.clone());
+        let buyer = buyer.clone();
+        let product = product.clone();
         let has_units =
             self.node.inspect_shard(self.shard, move |shard| shard.has_units_in_group(&buyer, &product));
         has_units.await.ok_or_else(|| unavailable("the replica has stopped"))

@@ -134,7 +134,9 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let mut outcome = execute::ImportOutcome::default();
     let mut result = abort_reason.map_or(Ok(()), |reason| Err(import_error(&reason)));
     if args.dry_run {
-        plan.products.iter().for_each(|planned_product| outcome.record(planned_product));
+        for planned_product in plan.products.iter() {
+            outcome.record(planned_product);
+        }
     } else if result.is_ok() {
         result = execute::run(&api, &plan.products, &mut outcome).await;
     }
@@ -160,7 +162,8 @@ async fn older_server_has_provider(api: &ApiClient) -> Result<bool, Error> {
 async fn list_products(api: &ApiClient) -> Result<Vec<Product>, Error> {
     let list_request =
         ApiRequest::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));
-    let (mut products, mut after) = (Vec::new(), None::<String>);
+    let mut products = Vec::new();
+    let mut after = None::<String>;
     let mut progress = execute::ImportProgress::new("existing products read", None);
     loop {
         let page: ListPage<Product> =

@@ -28,7 +28,9 @@ impl ImportSummary {
         );
         let other_counts = format!("{unchanged} unchanged, {} invalid", self.plan.report.invalid.len());
         if self.dry_run {
-            self.plan.products.iter().filter_map(describe_planned_product).for_each(output::print_line);
+            for line in self.plan.products.iter().filter_map(describe_planned_product) {
+                output::print_line(line);
+            }
             output::print_line(format_args!(
                 "dry run: {created} to create, {updated} to update, {other_counts}"
             ));
@@ -81,7 +83,9 @@ pub(super) fn print_parse_report(report: &ImportReport) {
 /// every row.
 fn print_rows_by_message(label: &str, messages: impl Iterator<Item = (usize, String)>) {
     let mut groups: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-    messages.for_each(|(row, message)| groups.entry(message).or_default().push(row));
+    for (row, message) in messages {
+        groups.entry(message).or_default().push(row);
+    }
     let mut groups: Vec<_> = groups.into_iter().collect();
     groups.sort_by_key(|(_, rows)| rows[0]);
     for (message, rows) in groups {
