@@ -112,7 +112,7 @@ fn line_entries<T: ListedRecord>(
     slot: StorageSlot,
     record: &T,
 ) -> impl Iterator<Item = IndexEntry> {
-    record.annotations().more_lines().iter().map(move |line| {
+    record.optional().more_lines().iter().map(move |line| {
         let IndexKeys { status_code, cursor, .. } = record.index_keys();
         let hash = hashing::hash_text(&state.hash_key_or_zero(), &line.product);
         IndexEntry::new(BucketKey::new(short_hash(hash), status_code), cursor, slot)
@@ -129,7 +129,7 @@ fn reference_entry<T: ListedRecord>(
     slot: StorageSlot,
     record: &T,
 ) -> Option<IndexEntry> {
-    let hash = hashing::hash_text(&state.hash_key_or_zero(), record.annotations().reference()?);
+    let hash = hashing::hash_text(&state.hash_key_or_zero(), record.optional().reference()?);
     let IndexKeys { status_code, cursor, .. } = record.index_keys();
     Some(IndexEntry::new(BucketKey::new(short_hash(hash), status_code), cursor, slot))
 }

@@ -7,7 +7,7 @@ use super::search::OrderSearch;
 use crate::codec::OmittedIfDefault;
 use crate::snapshot::StateSnapshot;
 use crate::state::StorageSlot;
-use crate::state::optional_fields::Annotations;
+use crate::state::optional_fields::OptionalFields;
 use crate::state::order::Order;
 use crate::state::paged_slab::SlabSnapshot;
 use crate::state::reservation::Reservation;
@@ -33,7 +33,7 @@ pub(super) trait ListedRecord: Clone {
     fn records_in(state: &StateSnapshot) -> &SlabSnapshot<Self>;
     fn status_code(status: Self::Status) -> u8;
     fn index_keys(&self) -> IndexKeys;
-    fn annotations(&self) -> &Annotations;
+    fn optional(&self) -> &OptionalFields;
 }
 
 impl ListedRecord for Reservation {
@@ -47,8 +47,8 @@ impl ListedRecord for Reservation {
         status as u8
     }
 
-    fn annotations(&self) -> &Annotations {
-        &self.annotations
+    fn optional(&self) -> &OptionalFields {
+        &self.optional
     }
 
     fn index_keys(&self) -> IndexKeys {
@@ -73,8 +73,8 @@ impl ListedRecord for Order {
         status as u8
     }
 
-    fn annotations(&self) -> &Annotations {
-        &self.annotations
+    fn optional(&self) -> &OptionalFields {
+        &self.optional
     }
 
     fn index_keys(&self) -> IndexKeys {
@@ -121,7 +121,7 @@ impl<S: Copy> ListFilter<S> {
         let keys = record.index_keys();
         self.product.as_ref().is_none_or(|product| {
             state.products.at(keys.product_slot).id == *product
-                || has_line(record.annotations().more_lines(), product)
+                || has_line(record.optional().more_lines(), product)
         }) && self
             .group
             .as_deref()
@@ -129,7 +129,7 @@ impl<S: Copy> ListFilter<S> {
             && self
                 .reference
                 .as_ref()
-                .is_none_or(|reference| record.annotations().reference() == Some(reference))
+                .is_none_or(|reference| record.optional().reference() == Some(reference))
             && self.buyer.as_ref().is_none_or(|buyer| state.buyers.at(keys.buyer_slot) == buyer)
     }
 }

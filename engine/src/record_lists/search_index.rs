@@ -130,7 +130,7 @@ fn searched_fields<'a>(state: &'a StateSnapshot, order: &'a Order) -> SearchedFi
         id: order.id,
         payment: intent.or(order.payment_reference.as_deref()),
         buyer: state.buyers.at(order.buyer),
-        metadata: order.annotations.metadata(),
+        metadata: order.optional.metadata(),
     }
 }
 

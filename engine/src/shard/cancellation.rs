@@ -197,7 +197,7 @@ impl Shard {
         }
         let round = self.cancellation_of(order.product).map_or(0, |cancellation| cancellation.round);
         let is_capture_pending = order.capture_status() == CaptureStatus::Pending;
-        let Some(history) = order.annotations.history().filter(|history| history.is_cancellation_announced)
+        let Some(history) = order.optional.history().filter(|history| history.is_cancellation_announced)
         else {
             // From rules 4, the announcement precedes the capture, whose event would otherwise cause a shipment.
             let is_due = order.can_be_withdrawn() && (!is_capture_pending || self.state_machine_version >= 4);
@@ -321,7 +321,7 @@ impl ApplyContext<'_> {
         if self.shard.next_order_step(slot) == OrderStep::Announce {
             let activity = cancellation.activity.clone();
             self.shard.change_order(slot, |order| {
-                order.annotations.change_history(|history| {
+                order.optional.change_history(|history| {
                     history.is_cancellation_announced = true;
                     if let Some(activity) = activity {
                         history.record(activity);
@@ -330,7 +330,7 @@ impl ApplyContext<'_> {
             });
             return self.emit(|shard| EventPayload::SaleCancellation(Box::new(shard.order_view(slot))));
         }
-        self.shard.change_order(slot, |order| order.annotations.change_history(|it| it.refund_round = round));
+        self.shard.change_order(slot, |order| order.optional.change_history(|it| it.refund_round = round));
         // A cluster that is restored from a backup gets other ids, and the provider limits it to what is left.
         let seed = order.random_bits().wrapping_add(self.shard.restore_id());
         let mut ids =

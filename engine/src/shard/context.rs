@@ -175,7 +175,7 @@ impl<'a> ApplyContext<'a> {
             && self.is_state_machine_v2()
             && self.shard.outbox.has_consumers()
             && self.shard.event_sequence >= self.shard.journaled_through;
-        if !is_only_journaled || !hold.annotations.is_empty() {
+        if !is_only_journaled || !hold.optional.is_empty() {
             return self.emit_reservation_event(slot);
         }
         self.reservation_event_count += 1;

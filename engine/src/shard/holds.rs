@@ -126,7 +126,7 @@ impl ApplyContext<'_> {
         let product = reservation.product_slot;
         let buyer = reservation.buyer_slot;
         let lines = shard.held_lines(reservation);
-        let code = reservation.annotations.sale().code;
+        let code = reservation.optional.sale().code;
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.timers.disarm(deadline, slot);
         }

@@ -16,7 +16,7 @@ impl Shard {
     #[inline]
     pub(crate) fn held_lines(&self, hold: &Reservation) -> Lines {
         let mut lines: Lines = smallvec![(hold.product_slot, hold.quantity)];
-        for line in hold.annotations.more_lines() {
+        for line in hold.optional.more_lines() {
             lines.extend(self.products.slot_of(&line.product).map(|product| (product, line.quantity)));
         }
         lines

@@ -22,9 +22,7 @@ pub(super) fn run_recorded(ctx: &mut ApplyContext<'_>, recorded: &RecordedComman
     if shard.activity.add(activity.clone(), &mut shard.digest)
         && let Some(order) = recorded.command.order().and_then(|id| shard.orders.find(id))
     {
-        shard.change_order(order, |order| {
-            order.annotations.change_history(|history| history.record(activity))
-        });
+        shard.change_order(order, |order| order.optional.change_history(|history| history.record(activity)));
     }
     Ok((success, target))
 }

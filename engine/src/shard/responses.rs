@@ -176,7 +176,7 @@ impl Shard {
                 .map(ShardResponse::OrdersNeedingAttention),
             Query::Activity(query) => Some(ShardResponse::Activity(self.activity.page(query))),
             Query::OrderActivity(id) => self.orders.find(*id).map(|slot| {
-                let history = self.orders.at(slot).annotations.history();
+                let history = self.orders.at(slot).optional.history();
                 ShardResponse::Activity(history.map(|history| history.activity.clone()).unwrap_or_default())
             }),
             Query::Revocations => Some(ShardResponse::Revocations(self.revocations.to_vec())),

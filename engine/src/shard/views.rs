@@ -40,7 +40,7 @@ impl Shard {
 
     /// Returns whether the shop itself gave the `email` of a free order that is in memory.
     pub fn is_email_trusted(&self, order: OrderId) -> bool {
-        self.orders.find(order).is_some_and(|slot| *self.orders.at(slot).annotations.sale().is_email_trusted)
+        self.orders.find(order).is_some_and(|slot| *self.orders.at(slot).optional.sale().is_email_trusted)
     }
 
     pub(crate) fn refund_view(&self, slot: StorageSlot) -> RefundView {

@@ -18,7 +18,7 @@ use crate::state::access_list::{AccessEntry, AccessList};
 use crate::state::buyer_erasures::Tombstone;
 use crate::state::cancellations::Cancellation;
 use crate::state::idempotency::ResultKind;
-use crate::state::optional_fields::ReservationEdits;
+use crate::state::optional_fields::PurchaseDetails;
 use crate::state::order::ProviderPayment;
 use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::quotas::Quota;
@@ -138,7 +138,7 @@ pub(super) struct ReservationRow {
     pub(super) price: Money,
     pub(super) metadata: OmittedIfDefault<Metadata>,
     pub(super) reference: Option<MerchantReference>,
-    pub(super) edits: OmittedIfDefault<ReservationEdits>,
+    pub(super) details: OmittedIfDefault<PurchaseDetails>,
     pub(super) product: u32,
     pub(super) buyer: u32,
     pub(super) quantity: u32,
@@ -157,7 +157,7 @@ pub(super) struct OrderRow {
     pub(super) created_at: UnixMillis,
     pub(super) price: Money,
     pub(super) refunded_amount: u64,
-    pub(super) edits: OmittedIfDefault<ReservationEdits>,
+    pub(super) details: OmittedIfDefault<PurchaseDetails>,
     pub(super) product: u32,
     pub(super) buyer: u32,
     pub(super) quantity: u32,

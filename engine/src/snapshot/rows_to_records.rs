@@ -18,7 +18,7 @@ use crate::state::access_list::{AccessEntry, AccessList};
 use crate::state::buyer_erasures::Tombstone;
 use crate::state::hash_index::PREFETCH_LOOKUP_COUNT;
 use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind};
-use crate::state::optional_fields::Annotations;
+use crate::state::optional_fields::OptionalFields;
 use crate::state::order::Order;
 use crate::state::outbox::{JournalState, OutboxPage};
 use crate::state::product::Product;
@@ -75,13 +75,13 @@ impl SnapshotLoader {
     pub(super) fn restore_reservation(&mut self, row: ReservationRow) -> Result<(), Error> {
         check_in_range(row.product, self.shard.products.len())?;
         check_in_range(row.buyer, self.shard.buyers.len())?;
-        self.check_products_exist(&row.edits.more_lines)?;
+        self.check_products_exist(&row.details.more_lines)?;
         let reservation = Reservation {
             id: row.id,
             sequence_or_purge_time: row.sequence_or_purge_time,
             created_at: row.created_at,
             amount: row.price.amount,
-            annotations: Annotations::new(row.reference, row.metadata.0, row.edits.0),
+            optional: OptionalFields::new(row.reference, row.metadata.0, row.details.0),
             product_slot: row.product,
             buyer_slot: row.buyer,
             quantity: row.quantity,
@@ -119,7 +119,7 @@ impl SnapshotLoader {
     fn restore_order(&mut self, row: OrderRow) -> Result<(), Error> {
         check_in_range(row.product, self.shard.products.len())?;
         check_in_range(row.buyer, self.shard.buyers.len())?;
-        self.check_products_exist(&row.edits.more_lines)?;
+        self.check_products_exist(&row.details.more_lines)?;
         // Reuse the product's SKU string if it is equal, to avoid one allocation per order.
         let product_sku = &self.shard.products.at(row.product).details.sku;
         let sku = if *row.sku == *product_sku { product_sku.clone() } else { row.sku.0 };
@@ -127,7 +127,7 @@ impl SnapshotLoader {
             id: row.id,
             reservation: row.reservation,
             sku,
-            annotations: Annotations::new(row.reference, row.metadata.0, row.edits.0),
+            optional: OptionalFields::new(row.reference, row.metadata.0, row.details.0),
             payment_reference: row.payment,
             created_at: row.created_at,
             amount: row.price.amount,

@@ -3,7 +3,7 @@
 
 use bincode::{Decode, Encode};
 
-use super::optional_fields::{Annotations, ReservationEdits};
+use super::optional_fields::{OptionalFields, PurchaseDetails};
 use super::order::{Order, ProviderPayment};
 use super::product::Product;
 use super::refund::{ProviderRefund, Refund};
@@ -29,7 +29,7 @@ pub struct ArchivedOrder {
     sku: Option<Sku>,
     reference: Option<MerchantReference>,
     metadata: Metadata,
-    edits: ReservationEdits,
+    details: PurchaseDetails,
     payment_reference: Option<PaymentReference>,
     pub(crate) created_at: UnixMillis,
     pub(crate) price: Money,
@@ -73,9 +73,9 @@ impl ArchivedOrder {
             product: product.id.clone(),
             buyer: buyer.clone(),
             sku: order.sku.as_ref().or(product.details.sku.as_ref()).cloned(),
-            reference: order.annotations.reference().cloned(),
-            metadata: order.annotations.metadata(),
-            edits: order.annotations.edits().cloned().unwrap_or_default(),
+            reference: order.optional.reference().cloned(),
+            metadata: order.optional.metadata(),
+            details: order.optional.details().cloned().unwrap_or_default(),
             payment_reference: order.payment_reference.clone(),
             created_at: order.created_at,
             price: order.price(),
@@ -122,7 +122,7 @@ impl ArchivedOrder {
 
     /// Returns the operators' changes, newest first.
     pub fn activity(&self) -> Vec<Activity> {
-        self.edits.history.as_ref().map(|history| history.activity.clone()).unwrap_or_default()
+        self.details.history.as_ref().map(|history| history.activity.clone()).unwrap_or_default()
     }
 
     /// Returns the order's refunds, newest first.
@@ -136,7 +136,11 @@ impl ArchivedOrder {
             id: self.id,
             reservation: self.reservation,
             sku: self.sku.clone(),
-            annotations: Annotations::new(self.reference.clone(), self.metadata.clone(), self.edits.clone()),
+            optional: OptionalFields::new(
+                self.reference.clone(),
+                self.metadata.clone(),
+                self.details.clone(),
+            ),
             payment_reference: self.payment_reference.clone(),
             created_at: self.created_at,
             amount: self.price.amount,
@@ -176,8 +180,8 @@ impl ArchivedOrder {
     pub(crate) fn erase_buyer(&mut self) {
         self.buyer = BuyerId::erased();
         self.metadata = Metadata::default();
-        self.edits.sale.0.card = None;
-        self.edits.sale.0.code = None;
+        self.details.sale.0.card = None;
+        self.details.sale.0.code = None;
     }
 
     pub(crate) fn digest(&self) -> u64 {
@@ -185,7 +189,7 @@ impl ArchivedOrder {
     }
 
     pub(crate) fn line_totals(&self) -> Vec<(ProductId, LineTotals)> {
-        if self.edits.more_lines.is_empty() {
+        if self.details.more_lines.is_empty() {
             return Vec::new();
         }
         self.to_order(NO_SLOT, NO_SLOT).line_totals().collect()

@@ -11,30 +11,30 @@ use crate::types::operator::Activity;
 use crate::types::sale::{CardHash, Tax};
 use crate::types::{ExtraChargeLine, MerchantReference, Metadata, UnixMillis};
 
-/// The optional reference (an id chosen by the merchant), metadata and edits of a reservation or an order.
+/// The optional reference (an id chosen by the merchant), metadata and details of a reservation or an order.
 /// The value is one pointer wide, and allocates nothing if all three are absent.
 #[derive(Clone, Default)]
-pub(crate) struct Annotations(Option<Box<StoredAnnotations>>);
+pub(crate) struct OptionalFields(Option<Box<StoredFields>>);
 
 #[derive(Clone)]
-enum StoredAnnotations {
+enum StoredFields {
     ReferenceOnly(MerchantReference),
-    Full(Box<FullAnnotations>),
+    Full(Box<AllFields>),
 }
 
 #[derive(Clone)]
-struct FullAnnotations {
+struct AllFields {
     reference: Option<MerchantReference>,
     metadata: Metadata,
-    edits: Option<Box<ReservationEdits>>,
+    details: Option<Box<PurchaseDetails>>,
 }
 
-const _: () = assert!(size_of::<StoredAnnotations>() == size_of::<MerchantReference>());
+const _: () = assert!(size_of::<StoredFields>() == size_of::<MerchantReference>());
 
 /// The data that edits, carts and settings add to a reservation. When the reservation becomes an order, the order keeps only
 /// `sale`, `charges` and `more_lines`. Only an order has `history`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct ReservationEdits {
+pub(crate) struct PurchaseDetails {
     pub(crate) sale: OmittedIfDefault<SaleRecord>,
     pub(crate) charges: Option<Vec<ExtraChargeLine>>,
     pub(crate) more_lines: OmittedIfDefault<Vec<Line>>,
@@ -83,82 +83,85 @@ pub(crate) struct OriginalHold {
     pub(crate) metadata: Metadata,
 }
 
-impl Annotations {
+impl OptionalFields {
     #[inline]
     pub(crate) fn new(
         reference: Option<MerchantReference>,
         metadata: Metadata,
-        edits: ReservationEdits,
-    ) -> Annotations {
-        let edits = (edits != ReservationEdits::default()).then(|| Box::new(edits));
-        let stored = if metadata.is_empty() && edits.is_none() {
-            reference.map(StoredAnnotations::ReferenceOnly)
+        details: PurchaseDetails,
+    ) -> OptionalFields {
+        let details = (details != PurchaseDetails::default()).then(|| Box::new(details));
+        let stored = if metadata.is_empty() && details.is_none() {
+            reference.map(StoredFields::ReferenceOnly)
         } else {
-            Some(StoredAnnotations::Full(Box::new(FullAnnotations { reference, metadata, edits })))
+            Some(StoredFields::Full(Box::new(AllFields { reference, metadata, details })))
         };
-        Annotations(stored.map(Box::new))
+        OptionalFields(stored.map(Box::new))
     }
 
     #[inline]
-    pub(crate) fn unedited(reference: Option<&MerchantReference>, metadata: &Metadata) -> Annotations {
+    pub(crate) fn without_details(
+        reference: Option<&MerchantReference>,
+        metadata: &Metadata,
+    ) -> OptionalFields {
         if reference.is_none() && metadata.is_empty() {
-            return Annotations::default();
+            return OptionalFields::default();
         }
-        Annotations::new(reference.cloned(), metadata.clone(), ReservationEdits::default())
+        OptionalFields::new(reference.cloned(), metadata.clone(), PurchaseDetails::default())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    /// Returns the part of a reservation's annotations that its order keeps.
-    pub(crate) fn for_order(&self) -> Annotations {
-        let edits = ReservationEdits {
+    /// Returns the part of a reservation's optional fields that its order keeps.
+    pub(crate) fn for_order(&self) -> OptionalFields {
+        let details = PurchaseDetails {
             sale: OmittedIfDefault(self.sale()),
             charges: self.charges().map(<[_]>::to_vec),
             more_lines: OmittedIfDefault(self.more_lines().to_vec()),
-            ..ReservationEdits::default()
+            ..PurchaseDetails::default()
         };
-        Annotations::new(self.reference().cloned(), self.metadata(), edits)
+        OptionalFields::new(self.reference().cloned(), self.metadata(), details)
     }
 
     pub(crate) fn sale(&self) -> SaleRecord {
-        self.edits().map_or_else(SaleRecord::default, |edits| *edits.sale)
+        self.details().map_or_else(SaleRecord::default, |details| *details.sale)
     }
 
     pub(crate) fn change_sale(&mut self, change: impl FnOnce(&mut SaleRecord)) {
-        self.change_edits(|edits| change(&mut edits.sale.0));
+        self.change_details(|details| change(&mut details.sale.0));
     }
 
-    pub(crate) fn change_edits(&mut self, change: impl FnOnce(&mut ReservationEdits)) {
-        let mut edits = self.edits().cloned().unwrap_or_default();
-        change(&mut edits);
-        *self = Annotations::new(self.reference().cloned(), self.metadata(), edits);
+    pub(crate) fn change_details(&mut self, change: impl FnOnce(&mut PurchaseDetails)) {
+        let mut details = self.details().cloned().unwrap_or_default();
+        change(&mut details);
+        *self = OptionalFields::new(self.reference().cloned(), self.metadata(), details);
     }
 
     pub(crate) fn history(&self) -> Option<&OrderHistory> {
-        self.edits()?.history.as_deref()
+        self.details()?.history.as_deref()
     }
 
     pub(crate) fn change_history(&mut self, change: impl FnOnce(&mut OrderHistory)) {
-        self.change_edits(|edits| change(edits.history.0.get_or_insert_default()));
+        self.change_details(|details| change(details.history.0.get_or_insert_default()));
     }
 
-    /// Returns the annotations without the buyer's card, their code, and their current and original metadata.
-    pub(crate) fn without_metadata(&self) -> Annotations {
-        let mut edits = self.edits().cloned().unwrap_or_default();
-        if let Some(original) = &mut edits.original {
+    /// Returns the optional fields without the buyer's card, their code, and their current and original metadata.
+    pub(crate) fn without_metadata(&self) -> OptionalFields {
+        let mut details = self.details().cloned().unwrap_or_default();
+        if let Some(original) = &mut details.original {
             original.metadata = Metadata::default();
         }
-        edits.sale.0.card = None;
-        edits.sale.0.code = None;
-        Annotations::new(self.reference().cloned(), Metadata::default(), edits)
+        details.sale.0.card = None;
+        details.sale.0.code = None;
+        OptionalFields::new(self.reference().cloned(), Metadata::default(), details)
     }
 
     pub(crate) fn reference(&self) -> Option<&MerchantReference> {
         match self.0.as_deref()? {
-            StoredAnnotations::ReferenceOnly(reference) => Some(reference),
-            StoredAnnotations::Full(all) => all.reference.as_ref(),
+            StoredFields::ReferenceOnly(reference) => Some(reference),
+            StoredFields::Full(all) => all.reference.as_ref(),
         }
     }
 
@@ -166,39 +169,39 @@ impl Annotations {
         self.as_full().map(|all| all.metadata.clone()).unwrap_or_default()
     }
 
-    pub(crate) fn edits(&self) -> Option<&ReservationEdits> {
-        self.as_full()?.edits.as_deref()
+    pub(crate) fn details(&self) -> Option<&PurchaseDetails> {
+        self.as_full()?.details.as_deref()
     }
 
     #[inline]
     pub(crate) fn more_lines(&self) -> &[Line] {
-        self.edits().map_or(&[], |edits| &edits.more_lines)
+        self.details().map_or(&[], |details| &details.more_lines)
     }
 
     pub(crate) fn buyer_edit_count(&self) -> u8 {
-        self.edits().map_or(0, |edits| edits.buyer_edit_count)
+        self.details().map_or(0, |details| details.buyer_edit_count)
     }
 
     pub(crate) fn charges(&self) -> Option<&[ExtraChargeLine]> {
-        self.edits()?.charges.as_deref()
+        self.details()?.charges.as_deref()
     }
 
-    /// Adds the annotations to the hash in `mixer`. Absent metadata and edits add nothing, so that a record
+    /// Adds the optional fields to the hash in `mixer`. Absent metadata and details add nothing, so that a record
     /// without them has the same hash as in earlier releases.
     pub(crate) fn mix_into(&self, mixer: DigestMixer) -> DigestMixer {
         let mixer = mixer.mix_text(self.reference().map(|reference| &**reference));
-        let Some(annotations) = self.as_full() else { return mixer };
-        let mixer = annotations
+        let Some(optional) = self.as_full() else { return mixer };
+        let mixer = optional
             .metadata
             .iter()
             .fold(mixer, |mix, (key, value)| mix.mix_text(Some(key)).mix_text(Some(value)));
-        annotations.edits.as_ref().map_or(mixer, |edits| mixer.mix_encoded(edits))
+        optional.details.as_ref().map_or(mixer, |details| mixer.mix_encoded(details))
     }
 
-    fn as_full(&self) -> Option<&FullAnnotations> {
+    fn as_full(&self) -> Option<&AllFields> {
         match self.0.as_deref()? {
-            StoredAnnotations::ReferenceOnly(_) => None,
-            StoredAnnotations::Full(all) => Some(all),
+            StoredFields::ReferenceOnly(_) => None,
+            StoredFields::Full(all) => Some(all),
         }
     }
 }

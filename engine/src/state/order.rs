@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 
 use super::chunked_vec::ChunkedVec;
 use super::hash_index::{DuplicateKey, HashIndex};
-use super::optional_fields::Annotations;
+use super::optional_fields::OptionalFields;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
 use super::product::Product;
@@ -74,7 +74,7 @@ pub(crate) struct Order {
     pub(crate) reservation: ReservationId,
     /// The product's SKU when the order was created.
     pub(crate) sku: Option<Sku>,
-    pub(crate) annotations: Annotations,
+    pub(crate) optional: OptionalFields,
     pub(crate) payment_reference: Option<PaymentReference>,
     pub(crate) created_at: UnixMillis,
     /// The total price, in minor units.
@@ -108,7 +108,7 @@ impl Order {
 
     /// Iterates over the lines after the first. Restocked units count as returned.
     pub(crate) fn more_lines(&self) -> impl Iterator<Item = Line> {
-        self.annotations.more_lines().iter().map(|line| Line {
+        self.optional.more_lines().iter().map(|line| Line {
             returned_units: if self.restocked { line.quantity } else { line.returned_units },
             ..line.clone()
         })
@@ -117,7 +117,7 @@ impl Order {
     /// Iterates over the part that each line after the first has in the order. The first has the rest.
     pub(crate) fn line_totals(&self) -> impl Iterator<Item = (ProductId, LineTotals)> {
         self.more_lines().map(|line| {
-            let subtotal = cart::subtotal(self.amount, self.annotations.charges());
+            let subtotal = cart::subtotal(self.amount, self.optional.charges());
             let part = if self.status == OrderStatus::Cancelled { 0 } else { line.amount() };
             let share = |amount: u64| {
                 u64::try_from(u128::from(amount) * u128::from(part) / u128::from(subtotal.max(1)))
@@ -132,9 +132,9 @@ impl Order {
 
     /// Returns the tax within the total, and the part of it that refunds have returned.
     pub(crate) fn tax_total(&self) -> TaxTotal {
-        let charges = self.annotations.charges().unwrap_or_default();
+        let charges = self.optional.charges().unwrap_or_default();
         let added = charges.iter().filter(|charge| charge.kind == ExtraChargeKind::Tax);
-        let included = self.annotations.sale().tax.map_or(0, |tax| tax.included_amount);
+        let included = self.optional.sale().tax.map_or(0, |tax| tax.included_amount);
         let tax = added.fold(included, |sum, charge| sum.saturating_add(charge.amount.unsigned_abs()));
         let share = |part: u64| match self.status {
             _ if tax == 0 => 0,
@@ -240,25 +240,25 @@ impl Order {
             product: product.clone(),
             more_lines: OmittedIfDefault(self.more_lines().collect()),
             buyer: buyer.clone(),
-            charges: OmittedIfDefault(self.annotations.charges().map(<[_]>::to_vec)),
+            charges: OmittedIfDefault(self.optional.charges().map(<[_]>::to_vec)),
             quantity: self.quantity,
             returned_units: OmittedIfDefault(returned),
             price: self.price(),
-            metadata: OmittedIfDefault(self.annotations.metadata()),
-            reference: self.annotations.reference().cloned(),
+            metadata: OmittedIfDefault(self.optional.metadata()),
+            reference: self.optional.reference().cloned(),
             payment: match &self.provider_payment {
                 Some(payment) => Some(PaymentReference::from(&payment.intent)),
                 None => self.payment_reference.clone(),
             },
-            tax: OmittedIfDefault(self.annotations.sale().tax),
-            withdrawal_requested_at: OmittedIfDefault(self.annotations.sale().withdrawal_requested_at),
+            tax: OmittedIfDefault(self.optional.sale().tax),
+            withdrawal_requested_at: OmittedIfDefault(self.optional.sale().withdrawal_requested_at),
             status: self.status,
             uncaptured_amount: OmittedIfDefault(self.amount - self.paid_amount()),
             capture: self.capture_status(),
             dispute: OmittedIfDefault(dispute.cloned().map(Box::new)),
             refunded_amount: self.refunded_amount,
             is_sale_cancelled: OmittedIfDefault(
-                self.annotations.history().is_some_and(|it| it.is_cancellation_announced),
+                self.optional.history().is_some_and(|it| it.is_cancellation_announced),
             ),
             created_at: self.created_at,
         }
@@ -277,7 +277,7 @@ impl Order {
             .mix_u32_pair(self.returned_units, self.quantity)
             .mix_u64(product_hash)
             .mix_u64(buyer_hash);
-        let mixer = self.annotations.mix_into(mixer).mix_text(self.payment_reference.as_deref());
+        let mixer = self.optional.mix_into(mixer).mix_text(self.payment_reference.as_deref());
         let mixer = self.sku.as_deref().map_or(mixer, |sku| mixer.mix_text(Some(sku)));
         let mixer = self.changes_at_provider().map_or(mixer, |changes| mixer.mix_encoded(changes));
         match &self.provider_payment {
@@ -332,7 +332,7 @@ impl SaleIndex {
     }
 
     fn add(&mut self, order: &Order) {
-        let sale = order.annotations.sale();
+        let sale = order.optional.sale();
         if let Some(card) =
             sale.card.filter(|_| order.has_sold_units() && order.status != OrderStatus::Cancelled)
         {
@@ -344,7 +344,7 @@ impl SaleIndex {
     }
 
     fn remove(&mut self, order: &Order) {
-        if let Some(card) = order.annotations.sale().card {
+        if let Some(card) = order.optional.sale().card {
             self.by_card.remove(&(card, order.id));
         }
         self.open_withdrawals.remove(&order.id);

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use super::hash_index::{DuplicateKey, HashIndex};
-use super::optional_fields::{Annotations, OriginalHold, ReservationEdits};
+use super::optional_fields::{OptionalFields, OriginalHold, PurchaseDetails};
 use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::state_hash::{DigestKind, DigestMixer};
 use super::{StorageSlot, hashing};
@@ -22,7 +22,7 @@ pub(crate) struct Reservation {
     pub(crate) created_at: UnixMillis,
     /// The total price including added charges such as shipping, in the currency's smallest unit.
     pub(crate) amount: u64,
-    pub(crate) annotations: Annotations,
+    pub(crate) optional: OptionalFields,
     pub(crate) product_slot: StorageSlot,
     pub(crate) buyer_slot: StorageSlot,
     pub(crate) quantity: u32,
@@ -66,14 +66,14 @@ impl Reservation {
         ReservationView {
             id: self.id,
             product: product.clone(),
-            more_lines: OmittedIfDefault(self.annotations.more_lines().to_vec()),
+            more_lines: OmittedIfDefault(self.optional.more_lines().to_vec()),
             buyer: buyer.clone(),
-            charges: OmittedIfDefault(self.annotations.charges().map(<[_]>::to_vec)),
+            charges: OmittedIfDefault(self.optional.charges().map(<[_]>::to_vec)),
             quantity: self.quantity,
-            tax: OmittedIfDefault(self.annotations.sale().tax),
+            tax: OmittedIfDefault(self.optional.sale().tax),
             price: self.price(),
-            metadata: OmittedIfDefault(self.annotations.metadata()),
-            reference: self.annotations.reference().cloned(),
+            metadata: OmittedIfDefault(self.optional.metadata()),
+            reference: self.optional.reference().cloned(),
             status,
             created_at: self.created_at,
             expires_at: self.expires_at(),
@@ -87,22 +87,22 @@ impl Reservation {
     pub(crate) fn before_edits(&self) -> Cow<'_, Reservation> {
         let Some(original) = self.original_hold() else { return Cow::Borrowed(self) };
         let OriginalHold { quantity, amount, hold_ms, metadata } = original.clone();
-        let more_lines = OmittedIfDefault(self.annotations.more_lines().to_vec());
-        let edits = ReservationEdits { more_lines, ..ReservationEdits::default() };
-        let annotations = Annotations::new(self.annotations.reference().cloned(), metadata, edits);
-        Cow::Owned(Reservation { quantity, amount, hold_ms, annotations, ..*self })
+        let more_lines = OmittedIfDefault(self.optional.more_lines().to_vec());
+        let details = PurchaseDetails { more_lines, ..PurchaseDetails::default() };
+        let optional = OptionalFields::new(self.optional.reference().cloned(), metadata, details);
+        Cow::Owned(Reservation { quantity, amount, hold_ms, optional, ..*self })
     }
 
     /// Returns the values before the first edit, which are the current ones if there was none.
     pub(crate) fn to_original(&self) -> OriginalHold {
         let Reservation { quantity, amount, hold_ms, .. } = *self;
-        let current = || OriginalHold { quantity, amount, hold_ms, metadata: self.annotations.metadata() };
+        let current = || OriginalHold { quantity, amount, hold_ms, metadata: self.optional.metadata() };
         self.original_hold().cloned().unwrap_or_else(current)
     }
 
     /// Returns the values before the first edit, or `None` if the reservation was never edited.
     pub(crate) fn original_hold(&self) -> Option<&OriginalHold> {
-        self.annotations.edits()?.original.as_ref()
+        self.optional.details()?.original.as_ref()
     }
 
     /// Returns when the reservation will be purged. Only valid once it is final.
@@ -137,7 +137,7 @@ impl Reservation {
             .mix_u32_pair(u32::from_le_bytes([a, b, c, 0]), self.status as u32)
             .mix_u64(product_hash)
             .mix_u64(buyer_hash);
-        self.annotations.mix_into(mixer).finish()
+        self.optional.mix_into(mixer).finish()
     }
 }
 

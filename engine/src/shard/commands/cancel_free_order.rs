@@ -22,10 +22,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &CancelFreeOrder) -> Hand
         if is_limited && cancelled_count(ctx.shard, order) >= CANCELLED_FREE_ORDERS_MAX {
             return Err(Refusal::Conflict(ConflictingStatus::TooManyCancellations));
         }
-        let code = order.annotations.sale().code;
+        let code = order.optional.sale().code;
         refund::run(ctx, &Refund { id: command.refund, order: command.order, amount: None, restock: true })?;
         ctx.shard.return_code_use(code);
-        ctx.shard.change_order(slot, |order| order.annotations.change_sale(|sale| sale.code = None));
+        ctx.shard.change_order(slot, |order| order.optional.change_sale(|sale| sale.code = None));
     }
     Ok((CommandSuccess::Order(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
 }

@@ -1,7 +1,7 @@
 //! Corrects an order's metadata. Its charges stay as they were paid.
 
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::optional_fields::Annotations;
+use crate::state::optional_fields::OptionalFields;
 use crate::types::{
     CommandSuccess, ConflictingStatus, EventPayload, InvalidField, MetadataPatch, OrderId, Refusal,
 };
@@ -10,22 +10,22 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.orders.find(id).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(slot);
-    let old = &order.annotations;
+    let old = &order.optional;
     let metadata = patch.apply(&old.metadata()).map_err(|_| Refusal::Invalid(InvalidField::Metadata))?;
     ctx.check_idempotency_key_unused()?;
     if ctx.shard.buyers.id(order.buyer).is_erased() {
         return Err(Refusal::Conflict(ConflictingStatus::BuyerErased));
     }
     if metadata != old.metadata() {
-        let mut edits = old.edits().cloned().unwrap_or_default();
+        let mut details = old.details().cloned().unwrap_or_default();
         if ctx.is_state_machine_v4()
             && order.amount == 0
             && metadata.get("email") != old.metadata().get("email")
         {
-            edits.sale.0.is_email_trusted.0 = true;
+            details.sale.0.is_email_trusted.0 = true;
         }
-        let new = Annotations::new(old.reference().cloned(), metadata, edits);
-        ctx.shard.change_order(slot, |order| order.annotations = new);
+        let new = OptionalFields::new(old.reference().cloned(), metadata, details);
+        ctx.shard.change_order(slot, |order| order.optional = new);
         ctx.emit(|shard| EventPayload::OrderCorrection(Box::new(shard.order_view(slot))));
     }
     Ok((CommandSuccess::Order(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))

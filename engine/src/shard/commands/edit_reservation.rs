@@ -5,7 +5,7 @@ use super::reservation_checks;
 use crate::codec::OmittedIfDefault;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::optional_fields::{Annotations, ReservationEdits, SaleRecord};
+use crate::state::optional_fields::{OptionalFields, PurchaseDetails, SaleRecord};
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
 use crate::state::{InvariantViolation, StorageSlot};
@@ -41,15 +41,15 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     if command.is_from_buyer && shop_charges(hold).is_some() {
         return Err(Refusal::Conflict(ConflictingStatus::ChargesSet));
     }
-    if command.is_from_buyer && hold.annotations.buyer_edit_count() >= BUYER_EDITS_MAX {
+    if command.is_from_buyer && hold.optional.buyer_edit_count() >= BUYER_EDITS_MAX {
         return Err(Refusal::Conflict(ConflictingStatus::BuyerEditsExhausted));
     }
-    if command.quantity.is_some() && !hold.annotations.more_lines().is_empty() {
+    if command.quantity.is_some() && !hold.optional.more_lines().is_empty() {
         return Err(Refusal::Conflict(ConflictingStatus::LinesFixed));
     }
     let edited = build_edited_hold(ctx.shard, hold, command)?;
     if edited.quantity > hold.quantity {
-        ctx.shard.check_may_add_units(product, ctx.shard.buyers.id(buyer), hold.annotations.sale().code)?;
+        ctx.shard.check_may_add_units(product, ctx.shard.buyers.id(buyer), hold.optional.sale().code)?;
         reservation_checks::check_can_take_units(
             ctx.shard,
             product,
@@ -91,11 +91,11 @@ fn build_edited_hold(
 ) -> Result<Reservation, Refusal> {
     let quantity = command.quantity.unwrap_or(hold.quantity);
     let original = hold.to_original();
-    let subtotal = match hold.annotations.more_lines() {
+    let subtotal = match hold.optional.more_lines() {
         [] => (original.amount / u64::from(original.quantity.max(1))).saturating_mul(u64::from(quantity)),
         _ => original.amount,
     };
-    let old_metadata = hold.annotations.metadata();
+    let old_metadata = hold.optional.metadata();
     let metadata =
         command.metadata.as_ref().map_or(Ok(old_metadata.clone()), |patch| patch.apply(&old_metadata));
     let quote = match shard.quote(hold.product_slot, subtotal, metadata.as_ref().unwrap_or(&old_metadata)) {
@@ -112,21 +112,21 @@ fn build_edited_hold(
         .expires_at
         .map_or(Ok(hold.hold_ms), |expires_at| hold_duration_ms(shard, hold, expires_at))?;
     let metadata = metadata.map_err(|_| Refusal::Invalid(InvalidField::Metadata))?;
-    let edits = ReservationEdits {
-        sale: OmittedIfDefault(SaleRecord { tax, ..hold.annotations.sale() }),
+    let details = PurchaseDetails {
+        sale: OmittedIfDefault(SaleRecord { tax, ..hold.optional.sale() }),
         charges,
-        more_lines: OmittedIfDefault(hold.annotations.more_lines().to_vec()),
+        more_lines: OmittedIfDefault(hold.optional.more_lines().to_vec()),
         original: Some(original),
         history: OmittedIfDefault(None),
-        buyer_edit_count: hold.annotations.buyer_edit_count() + u8::from(command.is_from_buyer),
+        buyer_edit_count: hold.optional.buyer_edit_count() + u8::from(command.is_from_buyer),
     };
-    let annotations = Annotations::new(hold.annotations.reference().cloned(), metadata, edits);
-    Ok(Reservation { quantity, amount, hold_ms, annotations, ..*hold })
+    let optional = OptionalFields::new(hold.optional.reference().cloned(), metadata, details);
+    Ok(Reservation { quantity, amount, hold_ms, optional, ..*hold })
 }
 
 /// Returns the hold's charges, unless the group's rates determined them.
 fn shop_charges(hold: &Reservation) -> Option<&[ExtraChargeLine]> {
-    hold.annotations.charges().filter(|_| hold.annotations.sale().tax.is_none())
+    hold.optional.charges().filter(|_| hold.optional.sale().tax.is_none())
 }
 
 /// Returns `subtotal` plus `charges`.
@@ -159,9 +159,9 @@ fn hold_duration_ms(shard: &Shard, hold: &Reservation, expires_at: UnixMillis) -
 
 fn has_changes(hold: &Reservation, edited: &Reservation) -> bool {
     (hold.quantity, hold.hold_ms) != (edited.quantity, edited.hold_ms)
-        || hold.annotations.charges() != edited.annotations.charges()
-        || hold.annotations.sale() != edited.annotations.sale()
-        || hold.annotations.metadata() != edited.annotations.metadata()
+        || hold.optional.charges() != edited.optional.charges()
+        || hold.optional.sale() != edited.optional.sale()
+        || hold.optional.metadata() != edited.optional.metadata()
 }
 
 /// Changes the number of held units to `quantity`. Updates the product's stock and the units that count

@@ -130,7 +130,7 @@ fn move_records(shard: &mut Shard, buyer_slot: StorageSlot, placeholder_slot: St
     for slot in shard.orders.of_buyer(buyer_slot).collect::<Vec<_>>() {
         shard.change_order(slot, |order| {
             order.buyer = placeholder_slot;
-            order.annotations = order.annotations.without_metadata();
+            order.optional = order.optional.without_metadata();
         });
         shard.add_buyer_units(placeholder_slot, &shard.sold_lines(shard.orders.at(slot)));
         shard.buyers.add_ref(placeholder_slot);
@@ -140,7 +140,7 @@ fn move_records(shard: &mut Shard, buyer_slot: StorageSlot, placeholder_slot: St
     {
         shard.change_reservation(slot, |hold| {
             hold.buyer_slot = placeholder_slot;
-            hold.annotations = hold.annotations.without_metadata();
+            hold.optional = hold.optional.without_metadata();
         });
         shard.buyers.add_ref(placeholder_slot);
         shard.buyers.remove_ref(buyer_slot);

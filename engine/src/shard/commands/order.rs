@@ -35,13 +35,12 @@ pub(super) fn check_external_payment(shard: &Shard, slot: StorageSlot) -> Result
 /// none. The merchant's own charges replace the rates, but not the list of countries served.
 pub(super) fn check_required_extra_charges_set(shard: &Shard, slot: StorageSlot) -> Result<(), Refusal> {
     let hold = shard.reservations.at(slot);
-    if hold.status != ReservationStatus::Held || hold.annotations.sale().tax.is_some() {
+    if hold.status != ReservationStatus::Held || hold.optional.sale().tax.is_some() {
         return Ok(());
     }
-    let has_charges = hold.annotations.charges().is_some();
+    let has_charges = hold.optional.charges().is_some();
     // A hold from before the rates were set needs an edit, so that the buyer sees its new total.
-    if shard.quote(hold.product_slot, 0, &hold.annotations.metadata()).transpose()?.is_some() && !has_charges
-    {
+    if shard.quote(hold.product_slot, 0, &hold.optional.metadata()).transpose()?.is_some() && !has_charges {
         return Err(AddressProblem::Missing.into());
     }
     if !has_charges
@@ -69,12 +68,12 @@ pub(in crate::shard) fn create(
     payment: OrderPayment,
 ) {
     let reservation = ctx.shard.reservations.at(slot);
-    let mut annotations = reservation.annotations.for_order();
-    if !annotations.more_lines().is_empty() {
+    let mut optional = reservation.optional.for_order();
+    if !optional.more_lines().is_empty() {
         let products = &ctx.shard.products;
         let sku_of = |id: &str| products.at(products.slot_of(id)?).details.sku.clone();
-        annotations.change_edits(|edits| {
-            for it in edits.more_lines.0.iter_mut() {
+        optional.change_details(|details| {
+            for it in details.more_lines.0.iter_mut() {
                 it.sku = sku_of(&it.product);
             }
         });
@@ -84,7 +83,7 @@ pub(in crate::shard) fn create(
         OrderPayment::External(payment_reference) => (Some(payment_reference), None),
         OrderPayment::Provider(payment, card) => {
             if card.is_some() {
-                annotations.change_sale(|sale| sale.card = card);
+                optional.change_sale(|sale| sale.card = card);
             }
             (None, Some(payment))
         }
@@ -93,7 +92,7 @@ pub(in crate::shard) fn create(
         id,
         reservation: reservation.id,
         sku: ctx.shard.products.at(reservation.product_slot).details.sku.clone(),
-        annotations,
+        optional,
         payment_reference,
         created_at: ctx.now(),
         amount: reservation.amount,

@@ -48,13 +48,13 @@ pub(super) fn start_payment_attempt(
     let hold = ctx.shard.reservations.at(slot);
     let reservation_id = hold.id;
     let terms = ctx.is_state_machine_v2().then(|| {
-        let more_lines = if ctx.is_state_machine_v4() { hold.annotations.more_lines() } else { &[] };
+        let more_lines = if ctx.is_state_machine_v4() { hold.optional.more_lines() } else { &[] };
         let intent_options = IntentOptions {
             payment: params.options.0.clone(),
             more_lines: OmittedIfDefault(
                 more_lines.iter().map(|line| (line.product.clone(), line.quantity)).collect(),
             ),
-            reference: hold.annotations.reference().cloned(),
+            reference: hold.optional.reference().cloned(),
             item: OmittedIfDefault(
                 ctx.is_state_machine_v3().then(|| (hold.quantity, item_name(ctx.shard, hold))),
             ),

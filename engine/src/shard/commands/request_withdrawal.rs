@@ -9,12 +9,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, buyer: Option<&BuyerI
     ctx.check_idempotency_key_unused()?;
     let order = ctx.shard.orders.at(slot);
     let now = ctx.now();
-    if order.annotations.sale().withdrawal_requested_at.is_none() {
+    if order.optional.sale().withdrawal_requested_at.is_none() {
         if !order.can_be_withdrawn() {
             return Err(Refusal::Conflict(ConflictingStatus::Order(order.status)));
         }
         ctx.shard.change_order(slot, |order| {
-            order.annotations.change_sale(|sale| sale.withdrawal_requested_at = Some(now));
+            order.optional.change_sale(|sale| sale.withdrawal_requested_at = Some(now));
         });
         ctx.emit(|shard| EventPayload::Withdrawal(Box::new(shard.order_view(slot))));
     }

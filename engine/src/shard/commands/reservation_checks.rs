@@ -224,7 +224,7 @@ fn product_limit_refusal(
     let usage_key = shard.purchase_limit_key(product);
     let id = &shard.products.at(product).id;
     let has_line =
-        |&hold: &_| shard.reservations.at(hold).annotations.more_lines().iter().any(|it| it.product == *id);
+        |&hold: &_| shard.reservations.at(hold).optional.more_lines().iter().any(|it| it.product == *id);
     // A cart is listed under its first product only.
     let holds = buyer.into_iter().flat_map(|buyer| {
         let carts = shard

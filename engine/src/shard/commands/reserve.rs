@@ -10,7 +10,7 @@ use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::shard::lines::Lines;
 use crate::state::access_codes::CodeUse;
-use crate::state::optional_fields::Annotations;
+use crate::state::optional_fields::OptionalFields;
 use crate::state::product::Product;
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
@@ -60,7 +60,7 @@ pub(super) fn order_immediately(
     let slot = insert_reservation(ctx, command, product_slot, buyer_lookup, StockCounter::Sold)?;
     if command.extras.as_ref().is_some_and(|extras| *extras.is_email_trusted) {
         ctx.shard.change_reservation(slot, |hold| {
-            hold.annotations.change_sale(|sale| sale.is_email_trusted.0 = true)
+            hold.optional.change_sale(|sale| sale.is_email_trusted.0 = true)
         });
     }
     order::create(ctx, slot, command.order, OrderPayment::Free);
@@ -142,7 +142,7 @@ pub(super) fn insert_reservation(
         created_at: shard.now,
         // Limits on price and quantity keep the amount below 2^53. Saturate in case those limits change.
         amount: price.amount.saturating_mul(u64::from(command.quantity)),
-        annotations: Annotations::unedited(command.reference.as_ref(), &command.metadata),
+        optional: OptionalFields::without_details(command.reference.as_ref(), &command.metadata),
         product_slot,
         buyer_slot,
         quantity: command.quantity,
@@ -182,9 +182,9 @@ fn add_extras(
         more_lines.push(Line { product: id.clone(), sku: None, quantity, unit_amount, returned_units: 0 });
     }
     hold.amount = cart_checks::subtotal(shard, lines);
-    hold.annotations.change_edits(|edits| {
-        edits.more_lines.0 = more_lines;
-        edits.sale.0.code = code;
+    hold.optional.change_details(|details| {
+        details.more_lines.0 = more_lines;
+        details.sale.0.code = code;
     });
     #[cfg(feature = "injected-bugs")]
     if crate::injected_bugs::is_active(crate::injected_bugs::Bug::CodeUseUncounted) {
@@ -199,9 +199,9 @@ fn add_extras(
 fn add_charges(hold: &mut Reservation, Quote { charges, tax }: Quote) {
     let original = hold.to_original();
     hold.amount = hold.amount.saturating_add_signed(ExtraChargeLine::sum(Some(&charges)));
-    hold.annotations.change_edits(|edits| {
-        edits.sale.0.tax = Some(tax);
-        edits.charges = Some(charges);
-        edits.original = Some(original);
+    hold.optional.change_details(|details| {
+        details.sale.0.tax = Some(tax);
+        details.charges = Some(charges);
+        details.original = Some(original);
     });
 }

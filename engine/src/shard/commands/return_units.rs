@@ -33,7 +33,9 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     ctx.freeze_on_violation(product, restock_result)?;
     ctx.shard.change_order(order_slot, |order| match index {
         0 => order.returned_units += quantity,
-        _ => order.annotations.change_edits(|edits| edits.more_lines.0[index - 1].returned_units += quantity),
+        _ => order
+            .optional
+            .change_details(|details| details.more_lines.0[index - 1].returned_units += quantity),
     });
     let view = Box::new(ReturnView {
         id: command.id,

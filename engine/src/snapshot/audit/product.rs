@@ -103,7 +103,7 @@ impl StateSnapshot {
     fn recount_units(&self, audits: &mut [ProductAudit], indexes: &BTreeMap<&str, usize>) {
         for hold in self.reservations.iter().filter(|reservation| reservation.status.is_live()) {
             add_units(audits, Some(&(hold.product_slot as usize)), hold.quantity.into(), 0);
-            for line in hold.annotations.more_lines() {
+            for line in hold.optional.more_lines() {
                 add_units(audits, indexes.get(&*line.product), line.quantity.into(), 0);
             }
         }
