@@ -120,7 +120,9 @@ impl OptionalFields {
             sale: OmittedIfDefault(self.sale()),
             charges: self.charges().map(<[_]>::to_vec),
             more_lines: OmittedIfDefault(self.more_lines().to_vec()),
-            ..PurchaseDetails::default()
+            original: None,
+            history: OmittedIfDefault(None),
+            buyer_edit_count: 0,
         };
         OptionalFields::new(self.reference().cloned(), self.metadata(), details)
     }

@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 
 use super::chunked_vec::ChunkedVec;
 use super::hash_index::{DuplicateKey, HashIndex};
-use super::optional_fields::OptionalFields;
+use super::optional_fields::{OptionalFields, SaleRecord};
 use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
 use super::product::Product;
@@ -225,62 +225,100 @@ impl Order {
         buyer: &BuyerId,
         state_machine_version: u16,
     ) -> OrderView {
+        let &Order {
+            id,
+            reservation,
+            ref sku,
+            ref optional,
+            ref payment_reference,
+            created_at,
+            amount,
+            refunded_amount,
+            product: _,
+            buyer: _,
+            quantity,
+            returned_units: _,
+            currency: _,
+            status,
+            restocked: _,
+            ref provider_payment,
+        } = self;
         // Under state machine version 1, report 0 returned units. Some replicas may then run an older release
         // without this field, and all replicas must encode identical events, which embed this view.
         let returned = if state_machine_version > INITIAL_STATE_MACHINE_VERSION {
-            self.quantity - self.sold_units()
+            quantity - self.sold_units()
         } else {
             0
         };
         let dispute = self.disputes().iter().max_by_key(|dispute| dispute.is_open());
+        let SaleRecord { tax, withdrawal_requested_at, is_email_trusted: _, card: _, code: _ } =
+            optional.sale();
         OrderView {
-            id: self.id,
-            reservation: self.reservation,
-            sku: OmittedIfDefault(self.sku.as_ref().or(product_sku).cloned()),
+            id,
+            reservation,
+            sku: OmittedIfDefault(sku.as_ref().or(product_sku).cloned()),
             product: product.clone(),
             more_lines: OmittedIfDefault(self.more_lines().collect()),
             buyer: buyer.clone(),
-            charges: OmittedIfDefault(self.optional.charges().map(<[_]>::to_vec)),
-            quantity: self.quantity,
+            charges: OmittedIfDefault(optional.charges().map(<[_]>::to_vec)),
+            quantity,
             returned_units: OmittedIfDefault(returned),
             price: self.price(),
-            metadata: OmittedIfDefault(self.optional.metadata()),
-            reference: self.optional.reference().cloned(),
-            payment: match &self.provider_payment {
+            metadata: OmittedIfDefault(optional.metadata()),
+            reference: optional.reference().cloned(),
+            payment: match provider_payment {
                 Some(payment) => Some(PaymentReference::from(&payment.intent)),
-                None => self.payment_reference.clone(),
+                None => payment_reference.clone(),
             },
-            tax: OmittedIfDefault(self.optional.sale().tax),
-            withdrawal_requested_at: OmittedIfDefault(self.optional.sale().withdrawal_requested_at),
-            status: self.status,
-            uncaptured_amount: OmittedIfDefault(self.amount - self.paid_amount()),
+            tax: OmittedIfDefault(tax),
+            withdrawal_requested_at: OmittedIfDefault(withdrawal_requested_at),
+            status,
+            uncaptured_amount: OmittedIfDefault(amount - self.paid_amount()),
             capture: self.capture_status(),
             dispute: OmittedIfDefault(dispute.cloned().map(Box::new)),
-            refunded_amount: self.refunded_amount,
+            refunded_amount,
             is_sale_cancelled: OmittedIfDefault(
-                self.optional.history().is_some_and(|it| it.is_cancellation_announced),
+                optional.history().is_some_and(|it| it.is_cancellation_announced),
             ),
-            created_at: self.created_at,
+            created_at,
         }
     }
 
     pub(crate) fn digest(&self, product_hash: u64, buyer_hash: u64) -> u64 {
-        let [a, b, c] = *self.currency.as_bytes();
-        let flags = (self.status as u32) << 1 | u32::from(self.restocked);
+        let &Order {
+            id,
+            reservation,
+            ref sku,
+            ref optional,
+            ref payment_reference,
+            created_at,
+            amount,
+            refunded_amount,
+            product: _,
+            buyer: _,
+            quantity,
+            returned_units,
+            currency,
+            status,
+            restocked,
+            ref provider_payment,
+        } = self;
+        let [a, b, c] = *currency.as_bytes();
+        let flags = (status as u32) << 1 | u32::from(restocked);
         let mixer = DigestMixer::new(DigestKind::Order)
-            .mix_id(self.id.0)
-            .mix_id(self.reservation.0)
-            .mix_u64(self.created_at.0)
-            .mix_u64(self.amount)
-            .mix_u64(self.refunded_amount)
+            .mix_id(id.0)
+            .mix_id(reservation.0)
+            .mix_u64(created_at.0)
+            .mix_u64(amount)
+            .mix_u64(refunded_amount)
             .mix_u32_pair(u32::from_le_bytes([a, b, c, 0]), flags)
-            .mix_u32_pair(self.returned_units, self.quantity)
+            .mix_u32_pair(returned_units, quantity)
             .mix_u64(product_hash)
             .mix_u64(buyer_hash);
-        let mixer = self.optional.mix_into(mixer).mix_text(self.payment_reference.as_deref());
-        let mixer = self.sku.as_deref().map_or(mixer, |sku| mixer.mix_text(Some(sku)));
+        let mixer = optional.mix_into(mixer).mix_text(payment_reference.as_deref());
+        let mixer = sku.as_deref().map_or(mixer, |sku| mixer.mix_text(Some(sku)));
         let mixer = self.changes_at_provider().map_or(mixer, |changes| mixer.mix_encoded(changes));
-        match &self.provider_payment {
+        match provider_payment {
             None => mixer.finish(),
             Some(payment) => mixer
                 .mix_text(Some(&payment.account))

@@ -151,16 +151,35 @@ impl Product {
     }
 
     pub(crate) fn view(&self, now: UnixMillis) -> ProductView {
+        let &Product {
+            ref id,
+            ref terms,
+            ref details,
+            revision,
+            stock,
+            created_at,
+            paused: _,
+            frozen: _,
+            archived: _,
+            archived_at: _,
+            group_number: _,
+            id_hash: _,
+            catalog_digest: _,
+            ref lane,
+            quota_room,
+            demand: _,
+            tracking: _,
+        } = self;
         ProductView {
-            id: self.id.clone(),
-            terms: self.terms.clone(),
-            details: self.details.clone(),
-            revision: self.revision,
-            lane: OmittedIfDefault(self.lane.as_deref().map(Lane::to_product_view_lane)),
+            id: id.clone(),
+            terms: terms.clone(),
+            details: details.clone(),
+            revision,
+            lane: OmittedIfDefault(lane.as_deref().map(Lane::to_product_view_lane)),
             status: self.status(now),
-            quota_room: OmittedIfDefault(self.quota_room),
-            stock: self.stock,
-            created_at: self.created_at,
+            quota_room: OmittedIfDefault(quota_room),
+            stock,
+            created_at,
         }
     }
 
@@ -171,25 +190,34 @@ impl Product {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        let Stock { total, available, held, sold, version } = self.stock;
-        let flags = u64::from(self.paused) | u64::from(self.frozen) << 1 | u64::from(self.archived) << 2;
-        let numbers = [
-            self.catalog_digest,
-            self.revision,
-            total,
-            available,
-            held,
-            sold,
-            version,
-            self.created_at.0,
-            flags,
-        ];
+        let &Product {
+            id: _,
+            terms: _,
+            details: _,
+            revision,
+            stock,
+            created_at,
+            paused,
+            frozen,
+            archived,
+            archived_at,
+            group_number: _,
+            id_hash: _,
+            catalog_digest,
+            ref lane,
+            quota_room: _,
+            demand,
+            tracking: _,
+        } = self;
+        let Stock { total, available, held, sold, version } = stock;
+        let flags = u64::from(paused) | u64::from(frozen) << 1 | u64::from(archived) << 2;
+        let numbers = [catalog_digest, revision, total, available, held, sold, version, created_at.0, flags];
         let mixer = numbers.into_iter().fold(DigestMixer::new(DigestKind::Product), DigestMixer::mix_u64);
-        let mixer = self.archived_at.map_or(mixer, |time| mixer.mix_u64(time.0));
-        let Demand { refused, sold_out } = self.demand;
+        let mixer = archived_at.map_or(mixer, |time| mixer.mix_u64(time.0));
+        let Demand { refused, sold_out } = demand;
         let mixer = if refused > 0 { mixer.mix_u64(refused) } else { mixer };
         let mixer = sold_out.map_or(mixer, |(time, sold)| mixer.mix_u64(time.0).mix_u64(sold));
-        self.lane.as_ref().map_or(mixer, |lane| lane.mix_into(mixer)).finish()
+        lane.as_ref().map_or(mixer, |lane| lane.mix_into(mixer)).finish()
     }
 }
 

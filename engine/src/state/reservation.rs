@@ -62,20 +62,34 @@ impl Reservation {
         status: ReservationStatus,
         payment: Option<PaymentView>,
     ) -> ReservationView {
+        let &Reservation {
+            id,
+            sequence_or_purge_time: _,
+            created_at,
+            amount: _,
+            ref optional,
+            product_slot: _,
+            buyer_slot: _,
+            quantity,
+            order_slot: _,
+            hold_ms: _,
+            currency: _,
+            status: _,
+        } = self;
         let pay_by = payment.as_ref().map_or(self.confirm_by(), |payment| payment.pay_by);
         ReservationView {
-            id: self.id,
+            id,
             product: product.clone(),
-            more_lines: OmittedIfDefault(self.optional.more_lines().to_vec()),
+            more_lines: OmittedIfDefault(optional.more_lines().to_vec()),
             buyer: buyer.clone(),
-            charges: OmittedIfDefault(self.optional.charges().map(<[_]>::to_vec)),
-            quantity: self.quantity,
-            tax: OmittedIfDefault(self.optional.sale().tax),
+            charges: OmittedIfDefault(optional.charges().map(<[_]>::to_vec)),
+            quantity,
+            tax: OmittedIfDefault(optional.sale().tax),
             price: self.price(),
-            metadata: OmittedIfDefault(self.optional.metadata()),
-            reference: self.optional.reference().cloned(),
+            metadata: OmittedIfDefault(optional.metadata()),
+            reference: optional.reference().cloned(),
             status,
-            created_at: self.created_at,
+            created_at,
             expires_at: self.expires_at(),
             order: order.filter(|_| status == ReservationStatus::Paid),
             pay_by: (status == ReservationStatus::Paying).then_some(pay_by),
@@ -127,17 +141,31 @@ impl Reservation {
     }
 
     pub(crate) fn digest(&self, product_hash: u64, buyer_hash: u64) -> u64 {
-        let [a, b, c] = *self.currency.as_bytes();
+        let &Reservation {
+            id,
+            sequence_or_purge_time,
+            created_at,
+            amount,
+            ref optional,
+            product_slot: _,
+            buyer_slot: _,
+            quantity,
+            order_slot: _,
+            hold_ms,
+            currency,
+            status,
+        } = self;
+        let [a, b, c] = *currency.as_bytes();
         let mixer = DigestMixer::new(DigestKind::Reservation)
-            .mix_id(self.id.0)
-            .mix_u64(self.sequence_or_purge_time)
-            .mix_u64(self.created_at.0)
-            .mix_u64(self.amount)
-            .mix_u32_pair(self.quantity, self.hold_ms)
-            .mix_u32_pair(u32::from_le_bytes([a, b, c, 0]), self.status as u32)
+            .mix_id(id.0)
+            .mix_u64(sequence_or_purge_time)
+            .mix_u64(created_at.0)
+            .mix_u64(amount)
+            .mix_u32_pair(quantity, hold_ms)
+            .mix_u32_pair(u32::from_le_bytes([a, b, c, 0]), status as u32)
             .mix_u64(product_hash)
             .mix_u64(buyer_hash);
-        self.optional.mix_into(mixer).finish()
+        optional.mix_into(mixer).finish()
     }
 }
 
