@@ -5,13 +5,14 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::num::NonZeroU16;
 
-use engine::{ShardId, limits};
+use api_model::{PriceJson, ProductJson};
+use engine::{ProductStatus, ShardId, limits};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::parsed_product::{self, ParsedProduct};
 use crate::plain_sheet::OptionalColumns;
-use crate::product::{self, FieldChange, Price, Product};
+use crate::product::{self, FieldChange};
 use crate::report::FieldError;
 use crate::{
     Catalog, ImportAction, ImportPlan, ImportReport, Message, ParseOptions, PlannedProduct, StockMeaning,
@@ -22,7 +23,7 @@ use crate::{
 #[derive(Clone, Copy, Debug)]
 pub struct ClusterState<'a> {
     /// All products, including archived ones.
-    pub products: &'a [Product],
+    pub products: &'a [ProductJson],
     /// The number of shards, which limits the number of products.
     pub shard_count: NonZeroU16,
     /// A function that returns the payment provider's limits for a supported currency. The field is `None` if
@@ -96,8 +97,8 @@ struct Planner<'a> {
     optional_columns: OptionalColumns,
     /// The first spelling of each group, by its name in lowercase.
     group_spellings: HashMap<String, String>,
-    products_by_id: HashMap<&'a str, &'a Product>,
-    products_by_sku: HashMap<Cow<'a, str>, Vec<&'a Product>>,
+    products_by_id: HashMap<&'a str, &'a ProductJson>,
+    products_by_sku: HashMap<Cow<'a, str>, Vec<&'a ProductJson>>,
     /// For each product group, whether any of its products is on sale.
     is_group_on_sale: HashMap<&'a str, bool>,
     /// The number of existing and planned products on each shard.
@@ -132,7 +133,7 @@ impl<'a> Planner<'a> {
                 planner.products_by_sku.entry(text::to_nfc(sku)).or_default().push(product);
             }
             *planner.is_group_on_sale.entry(product_id::group_of(&product.id)).or_default() |=
-                matches!(product.status.as_str(), "open" | "sold_out");
+                matches!(product.status.known(), Some(ProductStatus::Open | ProductStatus::SoldOut));
         }
         planner
     }
@@ -159,7 +160,7 @@ impl<'a> Planner<'a> {
 
     /// Finds the existing product that a row refers to. Tries the row's `id` column, then its SKU, and then
     /// the id that was generated for the row.
-    fn find_existing(&self, parsed: &ParsedProduct) -> Result<Option<&'a Product>, FieldError> {
+    fn find_existing(&self, parsed: &ParsedProduct) -> Result<Option<&'a ProductJson>, FieldError> {
         let by_id = self.products_by_id.get(parsed.id.as_str()).copied();
         let by_sku = parsed
             .sku
@@ -171,16 +172,19 @@ impl<'a> Planner<'a> {
             .iter()
             .partition(|product| group.is_none_or(|group| product_id::group_of(&product.id) == group));
         // Both products would sell the same units.
-        if let Some(Product { id, .. }) =
-            in_other_groups.into_iter().find(|it: &&Product| it.status != "archived")
+        if let Some(ProductJson { id, .. }) =
+            in_other_groups.into_iter().find(|it: &&ProductJson| it.status != ProductStatus::Archived)
         {
             return Err((
                 "sku",
                 format!("the product {id} of another group has this SKU; use another SKU, or archive that product if its sale is over").into(),
             ));
         }
-        let unarchived: Vec<_> =
-            by_sku.iter().copied().filter(|product: &&Product| product.status != "archived").collect();
+        let unarchived: Vec<_> = by_sku
+            .iter()
+            .copied()
+            .filter(|product: &&ProductJson| product.status != ProductStatus::Archived)
+            .collect();
         match unarchived[..] {
             _ if parsed.id_is_explicit && by_id.is_some_and(|product| product.sku == parsed.sku) => Ok(by_id),
             [product, ..] if parsed.id_is_explicit => Err((
@@ -197,7 +201,7 @@ impl<'a> Planner<'a> {
                 .into(),
             )),
             [] => match by_id {
-                Some(Product { id, sku: Some(sku), .. })
+                Some(ProductJson { id, sku: Some(sku), .. })
                     if parsed.sku.as_ref().is_some_and(|new_sku| new_sku != sku) =>
                 {
                     Err((
@@ -206,7 +210,7 @@ impl<'a> Planner<'a> {
                     ))
                 }
                 // The id derived from the SKU collides with the id of an unrelated product.
-                Some(Product { id, sku: None, name, .. })
+                Some(ProductJson { id, sku: None, name, .. })
                     if !parsed.id_is_explicit
                         && parsed.sku.is_some()
                         && parsed.api_fields.get("name").is_some_and(|new_name| new_name != name) =>
@@ -225,7 +229,7 @@ impl<'a> Planner<'a> {
     fn plan_row(
         &mut self,
         parsed: &mut ParsedProduct,
-        existing: Option<&Product>,
+        existing: Option<&ProductJson>,
     ) -> Result<ImportAction, FieldError> {
         let is_discount_optional = parsed.discount.is_some() && self.optional_columns.contains("sale_price");
         let undiscounted = is_discount_optional.then(|| ParsedProduct { discount: None, ..parsed.clone() });
@@ -294,7 +298,11 @@ impl<'a> Planner<'a> {
         Ok(ImportAction::Create { product })
     }
 
-    fn plan_update(&self, parsed: &mut ParsedProduct, product: &Product) -> Result<ImportAction, FieldError> {
+    fn plan_update(
+        &self,
+        parsed: &mut ParsedProduct,
+        product: &ProductJson,
+    ) -> Result<ImportAction, FieldError> {
         let old_product_json = json!(product);
         let mut body = self.build_body(parsed, Some(product))?;
         if body.get("lanes").is_some_and(|lanes| *lanes != product.lanes) {
@@ -302,8 +310,9 @@ impl<'a> Planner<'a> {
                 format!("cannot be changed after creation; use {} or leave it empty", product.lanes);
             return Err(("lanes", message.into()));
         }
-        let is_read_only = matches!(product.status.as_str(), "archived" | "frozen");
-        match (parsed.paused, product.status == "paused") {
+        let is_read_only =
+            matches!(product.status.known(), Some(ProductStatus::Archived | ProductStatus::Frozen));
+        match (parsed.paused, product.status == ProductStatus::Paused) {
             (Some(true), false) if !is_read_only => {
                 body["paused"] = true.into();
                 parsed.warnings.push("paused because the file marks it as unpublished".into());
@@ -354,7 +363,7 @@ impl<'a> Planner<'a> {
         Ok(ImportAction::Update { changes, revision: product.revision, patch, adjustment })
     }
 
-    fn warn_about_unused_options(&self, parsed: &mut ParsedProduct, body: &Value, product: &Product) {
+    fn warn_about_unused_options(&self, parsed: &mut ParsedProduct, body: &Value, product: &ProductJson) {
         let ParseOptions { default_opens_at, default_payment_mode, .. } = self.options;
         if body.get("opens_at").is_none()
             && default_opens_at
@@ -363,7 +372,7 @@ impl<'a> Planner<'a> {
             parsed.warnings.push(message::OPENING_UNUSED.after(""));
         }
         if body.get("payment").is_none()
-            && default_payment_mode.as_ref().is_some_and(|mode| *mode != product.payment)
+            && default_payment_mode.as_ref().is_some_and(|mode| *mode != *product.payment)
         {
             parsed.warnings.push(message::PAYMENT_UNUSED.after(""));
         }
@@ -373,7 +382,7 @@ impl<'a> Planner<'a> {
     fn build_body(
         &self,
         parsed: &mut ParsedProduct,
-        existing: Option<&Product>,
+        existing: Option<&ProductJson>,
     ) -> Result<Value, FieldError> {
         let mut body = parsed.api_fields.take();
         let current_opening = existing.map_or(self.options.default_opens_at, |product| {
@@ -398,9 +407,9 @@ impl<'a> Planner<'a> {
     fn resolve_price(
         &self,
         parsed: &mut ParsedProduct,
-        current: Option<&Price>,
+        current: Option<&PriceJson>,
         time: Timestamp,
-    ) -> Result<Option<Price>, FieldError> {
+    ) -> Result<Option<PriceJson>, FieldError> {
         let current_currency = current.map(|price| &price.currency);
         let applies = parsed.discount.as_ref().map(|discount| discount.applies_at(time)).transpose()?;
         let discount = parsed.discount.as_ref().filter(|_| applies == Some(true));
@@ -451,7 +460,7 @@ impl<'a> Planner<'a> {
             }
             _ => {}
         }
-        Ok(Some(Price { amount: discounted.map_or(regular, |amount| amount.min(regular)), currency }))
+        Ok(Some(PriceJson { amount: discounted.map_or(regular, |amount| amount.min(regular)), currency }))
     }
 
     /// Returns the body of the stock adjustment request, or `None` if the stock stays unchanged. Also appends
@@ -459,7 +468,7 @@ impl<'a> Planner<'a> {
     fn plan_stock_adjustment(
         &self,
         parsed: &mut ParsedProduct,
-        product: &Product,
+        product: &ProductJson,
         changes: &mut Vec<FieldChange>,
     ) -> Result<Option<Value>, FieldError> {
         let stock = &product.current_stock;

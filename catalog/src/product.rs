@@ -1,78 +1,15 @@
-//! Products as the API returns them, and the differences between two versions of a product.
+//! The differences between two versions of a product.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
+use api_model::PriceJson;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::money;
 
-#[derive(Debug, Deserialize, Serialize)]
-pub struct Product {
-    pub id: String,
-    pub sku: Option<String>,
-    pub name: String,
-    pub description: Option<String>,
-    pub image_url: Option<String>,
-    #[serde(default)]
-    pub metadata: BTreeMap<String, String>,
-    pub price: Price,
-    pub status: String,
-    pub payment: String,
-    pub max_per_buyer: u64,
-    pub max_per_buyer_in_group: Option<u64>,
-    pub hold_seconds: u64,
-    #[serde(default)]
-    pub buyer_can_edit: bool,
-    /// Whether payment is refused until a reservation's extra charges, such as shipping, are set.
-    #[serde(default)]
-    pub require_charges: bool,
-    #[serde(default)]
-    pub waitlist: bool,
-    pub article: Option<String>,
-    #[serde(default)]
-    pub requires_code: bool,
-    /// How long units are held for a buyer whose turn on the waitlist has come.
-    pub offer_seconds: Option<u64>,
-    /// The number of shards over which the stock is split. Each shard's share is a lane.
-    #[serde(default = "one_lane")]
-    pub lanes: u16,
-    pub opens_at: Option<String>,
-    pub closes_at: Option<String>,
-    pub current_stock: Stock,
-    pub revision: u64,
-}
-
-fn one_lane() -> u16 {
-    1
-}
-
-/// The price of one unit.
-#[derive(Debug, Deserialize, Serialize)]
-pub struct Price {
-    /// The amount in the smallest currency unit, such as cents.
-    pub amount: u64,
-    /// A lowercase currency code.
-    pub currency: String,
-}
-
-impl fmt::Display for Price {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&money::format_with_currency(self.amount, &self.currency))
-    }
-}
-
-/// A product's unit counts: `total = available + held + sold`. Held units are reserved but not yet sold.
-#[derive(Debug, Deserialize, Serialize)]
-pub struct Stock {
-    pub total: u64,
-    pub available: u64,
-    pub held: u64,
-    pub sold: u64,
-    /// The available units for which the product's quotas have room, if it has any.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub buyable: Option<u64>,
+pub fn format_price(price: &PriceJson) -> String {
+    money::format_with_currency(price.amount, &price.currency)
 }
 
 /// A field that differs between two versions of a product.
@@ -86,8 +23,8 @@ pub struct FieldChange {
 
 impl fmt::Display for FieldChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let format_value = |value: &Value| match Price::deserialize(value) {
-            Ok(price) => price.to_string(),
+        let format_value = |value: &Value| match PriceJson::deserialize(value) {
+            Ok(price) => format_price(&price),
             Err(_) if value.is_null() => "(none)".to_owned(),
             Err(_) => crate::text::abbreviate(&value.to_string()),
         };

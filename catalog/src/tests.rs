@@ -8,9 +8,9 @@ mod shop_columns;
 use std::io::{Cursor, Write};
 use std::num::NonZeroU16;
 
+use api_model::ProductJson;
 use serde_json::{Value, json};
 
-use crate::product::Product;
 use crate::{Catalog, ChargeLimits, ClusterState, Error, ParseOptions};
 
 const SHOPIFY_CSV: &str = include_str!("../../examples/shopify-products.csv");
@@ -28,7 +28,7 @@ fn euro_parse_options() -> ParseOptions {
 fn try_plan_import(
     file: impl AsRef<[u8]>,
     options: ParseOptions,
-    products: &[Product],
+    products: &[ProductJson],
 ) -> Result<Value, Error> {
     let charge_limits =
         |currency: &str| (currency != "kpw").then_some(ChargeLimits { min: 50, max: 99_999_999, step: 1 });

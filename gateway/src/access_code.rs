@@ -2,11 +2,11 @@
 
 use std::str::FromStr;
 
+use api_model::ApiEnum;
 use engine::ProductId;
 use engine::access_code::{CodeHash, CodeProblem, normalize};
 use ring::hmac;
 
-use crate::api_enum::ApiEnum;
 use crate::backend_api::SubmitError;
 use crate::context::HandlerContext;
 use crate::limits::Guesser;

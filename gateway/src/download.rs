@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api_model::schemas;
 use axum::body::Body;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
@@ -26,7 +27,6 @@ use crate::list_query::QueryParams;
 use crate::openapi::ApiOperation;
 use crate::openapi::parameters::optional_query_parameter;
 use crate::problem::{ErrorCode, Problem};
-use crate::schemas;
 
 /// Each export can use a CPU, and keeps its file until the client has read it.
 const CONCURRENT_EXPORTS_MAX: usize = 2;

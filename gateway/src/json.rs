@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::fmt;
 
+use api_model::format_rfc3339;
 use bytes::Bytes;
 use engine::{Metadata, UnixMillis};
 use serde::ser::{Serialize, Serializer};
@@ -32,7 +33,7 @@ pub(crate) struct Timestamp(pub(crate) UnixMillis);
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        crate::time::format_rfc3339(self.0).fmt(f)
+        format_rfc3339(self.0).fmt(f)
     }
 }
 

@@ -5,7 +5,6 @@
 //! [`backend_api::ShardClient`], and the replicated state machine (the `engine` crate) does the allocation.
 
 mod access_code;
-mod api_enum;
 mod api_request;
 mod app;
 mod assets;
@@ -43,7 +42,6 @@ mod reservation_attempt_counters;
 mod responses;
 mod routes;
 mod sale_page;
-mod schemas;
 mod self_wake_filter;
 mod server;
 mod stream_ticket;

@@ -3,10 +3,9 @@
 use std::borrow::Cow;
 use std::str::FromStr;
 
+use api_model::ApiEnum;
 use engine::{BuyerId, GroupId, MerchantReference};
-use serde::Serialize;
 
-use crate::api_enum::ApiEnum;
 use crate::problem::Problem;
 
 const PAGE_SIZE_DEFAULT: usize = 20;
@@ -88,32 +87,5 @@ impl<'a> QueryParams<'a> {
     pub(crate) fn parse_param<T: FromStr>(&self, name: &str, expected: &str) -> Result<Option<T>, Problem> {
         let Some(text) = self.get(name) else { return Ok(None) };
         text.parse().map(Some).map_err(|_| Problem::invalid_field(name, expected))
-    }
-}
-
-/// A page of a list.
-#[derive(Serialize)]
-pub(crate) struct ListPageJson<T> {
-    data: Vec<T>,
-    has_more: bool,
-    next_cursor: Option<String>,
-}
-
-impl<T> ListPageJson<T> {
-    /// Creates a page of an append-only list. It always has a cursor, so that the client can poll for new
-    /// items.
-    pub(crate) fn with_cursor(data: Vec<T>, has_more: bool, cursor: String) -> ListPageJson<T> {
-        ListPageJson { data, has_more, next_cursor: Some(cursor) }
-    }
-
-    /// Creates a page of `items`. If there are more, `next_cursor` is the cursor of the last item.
-    pub(crate) fn new<'a, I>(
-        items: &'a [I],
-        has_more: bool,
-        cursor_of: impl Fn(&I) -> String,
-        to_json: impl Fn(&'a I) -> T,
-    ) -> ListPageJson<T> {
-        let last = items.last().filter(|_| has_more);
-        ListPageJson { data: items.iter().map(to_json).collect(), has_more, next_cursor: last.map(cursor_of) }
     }
 }

@@ -7,6 +7,7 @@ use std::num::NonZeroU32;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use api_model::DrawJson;
 use bytes::Bytes;
 use engine::access::{AccessView, DrawView};
 use engine::sale::SaleView;
@@ -19,7 +20,7 @@ use crate::context::{HandlerContext, with_deadline};
 use crate::json::to_json_bytes;
 use crate::problem::Problem;
 use crate::responses::{expect_access, expect_sale};
-use crate::view::{DrawJson, QueueStatusJson};
+use crate::view::queue_status_json;
 
 /// The age at which a cached result is stale, so that the next request refreshes it.
 const FRESH_AGE_MAX: Duration = Duration::from_millis(250);
@@ -115,7 +116,7 @@ impl PublicGroupStatus {
         let (sale, has_codes) = sale.unwrap_or_else(|| (SaleView::unset(&view.group), false));
         let units = if view.queue.is_some() { context.unsold_units(&view.group) } else { 0 };
         let queue_status_json =
-            to_json_bytes(&QueueStatusJson::new(&view, units)).map_err(|_| Problem::internal())?;
+            to_json_bytes(&queue_status_json(&view, units)).map_err(|_| Problem::internal())?;
         let draw =
             view.draw.clone().map(|draw| to_json_bytes(&DrawJson::from(&draw)).map(|body| (draw, body)));
         let draw_view_and_json = draw.transpose().map_err(|_| Problem::internal())?;

@@ -1,5 +1,6 @@
 //! Converts the results of commands and queries to HTTP responses.
 
+use api_model::ProductJson;
 use axum::body::Body;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -12,7 +13,7 @@ use serde::Serialize;
 use crate::json::{collect_json, to_json_bytes};
 use crate::problem::Problem;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
-use crate::view::{ProductJson, ReservationJson};
+use crate::view::ReservationJson;
 
 const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 
@@ -72,7 +73,7 @@ pub(crate) fn product_response(
     product: &ProductView,
     signer: &StreamUrlSigner<'_>,
 ) -> Response {
-    let mut response = json_response(status, &ProductJson::new(product, signer));
+    let mut response = json_response(status, &ProductJson::new(product, signer.stock_url(product)));
     if let Ok(tag) = HeaderValue::from_str(&format!("\"{}\"", product.revision)) {
         response.headers_mut().insert(header::ETAG, tag);
     }

@@ -1,11 +1,8 @@
 //! Reads the wall clock, and converts times to and from the API's format, RFC 3339 in UTC.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use engine::UnixMillis;
-
-/// The latest time that RFC 3339 can represent: the end of the year 9999.
-const RFC3339_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
 
 /// Returns this node's wall-clock time, for example to generate ids or compute `Retry-After`. The opening and
 /// closing of sales and the expiry of reservations use the timestamps in the Raft log instead.
@@ -25,13 +22,10 @@ pub(crate) fn parse_rfc3339(text: &str) -> Option<UnixMillis> {
     u64::try_from(millis).ok().map(UnixMillis)
 }
 
-/// Formats a time with millisecond precision.
-pub(crate) fn format_rfc3339(time: UnixMillis) -> humantime::Rfc3339Timestamp {
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.min(RFC3339_MAX).0))
-}
-
 #[cfg(test)]
 mod tests {
+    use api_model::format_rfc3339;
+
     use super::*;
 
     #[test]
@@ -47,7 +41,7 @@ mod tests {
         for text in ["2025-11-23T01:00:00+01:00", "2025-11-22t18:30:00.000-05:30", "2025-11-23 00:00:00z"] {
             assert_eq!(parse_rfc3339(text), Some(UnixMillis(1_763_856_000_000)), "{text}");
         }
-        assert_eq!(parse_rfc3339("9999-12-31T23:59:59.999Z"), Some(RFC3339_MAX));
+        assert_eq!(parse_rfc3339("9999-12-31T23:59:59.999Z"), Some(UnixMillis(253_402_300_799_999)));
     }
 
     #[test]

@@ -10,12 +10,12 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_model::{AuditReport, PaymentAudit, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
 pub(super) use collect::run;
 use engine::snapshot::{
     CappedList, MismatchKind, OpenAlarms, PaymentMismatch, PaymentStats, ProductAudit as EngineProductAudit,
 };
 use engine::{ShardId, Stock};
-use gateway::backend_api::{AuditReport, PaymentAudit, PaymentCounts, ProductAudit, ReplicaHash, ShardAudit};
 use node::{AuditResult, ReplicaReport};
 
 /// The audit reports from those Raft voters of a shard that could be reached.

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use api_model::{
+    AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, CutShardSnapshot,
+    ReplacementStage, ReplacementStatus, ShardReplacementStatus,
+};
 use async_trait::async_trait;
 use bytes::Bytes;
 use engine::{ProductId, ShardId};
 use gateway::backend_api::{
-    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus,
-    ConsistentCut, CutShardSnapshot, NodeReplacement, ReplacementError, ReplacementStage, ReplacementStatus,
-    ShardReplacementStatus, ShardSnapshot, SnapshotExportError,
+    ClusterAdmin, ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError,
 };
 use node::restore::BackupReadError;
 use node::{
@@ -45,7 +47,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         let status = cluster_status::collect(&self.node, &self.http_addresses).await;
         ClusterStatus {
             scheduled_backups: self.has_scheduled_backups,
-            payment_provider: self.has_payment_provider,
+            payment_provider: Some(self.has_payment_provider),
             open_buyers_exposed: self.exposes_open_buyers,
             ..status
         }

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engine::{CommandResult, Query, ShardId, ShardResponse};
-use futures_util::future::join_all;
-use gateway::backend_api::{
+use api_model::{
     ClusterChange, ClusterChangeStatus, ClusterStatus, MemberRole, MemberStatus, MoveStage, NewNode,
     NodeRole, NodeStatus, ReplicaStatus, ShardMove, ShardStatus,
 };
+use engine::{CommandResult, Query, ShardId, ShardResponse};
+use futures_util::future::join_all;
 use node::shard::request::ShardOp;
 use node::{ChangeProgress, Node, ReplicaChangeStage, ReplicaReport, Role};
 use raft::members::Members;
@@ -70,7 +70,8 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             role: match role {
                 Role::Storage => NodeRole::Storage,
                 Role::Gateway => NodeRole::Gateway,
-            },
+            }
+            .into(),
             zone,
         }
     });
@@ -85,7 +86,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         name: config.cluster_name.clone(),
         answered_by: config.node,
         scheduled_backups: false,
-        payment_provider: false,
+        payment_provider: Some(false),
         open_buyers_exposed: false,
         paused: !paused_shards.is_empty(),
         paused_shards,
@@ -145,7 +146,7 @@ pub(super) fn change_status(change: node::ClusterChange, progress: ChangeProgres
     };
     let moves = progress.moves.into_iter().map(shard_move_status).collect();
     let status = ClusterChangeStatus::new(change, progress.is_done, moves, progress.wait_reason);
-    ClusterChangeStatus { started: progress.is_started, warnings: progress.warnings, ..status }
+    ClusterChangeStatus { started: Some(progress.is_started), warnings: Some(progress.warnings), ..status }
 }
 
 fn shard_move_status(shard_move: node::ShardMove) -> ShardMove {
@@ -164,7 +165,7 @@ fn shard_move_status(shard_move: node::ShardMove) -> ShardMove {
         shard: shard.0,
         from: Vec::from_iter(old_voters),
         to: Vec::from_iter(new_voters),
-        stage,
+        stage: stage.into(),
         behind,
         reason,
     }
@@ -184,7 +185,7 @@ fn shard_status(shard: ShardId, members: &Members, reports: &[ReplicaReport]) ->
         term: highest_term_report.map_or(0, |report| report.term),
         members: members
             .nodes()
-            .map(|node| MemberStatus { node, role: member_role(members, node) })
+            .map(|node| MemberStatus { node, role: member_role(members, node).into() })
             .collect(),
         replicas: reports
             .iter()

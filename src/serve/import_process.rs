@@ -9,9 +9,9 @@ use std::process::{self, ExitCode, ExitStatus, Stdio};
 use std::thread;
 use std::time::Duration;
 
+use api_model::ProductJson;
 use async_trait::async_trait;
 use bytes::Bytes;
-use catalog::product::Product;
 use gateway::backend_api::{ImportError, ImportOptions, ImportPlanner, ImportTarget, ProductPages};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -135,7 +135,7 @@ fn run_job() -> io::Result<ExitCode> {
     thread::Builder::new().spawn(move || run_watchdog(parent_id, memory_bytes_max))?;
     let mut file = vec![0; file_bytes];
     input.read_exact(&mut file)?;
-    let pages = serde_json::Deserializer::from_reader(input).into_iter::<Vec<Product>>();
+    let pages = serde_json::Deserializer::from_reader(input).into_iter::<Vec<ProductJson>>();
     let mut products = pages.flat_map(|page| page.expect("`catalog` reads the API's products"));
     let mut output = BufWriter::new(io::stdout().lock());
     let exit_code = match product_imports::plan(&file, options, target, &mut products) {

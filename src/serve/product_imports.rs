@@ -1,16 +1,15 @@
 //! Previews product imports for the web console, with the same code as `flashsale product import`.
 
-use catalog::product::Product;
+use api_model::ProductJson;
 use catalog::{
     Catalog, ClusterState, ImportAction, ImportPlan, Message, ParseOptions, PlannedProduct, SizeLimits,
+};
+use config::product_input::{
+    now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
 };
 use gateway::backend_api::{
     ImportColumn, ImportOptions, ImportPreview, ImportRefusal, ImportRow, ImportTarget, ImportWarning,
     InvalidImportRow,
-};
-
-use config::product_input::{
-    now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
 };
 
 /// Limits on an imported file. They are far below those of `flashsale product import`, because the preview
@@ -30,7 +29,7 @@ pub(super) fn plan(
     file_bytes: &[u8],
     options: ImportOptions,
     target: ImportTarget,
-    existing_products: &mut dyn Iterator<Item = Product>,
+    existing_products: &mut dyn Iterator<Item = ProductJson>,
 ) -> Result<ImportPreview, ImportRefusal> {
     let catalog = Catalog::parse(file_bytes, parse_options(options)?, now()).map_err(to_refusal)?;
     let products: Vec<_> = existing_products.take(EXISTING_PRODUCTS_MAX + 1).collect();

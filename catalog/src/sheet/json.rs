@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
+use api_model::PriceJson;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::{COLUMNS_MAX, SheetBuilder, is_padding};
-use crate::product::Price;
 use crate::row::{Cell, CellKind, Row, Sheet};
 use crate::{Error, SizeLimits, money};
 
@@ -79,7 +79,7 @@ fn add_row(
     {
         *amount = integer_amount.into();
     }
-    let price = object.get("price").and_then(|price| Price::deserialize(price).ok());
+    let price = object.get("price").and_then(|price| PriceJson::deserialize(price).ok());
     if let Some(price) = &price {
         object.insert("currency".to_owned(), price.currency.clone().into());
     }

@@ -4,7 +4,7 @@ use super::*;
 use crate::StockMeaning;
 
 /// A product with the SKU `a`, 2 units held and 3 sold.
-pub(super) fn existing_product(id: &str, status: &str) -> Product {
+pub(super) fn existing_product(id: &str, status: &str) -> ProductJson {
     let product = json!({
         "id": id, "sku": "a", "name": "A", "price": {"amount": 500, "currency": "jpy"}, "status": status,
         "payment": "provider", "max_per_buyer": 1, "hold_seconds": 600, "revision": 7, "metadata": {"k": "v"},
@@ -180,7 +180,7 @@ fn row_is_invalid_if_its_product_is_archived_mismatched_or_ambiguous() {
 #[test]
 fn sku_equal_to_a_product_id_updates_it_only_if_names_do_not_conflict() {
     let import = |file| {
-        let product = Product { sku: None, ..existing_product("mug", "open") };
+        let product = ProductJson { sku: None, ..existing_product("mug", "open") };
         try_plan_import(file, ParseOptions::default(), &[product]).expect("a plan")
     };
     assert_first_invalid_row(&import("sku,name\nmug,Other"), 2, "sku", "belongs to");

@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use api_model::{OrderJson, OrderLineJson};
 use catalog::money::format_major_units;
+use engine::ExtraChargeKind;
 use jiff::Timestamp;
-
-use crate::order::{OrderDetails, OrderLine};
 
 const METADATA_COLUMNS_MAX: usize = 100;
 /// Maximum number of distinct metadata keys that `MetadataKeyCounts` tracks at a time.
@@ -93,32 +93,32 @@ pub fn time(value: Option<&String>) -> Cell {
 }
 
 struct Row<'a> {
-    details: &'a OrderDetails,
+    order: &'a OrderJson,
     /// `None` if the server is too old to send lines.
-    line: Option<&'a OrderLine>,
+    line: Option<&'a OrderLineJson>,
     is_first: bool,
     product_names: &'a BTreeMap<String, String>,
 }
 
 impl Row<'_> {
     fn product_id(&self) -> &String {
-        self.line.map_or(&self.details.product_id, |line| &line.product_id)
+        self.line.map_or(&self.order.product_id, |line| &line.product_id)
     }
 
-    fn quantity(&self) -> u64 {
-        self.line.map_or(self.details.order.quantity, |line| line.quantity)
+    fn quantity(&self) -> u32 {
+        self.line.map_or(self.order.quantity, |line| line.quantity)
     }
 
-    fn returned_quantity(&self) -> Option<u64> {
-        self.line.map(|line| line.returned_quantity).or(self.details.returned_quantity)
+    fn returned_quantity(&self) -> Option<u32> {
+        self.line.map(|line| line.returned_quantity).or(self.order.returned_quantity)
     }
 
-    fn quantity_to_ship(&self) -> u64 {
-        self.details.order.quantity_to_ship(self.quantity(), self.returned_quantity().unwrap_or(0))
+    fn quantity_to_ship(&self) -> u32 {
+        self.order.quantity_to_ship(self.quantity(), self.returned_quantity().unwrap_or(0))
     }
 
     fn amount(&self, amount: Option<u64>) -> Cell {
-        number(amount.map(|amount| format_major_units(amount, &self.details.order.currency)))
+        number(amount.map(|amount| format_major_units(amount, &self.order.currency)))
     }
 
     /// Only an order's first row has its amounts, so that a column's sum counts them once.
@@ -127,54 +127,54 @@ impl Row<'_> {
     }
 
     /// A discount has no minus sign, because a CSV file would have to escape it as text.
-    fn charge_total(&self, kind: &str) -> Cell {
-        let charges = self.details.charges.iter().flatten().filter(|charge| charge.kind == kind);
+    fn charge_total(&self, kind: ExtraChargeKind) -> Cell {
+        let charges = self.order.charges.iter().flatten().filter(|charge| charge.kind == kind);
         self.order_amount(charges.map(|charge| charge.amount.unsigned_abs()).sum::<u64>())
     }
 
     fn tax(&self) -> Option<(f64, u64)> {
-        self.details.charges.iter().flatten().find_map(|charge| charge.rate.zip(charge.included_amount))
+        self.order.charges.iter().flatten().find_map(|charge| charge.rate.zip(charge.included_amount))
     }
 }
 
 type ReadCell = fn(&Row<'_>) -> Cell;
 
 const COLUMNS: [(&str, ReadCell); 32] = [
-    ("id", |row| text(Some(&row.details.order.id))),
-    ("number", |row| text(row.details.number.as_ref())),
-    ("created_at", |row| time(Some(&row.details.order.created_at))),
-    ("status", |row| text(Some(&row.details.order.status))),
+    ("id", |row| text(Some(&row.order.id))),
+    ("number", |row| text(row.order.number.as_ref())),
+    ("created_at", |row| time(Some(&row.order.created_at))),
+    ("status", |row| text(Some(&row.order.status))),
     ("product_id", |row| text(Some(row.product_id()))),
     ("product_name", |row| text(row.product_names.get(row.product_id()).or(Some(row.product_id())))),
-    ("sku", |row| text(row.line.map_or(&row.details.sku, |line| &line.sku).as_ref())),
+    ("sku", |row| text(row.line.map_or(&row.order.sku, |line| &line.sku).as_ref())),
     ("quantity", |row| number(Some(row.quantity()))),
     ("returned_quantity", |row| number(row.returned_quantity())),
     ("quantity_to_ship", |row| number(Some(row.quantity_to_ship()))),
     ("unit_amount", |row| row.amount(row.line.map(|line| line.unit_amount))),
     ("lines", |row| {
-        let lines = row.details.lines.iter().map(|line| format!("{} x {}", line.quantity, line.product_id));
+        let lines = row.order.lines.iter().map(|line| format!("{} x {}", line.quantity, line.product_id));
         Cell::Text(Vec::from_iter(lines).join(", "))
     }),
-    ("amount", |row| row.order_amount(row.details.order.amount)),
-    ("refunded_amount", |row| row.order_amount(row.details.order.refunded_amount)),
-    ("captured_amount", |row| row.order_amount(row.details.order.captured_amount)),
-    ("shipping_amount", |row| row.charge_total("shipping")),
-    ("tax_amount", |row| row.charge_total("tax")),
-    ("fee_amount", |row| row.charge_total("fee")),
-    ("discount_amount", |row| row.charge_total("discount")),
+    ("amount", |row| row.order_amount(row.order.amount)),
+    ("refunded_amount", |row| row.order_amount(row.order.refunded_amount)),
+    ("captured_amount", |row| row.order_amount(row.order.captured_amount)),
+    ("shipping_amount", |row| row.charge_total(ExtraChargeKind::Shipping)),
+    ("tax_amount", |row| row.charge_total(ExtraChargeKind::Tax)),
+    ("fee_amount", |row| row.charge_total(ExtraChargeKind::Fee)),
+    ("discount_amount", |row| row.charge_total(ExtraChargeKind::Discount)),
     ("tax_rate", |row| number(row.tax().map(|(rate, _)| rate))),
     ("included_tax_amount", |row| row.order_amount(row.tax().map_or(0, |(_, amount)| amount))),
-    ("currency", |row| Cell::Text(row.details.order.currency.to_ascii_uppercase())),
-    ("capture", |row| text(Some(&row.details.order.capture))),
-    ("buyer_id", |row| text(Some(&row.details.order.buyer_id))),
-    ("buyer_name", |row| text(row.details.buyer_name.as_ref())),
-    ("reference", |row| text(row.details.reference.as_ref())),
-    ("reservation_id", |row| text(Some(&row.details.order.reservation_id))),
-    ("payment_id", |row| text(row.details.order.payment_id.as_ref())),
-    ("dispute_status", |row| text(row.details.dispute.as_ref().map(|dispute| &dispute.status))),
-    ("withdrawal_requested_at", |row| time(row.details.order.withdrawal_requested_at.as_ref())),
-    ("sale_cancelled", |row| text(Some(row.details.order.sale_cancelled))),
-    ("metadata", |row| text(serde_json::to_string(&row.details.metadata).ok())),
+    ("currency", |row| Cell::Text(row.order.currency.to_ascii_uppercase())),
+    ("capture", |row| text(Some(&row.order.capture))),
+    ("buyer_id", |row| text(Some(&row.order.buyer_id))),
+    ("buyer_name", |row| text(row.order.buyer_name.as_ref())),
+    ("reference", |row| text(row.order.reference.as_ref())),
+    ("reservation_id", |row| text(Some(&row.order.reservation_id))),
+    ("payment_id", |row| text(row.order.payment_id.as_ref())),
+    ("dispute_status", |row| text(row.order.dispute.as_ref().map(|dispute| &dispute.status))),
+    ("withdrawal_requested_at", |row| time(row.order.withdrawal_requested_at.as_ref())),
+    ("sale_cancelled", |row| text(Some(row.order.sale_cancelled))),
+    ("metadata", |row| text(serde_json::to_string(&row.order.metadata).ok())),
 ];
 
 impl ColumnOptions {
@@ -220,16 +220,16 @@ impl Layout {
         self.headings.iter().any(|name| name == "product_name")
     }
 
-    pub fn rows(&self, details: &OrderDetails) -> Vec<Vec<Cell>> {
-        let line_count = if self.per_line { details.lines.len().max(1) } else { 1 };
+    pub fn rows(&self, order: &OrderJson) -> Vec<Vec<Cell>> {
+        let line_count = if self.per_line { order.lines.len().max(1) } else { 1 };
         let mut rows = Vec::new();
         for index in 0..line_count {
-            let line = details.lines.get(index);
+            let line = order.lines.get(index);
             let product_names = &self.product_names;
-            let row = Row { details, line, is_first: rows.is_empty(), product_names };
+            let row = Row { order, line, is_first: rows.is_empty(), product_names };
             let cell = |heading: &String| match COLUMNS.iter().find(|(name, _)| name == heading) {
                 Some((_, read)) => read(&row),
-                None => text(heading.strip_prefix(METADATA_PREFIX).and_then(|key| details.metadata.get(key))),
+                None => text(heading.strip_prefix(METADATA_PREFIX).and_then(|key| order.metadata.get(key))),
             };
             if !self.is_packing_list || row.quantity_to_ship() > 0 {
                 rows.push(self.headings.iter().map(cell).collect());
@@ -271,7 +271,7 @@ mod tests {
 
     use super::*;
 
-    fn cart(status: &str) -> OrderDetails {
+    fn cart(status: &str) -> OrderJson {
         let line = |id, returned| json!({ "product_id": id, "quantity": 2, "unit_amount": 250, "returned_quantity": returned });
         let order = json!({
             "id": "o", "reservation_id": "r", "buyer_id": "ann", "product_id": "a", "quantity": 2, "amount": 1_500,

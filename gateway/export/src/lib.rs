@@ -3,7 +3,6 @@
 
 mod columns;
 mod csv_writer;
-pub mod order;
 mod xlsx_writer;
 
 pub use catalog::time::{parse as parse_time, parse_zone};

@@ -3,16 +3,13 @@
 use std::io;
 use std::time::Instant;
 
+use api_model::{
+    AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, ReplacementStatus,
+};
 use async_trait::async_trait;
 use bytes::Bytes;
 use engine::ProductId;
 use futures_util::stream::BoxStream;
-use serde::Serialize;
-use utoipa::ToSchema;
-
-use super::audit::AuditReport;
-use super::cluster_change::{ClusterChange, ClusterChangeError, ClusterChangeStatus};
-use super::node_replacement::{NodeReplacement, ReplacementError, ReplacementStatus};
 
 /// The operations that the cluster provides to the administration routes and the readiness probe.
 #[async_trait]
@@ -104,139 +101,6 @@ pub trait ClusterAdmin: Send + Sync + 'static {
     fn check_ready(&self) -> Result<(), String>;
 }
 
-/// The status of the cluster as seen by the responding node.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ClusterStatus {
-    /// The name of the cluster.
-    pub name: String,
-    /// The ID of the responding node.
-    pub answered_by: u64,
-    /// Whether the responding node's configuration has a `[backup]` section.
-    pub scheduled_backups: bool,
-    /// Whether it has a `[payment]` section.
-    pub payment_provider: bool,
-    /// Whether anyone on another machine can act as any buyer, because `auth.buyers` is `open`.
-    pub open_buyers_exposed: bool,
-    /// Whether any shard that responded is paused after a restore.
-    pub paused: bool,
-    /// The IDs of those shards.
-    pub paused_shards: Vec<u16>,
-    /// The IDs of the old and the new node of a replacement that has started and not finished, if any.
-    pub unfinished_replacement: Option<Vec<u64>>,
-    /// The nodes of the cluster.
-    pub nodes: Vec<NodeStatus>,
-    /// The shards of the cluster.
-    pub shards: Vec<ShardStatus>,
-    /// The number of replicas per shard.
-    pub replicas: u16,
-    /// The cluster change in progress, such as adding a node, if any.
-    pub change: Option<ClusterChangeStatus>,
-}
-
-/// The status of a node.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct NodeStatus {
-    /// The ID of the node.
-    pub id: u64,
-    /// The address of the node's HTTP API.
-    pub http: String,
-    /// The address that other nodes connect to.
-    pub peer: String,
-    /// The peer address that the cluster has recorded for this node. Set only if it differs from the address
-    /// in the responding node's configuration.
-    pub recorded_peer: Option<String>,
-    /// Whether the responding node could reach this node.
-    pub reachable: bool,
-    /// The node's process ID, if known.
-    pub pid: Option<u32>,
-    /// Whether the node can hold replicas.
-    pub role: NodeRole,
-    /// The node's zone, if it has one.
-    pub zone: Option<String>,
-}
-
-/// The role of a node in the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum NodeRole {
-    /// A node that holds replicas and serves requests.
-    Storage,
-    /// A node that only serves requests.
-    Gateway,
-}
-
-/// The status of a shard.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ShardStatus {
-    /// The shard number.
-    pub id: u16,
-    /// The ID of the leader's node. Null if the leader or a quorum of replicas is unreachable, because the
-    /// leader cannot be confirmed then.
-    pub leader: Option<u64>,
-    /// The leader's Raft term.
-    pub term: u64,
-    /// The members of the shard's Raft group, according to its log.
-    pub members: Vec<MemberStatus>,
-    /// The reachable replicas.
-    pub replicas: Vec<ReplicaStatus>,
-}
-
-/// A member of a shard's Raft group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct MemberStatus {
-    /// The ID of the member's node.
-    pub node: u64,
-    /// The member's role in the group.
-    pub role: MemberRole,
-}
-
-/// The role of a member in a shard's Raft group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum MemberRole {
-    /// A voting member.
-    Voter,
-    /// A member that replicates the log but does not vote.
-    Learner,
-    /// A voter that the current membership change is adding.
-    Joining,
-    /// A voter that the current membership change is removing.
-    Leaving,
-}
-
-/// The status of a shard replica.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct ReplicaStatus {
-    /// The ID of the replica's node.
-    pub node: u64,
-    /// The index of the replica's last log entry.
-    pub last_log_index: u64,
-    /// The index of the last applied log entry.
-    pub applied_index: u64,
-    /// The number of entries by which this replica trails the most advanced one.
-    pub lag: u64,
-    /// The last log index included in the replica's snapshot.
-    pub snapshot_index: u64,
-}
-
-/// A set of shard snapshots for a backup, taken while no stock moved between the shards.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = Cut)]
-pub struct ConsistentCut {
-    /// The shards that hold a lane of a product that is split across shards.
-    pub shards: Vec<CutShardSnapshot>,
-}
-
-/// One shard's snapshot in a set that was taken together for a backup.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = CutShard)]
-pub struct CutShardSnapshot {
-    /// The shard number.
-    pub id: u16,
-    /// The name under which the shard's snapshot can be downloaded.
-    pub capture: String,
-}
-
 /// A shard's snapshot file, as a stream.
 pub struct ShardSnapshot {
     /// Last log index included in the snapshot.
@@ -257,4 +121,29 @@ pub enum SnapshotExportError {
     /// The archive file was replaced by a newer one, or is waiting to be rewritten.
     FileOutdated,
     Unavailable,
+}
+
+/// A request to replace the node with id `old_node` by the node with id `new_node`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeReplacement {
+    pub old_node: u64,
+    pub new_node: u64,
+    /// Peer address of the new node, as `host:port`.
+    pub peer_address: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReplacementError {
+    /// The replacement is not allowed. Contains a human-readable reason.
+    Refused(String),
+    /// This node cannot coordinate the replacement. The client should use another node.
+    WrongNode,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ClusterChangeError {
+    /// The change is not allowed, and nothing has changed. The text says why, and what the operator can do.
+    Refused(String),
+    /// The change may or may not have been recorded. Contains the reason.
+    Unavailable(String),
 }

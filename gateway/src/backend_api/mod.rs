@@ -2,13 +2,9 @@
 //! `flashsale-serve` crate implements the traits.
 
 mod access;
-mod audit;
 mod captcha_verifier;
 mod cluster_admin;
-mod cluster_change;
 mod event_sinks;
-mod node_replacement;
-mod payment_audit;
 mod payments;
 mod product_imports;
 mod reservation_and_order_lists;
@@ -16,24 +12,12 @@ mod shard_client;
 mod stats;
 
 pub use access::{AccessBackend, BeaconError};
-pub use audit::{AuditReport, ProductAudit, ReplicaHash, ShardAudit};
 pub use captcha_verifier::{CaptchaVerdictFuture, CaptchaVerifier};
 pub use cluster_admin::{
-    ClusterAdmin, ClusterStatus, ConsistentCut, CutShardSnapshot, MemberRole, MemberStatus, NodeRole,
-    NodeStatus, ReplicaStatus, ShardSnapshot, ShardStatus, SnapshotExportError,
-};
-pub use cluster_change::{
-    ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterChangeType, MoveStage, NewNode, ShardMove,
+    ClusterAdmin, ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError,
 };
 pub use engine::{CommandResult, SubmitError};
-pub use event_sinks::{ReplayError, ReplayFrom, SinkAdmin, SinkShardStatus, SinkStatus, SinkType};
-pub use node_replacement::{
-    NodeReplacement, ReplacementError, ReplacementStage, ReplacementStatus, ShardReplacementStatus,
-};
-pub use payment_audit::{
-    AlarmCounts, AlarmKind, CaptureStatusCounts, CurrencyTotals, OpenAlarm, OpenRefunds, PaymentAudit,
-    PaymentCounts,
-};
+pub use event_sinks::{ReplayError, ReplayFrom, SinkAdmin};
 pub use payments::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
 pub use product_imports::{
     ImportColumn, ImportError, ImportOptions, ImportPlanner, ImportPreview, ImportRefusal, ImportRow,

@@ -1,5 +1,6 @@
 //! The bodies of the routes for access codes.
 
+use api_model::schemas;
 use engine::GroupId;
 use engine::access_code::{CodeTerms, EXPECTED_CODE};
 use engine::limits::{CODES_PER_COMMAND, LISTED_PRODUCTS_PER_GROUP};
@@ -12,7 +13,7 @@ use super::quota::parse_group_products;
 use super::shared_fields::deserialize_some_integer;
 use crate::access_code::AccessCode;
 use crate::problem::Problem;
-use crate::{schemas, time};
+use crate::time;
 
 /// The terms of a set of codes. It needs `skips_queue` or `unlocks`.
 #[derive(Deserialize, ToSchema)]

@@ -1,5 +1,6 @@
 //! The bodies of the requests that join a waitlist or enter a draw.
 
+use api_model::schemas;
 use engine::{GroupId, ProductId, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -7,7 +8,6 @@ use utoipa::ToSchema;
 use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::deserialize_integer_or_null;
 use crate::problem::Problem;
-use crate::schemas;
 
 const QUANTITY_FIELD: FieldSpec = ("quantity", "an integer from 1 to 1000000, or null for the default of 1");
 

@@ -1,6 +1,7 @@
 //! The request bodies of the operator routes that set a product group's access mode, change its queue and
 //! admit buyers. The access mode decides how buyers get units: `open`, `queue` or `draw`.
 
+use api_model::{ApiEnum, DRAW_DELAY_SECONDS_MAX, schemas};
 use engine::access::{AccessMode, AccessModeKind, BeaconRound, DrawSettings, QueuePatch, QueueSettings};
 use engine::limits::{ACCESS_ENTRIES_MAX, ADMIT_BUYERS_MAX, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX};
 use engine::{BuyerId, DurationMillis, MessageToBuyers, UnixMillis};
@@ -9,11 +10,10 @@ use utoipa::ToSchema;
 
 use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::{deserialize_integer_or_null, deserialize_some, deserialize_some_integer};
-use crate::api_enum::ApiEnum;
 use crate::backend_api::AccessBackend;
 use crate::identity::{Authenticator, NamedBuyer};
 use crate::problem::Problem;
-use crate::{schemas, time};
+use crate::time;
 
 const ADMISSION_SECONDS_DEFAULT: u64 = 300;
 const DRAW_DELAY_SECONDS_DEFAULT: u64 = 300;
@@ -21,7 +21,6 @@ const DRAW_DELAY_SECONDS_DEFAULT: u64 = 300;
 /// minimum applies if the value comes from the public randomness beacon (drand). It leaves time to publish
 /// and save a hash of the draw's entries and stock before anyone knows the value.
 const PUBLIC_DRAW_DELAY_SECONDS_MIN: u64 = 60;
-pub(crate) const DRAW_DELAY_SECONDS_MAX: u64 = 7 * 86_400;
 
 const MAX_ACTIVE_FIELD: FieldSpec = ("max_active", "an integer from 1 to 2000000");
 const ADMIT_PER_MINUTE_FIELD: FieldSpec =

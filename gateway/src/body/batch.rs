@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
+use api_model::schemas;
 use engine::{BuyerId, ProductId};
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -20,7 +21,6 @@ use super::shared_fields::{METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deseri
 use crate::idempotency::IdempotencyKey;
 use crate::identity::parse_buyer_id_field;
 use crate::problem::Problem;
-use crate::schemas;
 
 const ATTEMPTS_MAX: usize = 1_000;
 /// Bytes by which an attempt may exceed the body size limit, for its ids, idempotency key and CAPTCHA token.

@@ -1,5 +1,6 @@
 //! The body of `POST /v1/groups/{group}/reservations`.
 
+use api_model::schemas;
 use engine::limits::{CART_LINES_MAX, QUANTITY_MAX};
 use engine::{GroupId, ProductId};
 use serde::Deserialize;
@@ -10,7 +11,6 @@ use super::quota::parse_group_products;
 use super::reservation::{ACCESS_CODE_FIELD, REFERENCE_FIELD, ReservationBody, ReservationFields};
 use super::shared_fields::{METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer};
 use crate::problem::Problem;
-use crate::schemas;
 
 /// Parameters for reserving several products of a group.
 #[derive(Deserialize, ToSchema)]

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use api_model::{ClusterChange, ClusterChangeType, NewNode, schemas};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::json_body::{FieldSpec, JsonBody, JsonObject};
 use super::node_replacement::is_host_and_port;
 use super::shared_fields::{deserialize_integer, deserialize_integer_or_null};
-use crate::backend_api::{ClusterChange, ClusterChangeType, NewNode};
 use crate::problem::Problem;
-use crate::schemas;
 
 /// Parameters for changing the nodes of the cluster or the placement of its replicas.
 #[derive(Deserialize, ToSchema)]

@@ -1,5 +1,6 @@
 //! The body of `PUT /v1/reservations/{id}/contact`.
 
+use api_model::schemas;
 use catalog::email::parse_address;
 use engine::sale::{AddressProblem, DELIVERY_KEY, PICKUP};
 use engine::{Metadata, MetadataPatch, Refusal};
@@ -11,7 +12,7 @@ use super::shared_fields::validate_metadata;
 use crate::json::Timestamp;
 use crate::problem::Problem;
 use crate::sale_page::{ContactDetails, ShopProfile};
-use crate::{schemas, time};
+use crate::time;
 
 const TEXT_FIELD_REQUIREMENT: &str = "up to 255 characters of text without control characters, or null";
 const FIELD_CHARACTERS_MAX: usize = 255;

@@ -27,7 +27,7 @@ mod stock_adjustment;
 
 pub(crate) use access_codes::{CodeCheckBody, CodeListBody, CodeSetBody};
 pub(crate) use access_entry::{DrawEntryBody, WaitlistBody};
-pub(crate) use access_mode::{AccessModeBody, AdmissionBody, DRAW_DELAY_SECONDS_MAX, QueuePatchBody};
+pub(crate) use access_mode::{AccessModeBody, AdmissionBody, QueuePatchBody};
 pub(crate) use batch::{BatchAttempt, BatchAttempts, BatchBody, BatchItem};
 pub(crate) use cart::CartBody;
 pub(crate) use cluster_change::ClusterChangeBody;

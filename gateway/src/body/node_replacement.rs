@@ -1,12 +1,12 @@
 //! The body of `PUT /v1/cluster/nodes/{id}/replacement`.
 
+use api_model::schemas;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
 use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::deserialize_integer;
 use crate::problem::Problem;
-use crate::schemas;
 
 /// Parameters for replacing a node.
 #[derive(Deserialize, ToSchema)]

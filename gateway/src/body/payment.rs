@@ -1,5 +1,6 @@
 //! The request bodies for confirming a payment, refunding an order and returning units of an order.
 
+use api_model::schemas;
 use engine::{Currency, Money, PaymentReference, ProductId, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -9,7 +10,6 @@ use super::shared_fields::{
     EXPECTED_CURRENCY, QUANTITY_FIELD, deserialize_integer, deserialize_integer_or_null,
 };
 use crate::problem::Problem;
-use crate::schemas;
 
 /// Parameters for confirming a payment that the shop collected itself.
 #[derive(Deserialize, ToSchema)]

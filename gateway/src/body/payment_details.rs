@@ -1,5 +1,6 @@
 //! The payment fields of `POST …/purchases` and `POST …/payment`.
 
+use api_model::schemas;
 use axum::http::Uri;
 use engine::saga::PaymentOptions;
 use engine::{AccountName, EmailAddress, PaymentMethod, ReturnUrl};
@@ -9,7 +10,6 @@ use utoipa::ToSchema;
 use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::deserialize_integer_or_null;
 use crate::problem::Problem;
-use crate::schemas;
 
 pub(super) const PAYMENT_METHOD_FIELD: FieldSpec = (
     "payment_method",

@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use api_model::{ApiEnum, schemas};
 use engine::command::GroupChange;
 use engine::{
     Currency, DurationMillis, ImageUrl, LongText, Metadata, Money, OmittedIfDefault, PaymentMode,
@@ -17,9 +18,8 @@ use super::shared_fields::{
     EXPECTED_CURRENCY, EXPECTED_SINGLE_LINE, METADATA_FIELD, MetadataInput, deserialize_integer,
     deserialize_integer_or_null, deserialize_some, deserialize_some_integer, validate_metadata,
 };
-use crate::api_enum::ApiEnum;
 use crate::problem::Problem;
-use crate::{schemas, time};
+use crate::time;
 
 const HOLD_SECONDS_DEFAULT: u64 = 600;
 const OPENS_AT: FieldSpec = (

@@ -1,6 +1,7 @@
 //! The body of `PATCH /v1/products/{id}`: a JSON merge patch. The patched product is validated like a `PUT`
 //! body.
 
+use api_model::ProductJson;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 use utoipa::openapi::{Object, RefOr, Schema};
@@ -9,7 +10,6 @@ use utoipa::{PartialSchema, ToSchema};
 use super::json_body::{FieldSpec, JsonBody, parse};
 use super::product::{PriceInput, ProductBody, ValidatedProduct, read_only_error};
 use crate::problem::Problem;
-use crate::view::ProductJson;
 
 #[derive(Deserialize)]
 #[serde(transparent)]
@@ -21,7 +21,7 @@ impl JsonBody for ProductPatch {
 
 impl ProductPatch {
     /// Returns the product that results from applying this patch to `stored_product`.
-    pub(crate) fn apply(&self, stored_product: &ProductJson<'_>) -> Result<ValidatedProduct, Problem> {
+    pub(crate) fn apply(&self, stored_product: &ProductJson) -> Result<ValidatedProduct, Problem> {
         let mut product = serde_json::to_value(stored_product).map_err(|_| Problem::internal())?;
         for (name, value) in &self.0 {
             if let Some(problem) = read_only_error(name) {

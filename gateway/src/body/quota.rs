@@ -1,5 +1,6 @@
 //! The body of `PUT /v1/groups/{group}/quotas/{name}`.
 
+use api_model::schemas;
 use engine::limits::{LISTED_PRODUCTS_PER_GROUP, STOCK_MAX};
 use engine::quota::QuotaTerms;
 use engine::{GroupId, ProductId};
@@ -10,7 +11,6 @@ use utoipa::ToSchema;
 use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::deserialize_integer;
 use crate::problem::Problem;
-use crate::schemas;
 
 /// Parameters for creating or replacing a quota.
 #[derive(Deserialize, ToSchema)]

@@ -1,5 +1,6 @@
 //! The bodies of requests that replay events or erase a buyer's personal data.
 
+use api_model::schemas;
 use engine::{BuyerId, UnixMillis};
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -7,7 +8,7 @@ use utoipa::ToSchema;
 use super::json_body::{FieldSpec, JsonBody};
 use crate::backend_api::ReplayFrom;
 use crate::problem::Problem;
-use crate::{schemas, time};
+use crate::time;
 
 /// How far a client's clock may be ahead of the node's.
 const CLOCK_SKEW_MS: u64 = 60_000;

@@ -1,5 +1,6 @@
 //! The request bodies of `POST /v1/products/{id}/reservations` and `POST /v1/products/{id}/purchases`.
 
+use api_model::schemas;
 use engine::cart::ReserveExtras;
 use engine::{MerchantReference, Metadata, limits};
 use serde::Deserialize;
@@ -13,7 +14,6 @@ use super::shared_fields::{
 };
 use crate::access_code::AccessCode;
 use crate::problem::Problem;
-use crate::schemas;
 
 pub(super) const REFERENCE_FIELD: FieldSpec =
     ("reference", "1 to 255 characters of text without control characters, or null");

@@ -1,5 +1,6 @@
 //! The bodies of `PATCH /v1/reservations/{id}` and `PATCH /v1/orders/{id}`.
 
+use api_model::{ApiEnum, schemas};
 use engine::{EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -9,9 +10,8 @@ use super::shared_fields::{
     METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer, deserialize_integer_or_null,
     deserialize_some, validate_metadata,
 };
-use crate::api_enum::ApiEnum;
 use crate::problem::{ErrorCode, Problem};
-use crate::{schemas, time};
+use crate::time;
 
 /// The fields of a reservation to change. `metadata` is merged by key, and `charges` replaces the whole list.
 #[derive(Deserialize, ToSchema)]

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 
+use api_model::schemas;
 use engine::limits::UNIT_PRICE_MAX;
 use engine::sale::{Pickup, Rates, SaleSettings, TAX_RATE_MAX};
 use engine::{Country, Currency, Language};
@@ -16,7 +17,6 @@ use super::json_body::{FieldSpec, JsonBody, JsonObject};
 use super::product::is_image_url;
 use super::shared_fields::{deserialize_integer, deserialize_some, deserialize_some_integer};
 use crate::problem::Problem;
-use crate::schemas;
 
 const EU_COUNTRIES: &str = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IT LT LU LV MT NL PL PT RO SE SI SK";
 const EXPECTED_AMOUNT: &str = "an integer from 0 to 5000000000 in the smallest currency unit, or null";

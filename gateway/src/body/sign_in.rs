@@ -1,5 +1,6 @@
 //! The bodies with which operators and buyers sign in.
 
+use api_model::schemas;
 use engine::{GroupId, SignInId, SignInSecret};
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -7,7 +8,6 @@ use utoipa::ToSchema;
 use super::json_body::{FieldSpec, JsonBody};
 use crate::identity::BuyerAddress;
 use crate::problem::Problem;
-use crate::schemas;
 
 /// Parameters for signing in.
 #[derive(Deserialize, ToSchema)]

@@ -1,5 +1,6 @@
 //! The body of `POST …/stock-adjustments`.
 
+use api_model::schemas;
 use engine::command::StockChange;
 use engine::{AdjustmentReason, limits};
 use serde::Deserialize;
@@ -8,7 +9,6 @@ use utoipa::ToSchema;
 use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::{EXPECTED_SINGLE_LINE, deserialize_integer_or_null};
 use crate::problem::Problem;
-use crate::schemas;
 
 /// A stock change. Provide exactly one of `delta`, `total` and `on_hand`.
 #[derive(Deserialize, ToSchema)]

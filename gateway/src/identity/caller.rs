@@ -2,13 +2,14 @@
 
 use std::borrow::Cow;
 
+use api_model::Role;
 use axum::http::HeaderMap;
 use engine::BuyerId;
 
 use super::email_address::{BuyerAddress, NamedBuyer};
 use super::jwt::{JwtError, JwtVerifier};
 use super::sign_in_token::{EmailSignInConfig, SignInTokens};
-use super::token::{ApiTokens, Role, bearer_token};
+use super::token::{ApiTokens, bearer_token};
 use crate::backend_api::SubmitError;
 use crate::header::{Headers, Known};
 use crate::problem::{ErrorCode, Problem};

@@ -1,14 +1,8 @@
 //! Authentication and authorization: API tokens, roles and buyer identity.
 
 mod caller;
+pub use api_model::Role;
 pub use caller::BuyerAuth;
-mod credential;
-mod email_address;
-pub mod jwt;
-mod session;
-mod sign_in_token;
-mod token;
-
 pub(crate) use caller::{
     ApiTokenCaller, Authenticator, ReadPermission, parse_buyer_id_field, unverified_bearer_token,
 };
@@ -17,4 +11,10 @@ pub(crate) use email_address::{BuyerAddress, NamedBuyer};
 pub(crate) use session::{Session, SetCookie, is_same_origin_script};
 pub use sign_in_token::{EmailSignInConfig, SignInTokens};
 pub(crate) use token::ApiToken;
-pub use token::{ApiTokens, Role, TokenError};
+pub use token::{ApiTokens, TokenError};
+mod credential;
+mod email_address;
+pub mod jwt;
+mod session;
+mod sign_in_token;
+mod token;

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
+use api_model::Role;
 use axum::http::HeaderMap;
 use engine::operator::{CredentialHash, Revocation};
 use engine::{ActivityText, UnixMillis};
@@ -14,49 +15,6 @@ use super::session::{Session, SessionSigner, SetCookie};
 use crate::header::{Headers, Known};
 
 const TOKEN_BYTES_MAX: usize = 256;
-
-/// Permission level of an API token. Each role includes those before it, except that `Service` lacks `Support`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Role {
-    /// Read access, including metrics.
-    Viewer,
-    /// Corrects and refunds orders.
-    Support,
-    /// Acts on behalf of buyers and confirms external payments.
-    Service,
-    /// Full access.
-    Admin,
-}
-
-impl Role {
-    pub(crate) const ALL: [Role; 4] = [Role::Viewer, Role::Support, Role::Service, Role::Admin];
-
-    pub(crate) fn includes(self, other: Role) -> bool {
-        self >= other && (self, other) != (Role::Service, Role::Support)
-    }
-
-    /// Returns the role's name in the configuration.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Role::Viewer => "viewer",
-            Role::Support => "support",
-            Role::Service => "service",
-            Role::Admin => "admin",
-        }
-    }
-
-    /// Returns the caller name under which this role's idempotency keys are stored. A buyer's keys are stored
-    /// under the buyer's id instead. The two cannot collide, because this name contains a space and a buyer
-    /// id never does.
-    pub(crate) fn idempotency_namespace(self) -> &'static str {
-        match self {
-            Role::Viewer => "role viewer",
-            Role::Support => "role support",
-            Role::Service => "role service",
-            Role::Admin => "role admin",
-        }
-    }
-}
 
 /// A configured token, without its secret.
 pub(crate) struct ApiToken {

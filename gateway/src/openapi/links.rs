@@ -1,13 +1,13 @@
 //! OpenAPI links. They say which operations a client can call with the ids in a returned object.
 
+use api_model::{
+    AccessModeJson, AdjustmentJson, AuditReport, ClusterChangeStatus, ClusterStatus, ConsistentCut,
+    DrawEntryJson, ListedEntryJson, OrderJson, ProductGroupChangeJson, ProductJson, QueuePlaceJson,
+    RefundJson, ReplacementStatus, ReturnJson, StockJson, WaitlistEntryJson,
+};
 use utoipa::ToSchema;
 
-use crate::backend_api::{AuditReport, ClusterChangeStatus, ClusterStatus, ConsistentCut, ReplacementStatus};
-use crate::view::{
-    AccessModeJson, AdjustmentJson, BatchResultsJson, DrawEntryJson, EventJson, OrderJson,
-    ProductGroupChangeJson, ProductJson, QueuePlaceJson, RefundJson, ReservationJson, ReturnJson, StockJson,
-    WaitlistEntryJson,
-};
+use crate::view::{BatchResultsJson, EventJson, ReservationJson};
 
 /// An operation id and the operation's parameters. Each parameter is a pair: its name, and the response field
 /// that supplies its value.
@@ -22,7 +22,7 @@ const PRODUCT_PARAMS: &[(&str, &str)] = &[("id", "id")];
 const PRODUCT_GROUP_PARAMS: &[(&str, &str)] = &[("group", "group")];
 const RESERVATION_PARAMS: &[(&str, &str)] = &[("id", "id"), ("Buyer-Id", "buyer_id")];
 
-impl ResponseObject for ProductJson<'_> {
+impl ResponseObject for ProductJson {
     const LINKS: &'static [LinkTarget] = &[
         ("get_product", PRODUCT_PARAMS),
         ("update_product", PRODUCT_PARAMS),
@@ -53,7 +53,7 @@ impl ResponseObject for ReservationJson<'_> {
     ];
 }
 
-impl ResponseObject for OrderJson<'_> {
+impl ResponseObject for OrderJson {
     const LINKS: &'static [LinkTarget] = &[
         ("list_refunds", &[("id", "id")]),
         ("refund_order", &[("id", "id")]),
@@ -63,16 +63,16 @@ impl ResponseObject for OrderJson<'_> {
     ];
 }
 
-impl ResponseObject for RefundJson<'_> {
+impl ResponseObject for RefundJson {
     const LINKS: &'static [LinkTarget] =
         &[("get_refund", &[("id", "id")]), ("get_order", &[("id", "order_id")])];
 }
 
-impl ResponseObject for ReturnJson<'_> {
+impl ResponseObject for ReturnJson {
     const LINKS: &'static [LinkTarget] = &[("get_order", &[("id", "order_id")])];
 }
 
-impl ResponseObject for AccessModeJson<'_> {
+impl ResponseObject for AccessModeJson {
     const LINKS: &'static [LinkTarget] = &[
         ("get_access", PRODUCT_GROUP_PARAMS),
         ("update_queue", PRODUCT_GROUP_PARAMS),
@@ -83,15 +83,16 @@ impl ResponseObject for AccessModeJson<'_> {
 }
 
 impl ResponseObject for BatchResultsJson {}
-impl ResponseObject for QueuePlaceJson<'_> {}
-impl ResponseObject for WaitlistEntryJson<'_> {}
-impl ResponseObject for DrawEntryJson<'_> {}
-impl ResponseObject for ProductGroupChangeJson<'_> {}
+impl ResponseObject for QueuePlaceJson {}
+impl ResponseObject for WaitlistEntryJson {}
+impl ResponseObject for DrawEntryJson {}
+impl ResponseObject for ProductGroupChangeJson {}
 impl ResponseObject for StockJson {}
-impl ResponseObject for AdjustmentJson<'_> {}
+impl ResponseObject for AdjustmentJson {}
 impl ResponseObject for EventJson<'_> {}
 impl ResponseObject for AuditReport {}
 impl ResponseObject for ClusterChangeStatus {}
 impl ResponseObject for ClusterStatus {}
 impl ResponseObject for ConsistentCut {}
 impl ResponseObject for ReplacementStatus {}
+impl ResponseObject for ListedEntryJson {}

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_model::schemas;
 use axum::routing::MethodRouter;
 use utoipa::ToSchema;
 use utoipa::openapi::path::{OperationBuilder, Parameter, Paths};
@@ -18,7 +19,6 @@ use super::responses::{self, JSON_MEDIA_TYPE};
 use crate::body::JsonBody;
 use crate::identity::BuyerAuth;
 use crate::problem::ErrorCode;
-use crate::schemas;
 
 pub(crate) const EVENT_STREAM_MEDIA_TYPE: &str = "text/event-stream";
 /// The `Idempotent-Replayed` response header and its description.

@@ -1,12 +1,12 @@
 //! Builds the path, query and header parameters of the OpenAPI document.
 
+use api_model::{ApiEnum, schemas};
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{ObjectBuilder, Type};
 use utoipa::openapi::{Object, Required};
 
 use super::examples;
-use crate::api_enum::ApiEnum;
-use crate::schemas;
+use crate::problem::ErrorCode;
 
 fn optional_parameter(location: ParameterIn, name: &str, schema: Object, description: &str) -> Parameter {
     let parameter = ParameterBuilder::new().name(name).schema(Some(schema)).description(Some(description));
@@ -118,7 +118,7 @@ fn path_parameter(collection: &str, segment: &str) -> Option<Parameter> {
         "assets" => (Object::with_type(Type::String), "The name of the file, such as `console.js`."),
         "nodes" => (schemas::integer(1, u64::from(u32::MAX)), "The ID of the node."),
         "shards" => (schemas::integer(0, u64::from(u16::MAX)), "The shard number."),
-        _ => (schemas::problem_code(), "The error code."),
+        _ => (ErrorCode::schema(), "The error code."),
     };
     Some(make_required(optional_parameter(ParameterIn::Path, name, schema, description)))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use api_model::schemas;
 use serde_json::{Value, json};
 use utoipa::openapi::header::{Header, HeaderBuilder};
 use utoipa::openapi::link::LinkBuilder;
@@ -10,7 +11,6 @@ use utoipa::openapi::{Content, Object, Ref, RefOr, Response, ResponseBuilder};
 
 use super::links::LinkTarget;
 use crate::problem::ErrorCode;
-use crate::schemas;
 
 pub(super) const JSON_MEDIA_TYPE: &str = "application/json";
 
@@ -38,7 +38,7 @@ pub(super) fn problem_schema() -> Object {
         ("title", Object::with_type(Type::String)),
         ("status", schemas::integer(400, 599)),
         ("detail", string_schema("A human-readable explanation of the error and how to resolve it.")),
-        ("code", schemas::problem_code()),
+        ("code", ErrorCode::schema()),
     ];
     let optional = [
         ("policy", string_schema("The name of the limit that rejected the request.")),

@@ -1,11 +1,11 @@
 //! Error responses for the refusals of queues, waitlists and draws.
 
+use api_model::ApiEnum;
 use engine::access::{AccessConflict, AccessField, AccessModeKind, DrawPhase};
 use engine::limits::{ACCESS_ENTRIES_MAX, ADMIT_BUYERS_MAX};
 
 use super::code::ErrorCode;
 use super::response::{Problem, ProblemExtension};
-use crate::api_enum::ApiEnum;
 
 pub(super) fn not_admitted_problem(mode: AccessModeKind) -> Problem {
     let detail = match mode {

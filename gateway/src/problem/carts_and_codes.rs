@@ -1,10 +1,10 @@
 //! Converts the refusals that concern quotas, carts and access codes to HTTP error responses.
 
+use api_model::ApiEnum;
 use engine::GroupFeature;
 use engine::access_code::CodeProblem;
 
 use super::{ErrorCode, Problem, ProblemExtension};
-use crate::api_enum::ApiEnum;
 
 pub(super) fn code_problem(problem: CodeProblem) -> Problem {
     let detail = match problem {

@@ -1,6 +1,8 @@
 //! The API's error codes.
 
+use api_model::schemas;
 use axum::http::StatusCode;
+use utoipa::openapi::Object;
 
 /// A stable, machine-readable error code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -197,6 +199,10 @@ impl ErrorCode {
             | ErrorCode::CaptureFailed
             | ErrorCode::PaymentRequestFailed => StatusCode::PAYMENT_REQUIRED,
         }
+    }
+
+    pub(crate) fn schema() -> Object {
+        schemas::string().enum_values(Some(ErrorCode::ALL.iter().map(|code| code.as_str()))).build()
     }
 }
 

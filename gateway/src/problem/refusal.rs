@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use api_model::ApiEnum;
 use engine::sale::AddressProblem;
 use engine::sign_in::SignInConflict;
 use engine::view::{OrderStatus, ReservationStatus};
@@ -11,11 +12,9 @@ use engine::{
     ShardResponse, UnixMillis, limits,
 };
 
-use super::access;
-use super::carts_and_codes;
 use super::code::ErrorCode;
 use super::response::{Problem, ProblemExtension};
-use crate::api_enum::ApiEnum;
+use super::{access, carts_and_codes};
 use crate::backend_api::{ListQueryUnavailable, SubmitError};
 use crate::json::Timestamp;
 use crate::price_limits::describe_amounts;

@@ -1,5 +1,6 @@
 //! Routes that manage and check a group's access codes. Codes travel only in bodies, which proxies do not log.
 
+use api_model::{CodeChangeJson, CodeJson, CodeSetJson, CodeSetListJson};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -18,7 +19,6 @@ use crate::openapi::{AuthRequirement, ResponseObject, delete, get, post, put};
 use crate::path_id::{PathId, PathIds};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{json_response, with_replayed_header};
-use crate::view::{CodeChangeJson, CodeJson, CodeSetJson, CodeSetListJson};
 
 const SET_PATH: &str = "/v1/groups/{group}/code-sets/{name}";
 
@@ -26,21 +26,21 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
     let admin = || AuthRequirement::Role(Role::Admin);
     get("/v1/groups/{group}/code-sets", "list_code_sets", "List a group's sets of access codes")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<CodeSetListJson<'_>>(200, "Returns all sets, by name.")
+        .json_response::<CodeSetListJson>(200, "Returns all sets, by name.")
         .register(table, RouteCategory::Operator, list_sets);
     put(SET_PATH, "put_code_set", "Create a set of access codes, or replace its terms")
         .accepts_idempotency_key()
         .requires_auth(admin())
         .description("New terms apply to all codes of the set, which keep their uses.")
         .request_body::<CodeSetBody>()
-        .json_response::<CodeSetJson<'_>>(200, "Returns the set.")
+        .json_response::<CodeSetJson>(200, "Returns the set.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, put_set);
     delete(SET_PATH, "delete_code_set", "Delete a set and its access codes")
         .accepts_idempotency_key()
         .requires_auth(admin())
         .description("Holds and orders that were made with the codes stay.")
-        .json_response::<CodeSetJson<'_>>(200, "Returns the deleted set.")
+        .json_response::<CodeSetJson>(200, "Returns the deleted set.")
         .register(table, RouteCategory::Operator, delete_set);
     post("/v1/groups/{group}/code-sets/{name}/codes", "add_codes", "Add access codes to a set")
         .accepts_idempotency_key()
@@ -63,15 +63,15 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
              products. A wrong code counts against `limits.wrong_codes`.",
         )
         .request_body::<CodeCheckBody>()
-        .json_response::<CodeJson<'_>>(200, "Returns what the code allows, even if it cannot be used now.")
+        .json_response::<CodeJson>(200, "Returns what the code allows, even if it cannot be used now.")
         .error_codes(&[ErrorCode::Unauthenticated, ErrorCode::AccessCodeRefused, ErrorCode::Unavailable])
         .register(table, RouteCategory::SharedRead, check_code);
 }
 
-impl ResponseObject for CodeSetJson<'_> {}
-impl ResponseObject for CodeSetListJson<'_> {}
+impl ResponseObject for CodeSetJson {}
+impl ResponseObject for CodeSetListJson {}
 impl ResponseObject for CodeChangeJson {}
-impl ResponseObject for CodeJson<'_> {}
+impl ResponseObject for CodeJson {}
 
 async fn list_sets(
     State(context): State<HandlerContext>,

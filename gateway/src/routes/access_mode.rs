@@ -1,6 +1,7 @@
 //! The operator routes that set a product group's access mode and manage its queue. The access mode decides
 //! how buyers get units: `open`, `queue` or `draw`.
 
+use api_model::AccessModeJson;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -20,7 +21,6 @@ use crate::openapi::{AuthRequirement, delete, get, patch, post, put};
 use crate::path_id::{PathId, PathIds};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
-use crate::view::AccessModeJson;
 
 const ACCESS_MODE_PATH: &str = "/v1/groups/{group}/access";
 /// Body size limit for admitting buyers. It fits 1,000 of the longest buyer ids, even if every character is
@@ -30,7 +30,7 @@ const ADMISSIONS_BODY_BYTES_MAX: usize = 512 * 1024;
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get(ACCESS_MODE_PATH, "get_access", "Retrieve a group's access mode")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<AccessModeJson<'_>>(200, "Returns the mode, and the state of the queue or draw.")
+        .json_response::<AccessModeJson>(200, "Returns the mode, and the state of the queue or draw.")
         .register(table, RouteCategory::Operator, get_access_mode);
     put(ACCESS_MODE_PATH, "put_access", "Set a group's access mode")
         .accepts_idempotency_key()
@@ -42,14 +42,14 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
              other change to a draw's `closes_at` or round.",
         )
         .request_body::<AccessModeBody>()
-        .json_response::<AccessModeJson<'_>>(200, "Returns the new mode and settings.")
+        .json_response::<AccessModeJson>(200, "Returns the new mode and settings.")
         .error_codes(&[ErrorCode::Conflict, ErrorCode::BuyersWaiting])
         .register(table, RouteCategory::Operator, set_access_mode);
     patch(ACCESS_MODE_PATH, "update_queue", "Change a queue's settings")
         .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .request_body::<QueuePatchBody>()
-        .json_response::<AccessModeJson<'_>>(200, "Returns the new settings.")
+        .json_response::<AccessModeJson>(200, "Returns the new settings.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, update_queue);
     post("/v1/groups/{group}/queue/admissions", "admit_buyers", "Admit buyers without waiting")
@@ -60,7 +60,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
              admissions do not count against `max_active` or `admit_per_minute`.",
         )
         .request_body::<AdmissionBody>()
-        .json_response::<AccessModeJson<'_>>(200, "The buyers are admitted.")
+        .json_response::<AccessModeJson>(200, "The buyers are admitted.")
         .error_codes(&[ErrorCode::Conflict, ErrorCode::QueueFull, ErrorCode::SalePaused])
         .register(table, RouteCategory::Operator, admit_buyers);
     delete("/v1/groups/{group}/queue/buyers/{buyer_id}", "remove_from_queue", "Remove a buyer from a queue")

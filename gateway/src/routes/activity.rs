@@ -2,26 +2,22 @@
 
 use std::cmp::Reverse;
 
+use api_model::{ActivityJson, ListPageJson, OrderActivityJson, schemas};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::operator::{Activity, ActivityQuery};
-use engine::{ActivityText, OrderId, Query, Refusal, ShardId, ShardResponse, UnixMillis};
+use engine::{ActivityText, OrderId, Query, Refusal, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::context::HandlerContext;
 use crate::identity::Role;
-use crate::json::Timestamp;
-use crate::list_query::ListPageJson;
 use crate::openapi::{AuthRequirement, ResponseObject, get, parameters};
 use crate::path_id::PathId;
 use crate::problem::Problem;
 use crate::responses::json_response;
-use crate::schemas;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     let filter =
@@ -32,66 +28,16 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             filter("operator", "Only changes made with the token of this name."),
             filter("object", "Only changes to this order, product, group, sink, node or token."),
         ])
-        .list_response::<ActivityJson<'_>>(schemas::uuid())
+        .list_response::<ActivityJson>(schemas::uuid())
         .register(table, RouteCategory::Operator, list_activity);
     get("/v1/orders/{id}/activity", "list_order_activity", "List operators' changes to an order")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<OrderActivityJson<'_>>(200, "Returns the latest 50 changes, newest first.")
+        .json_response::<OrderActivityJson>(200, "Returns the latest 50 changes, newest first.")
         .register(table, RouteCategory::Operator, list_order_activity);
 }
 
-/// A change by an operator.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Activity)]
-struct ActivityJson<'a> {
-    #[schema(schema_with = schemas::uuid)]
-    id: String,
-    #[schema(schema_with = schemas::time)]
-    created_at: Timestamp,
-    /// The name of the operator's token.
-    operator: &'a str,
-    /// The `operationId` of the route, such as `refund_order`.
-    action: &'a str,
-    /// The action in English.
-    summary: &'a str,
-    /// The first ID in the route's path, unless that is a buyer's.
-    #[schema(required)]
-    object: Option<&'a str>,
-    /// English text, such as the corrected metadata keys.
-    #[schema(required)]
-    detail: Option<&'a str>,
-    /// The amount of a refund, in the smallest currency unit.
-    #[schema(required)]
-    amount: Option<u64>,
-    #[schema(required)]
-    currency: Option<String>,
-}
-
-/// The changes to an order.
-#[derive(Serialize, ToSchema)]
-#[schema(as = OrderActivity)]
-struct OrderActivityJson<'a> {
-    data: Vec<ActivityJson<'a>>,
-}
-
-impl ResponseObject for ActivityJson<'_> {}
-impl ResponseObject for OrderActivityJson<'_> {}
-
-impl<'a> From<&'a Activity> for ActivityJson<'a> {
-    fn from(activity: &'a Activity) -> ActivityJson<'a> {
-        ActivityJson {
-            id: activity.id.to_string(),
-            created_at: Timestamp(UnixMillis(activity.id.timestamp_ms())),
-            operator: &activity.operator,
-            action: &activity.action,
-            summary: &activity.summary,
-            object: activity.object.as_deref(),
-            detail: activity.detail.as_deref(),
-            amount: activity.amount.map(|money| money.amount),
-            currency: activity.amount.map(|money| money.currency.to_string()),
-        }
-    }
-}
+impl ResponseObject for ActivityJson {}
+impl ResponseObject for OrderActivityJson {}
 
 fn expect_activity(response: ShardResponse) -> Result<Vec<Activity>, Problem> {
     match response {

@@ -3,6 +3,9 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use api_model::{
+    AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, ReplacementStatus, schemas,
+};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
@@ -16,8 +19,7 @@ use super::products;
 use super::route_table::{RouteCategory, RouteSet, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend_api::{
-    AuditReport, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus, ConsistentCut,
-    NodeReplacement, ReplacementError, ReplacementStatus, ShardSnapshot, SnapshotExportError, SubmitError,
+    ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError, SubmitError,
 };
 use crate::body::{ClusterChangeBody, NodeReplacementBody};
 use crate::context::{HandlerContext, with_deadline};
@@ -26,7 +28,6 @@ use crate::openapi::{AuthRequirement, get, parameters, post, put};
 use crate::path_id::{NodeId, PathId, ShardNumber};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
-use crate::schemas;
 
 /// Timeout for an audit. It is longer than for other requests, because an audit recounts every reservation
 /// and order on every replica.

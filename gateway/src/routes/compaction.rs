@@ -2,11 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use api_model::{Compaction, NodeCompaction};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
@@ -29,24 +28,6 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .requires_empty_body()
         .json_response::<Compaction>(200, "Returns the result of each node.")
         .register(table, RouteCategory::Operator, compact_logs);
-}
-
-/// The result of compacting the logs.
-#[derive(Serialize, ToSchema)]
-struct Compaction {
-    /// Whether every node has compacted its log. If not, remove the cause and repeat the request.
-    done: bool,
-    /// The result of each node.
-    nodes: Vec<NodeCompaction>,
-}
-
-/// The result of compacting one node's log.
-#[derive(Serialize, ToSchema)]
-struct NodeCompaction {
-    /// The ID of the node.
-    id: u64,
-    /// Why the node did not finish. Null if it did.
-    error: Option<String>,
 }
 
 impl ResponseObject for Compaction {}

@@ -4,6 +4,7 @@
 //! public randomness beacon later publishes a signature that decides the winners. Anyone can then download a
 //! proof document and recompute the result.
 
+use api_model::{AccessModeJson, ApiEnum, DrawJson};
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -12,7 +13,6 @@ use engine::{Command, GroupId, ProductId};
 use utoipa::openapi::Response as ResponseDescription;
 
 use super::route_table::{RouteCategory, RouteTable};
-use crate::api_enum::ApiEnum;
 use crate::api_request::ApiRequest;
 use crate::backend_api::{BeaconError, SubmitError};
 use crate::body::BeaconSignatureBody;
@@ -22,7 +22,6 @@ use crate::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem, ProblemExtension};
 use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response, expect_access, json_response};
-use crate::view::{AccessModeJson, DrawJson};
 
 /// `Cache-Control` for a finished draw's proof. The proof never changes, but it is cached only briefly,
 /// because the product group's next draw uses the same URL.
@@ -31,10 +30,7 @@ const CACHE_FOR_A_MINUTE: HeaderValue = HeaderValue::from_static("public, max-ag
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/groups/{group}/draw", "get_draw", "Retrieve a draw")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
-        .json_response::<DrawJson<'_>>(
-            200,
-            "Returns the latest draw, which can be about a second out of date.",
-        )
+        .json_response::<DrawJson>(200, "Returns the latest draw, which can be about a second out of date.")
         .error_codes(&[ErrorCode::Unavailable])
         .register(table, RouteCategory::SharedRead, get_draw);
     get("/v1/groups/{group}/draw/proof", "get_draw_proof", "Retrieve a draw's proof")
@@ -55,12 +51,12 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
              the request has no further effect.",
         )
         .request_body::<BeaconSignatureBody>()
-        .json_response::<AccessModeJson<'_>>(200, "The signature is recorded, and the draw continues.")
+        .json_response::<AccessModeJson>(200, "The signature is recorded, and the draw continues.")
         .error_codes(&[ErrorCode::SalePaused, ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, submit_beacon_signature);
 }
 
-impl ResponseObject for DrawJson<'_> {}
+impl ResponseObject for DrawJson {}
 
 async fn get_draw(
     State(context): State<HandlerContext>,

@@ -1,5 +1,6 @@
 //! Routes with which a buyer enters a product group's draw, reads the entry or withdraws it.
 
+use api_model::DrawEntryJson;
 use axum::extract::State;
 use axum::response::Response;
 use engine::access::{AccessListName, JoinRequest};
@@ -16,7 +17,6 @@ use crate::ids;
 use crate::openapi::{AuthRequirement, delete, get};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
-use crate::view::DrawEntryJson;
 
 const DRAW_ENTRIES_PATH: &str = "/v1/groups/{group}/draw/entries";
 
@@ -24,13 +24,13 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
     join_operation(DRAW_ENTRIES_PATH, "enter_draw", "Enter a draw")
         .description("A buyer has one entry per group. Repeating the request returns the same entry.")
         .request_body::<DrawEntryBody>()
-        .json_response::<DrawEntryJson<'_>>(200, "Returns the buyer's entry and its ticket.")
+        .json_response::<DrawEntryJson>(200, "Returns the buyer's entry and its ticket.")
         .error_codes(&[ErrorCode::SaleNotStarted, ErrorCode::LimitReached])
         .register(table, RouteCategory::Shop, enter_draw);
     get(DRAW_ENTRIES_PATH, "get_draw_entry", "Retrieve a draw entry")
         .requires_auth(AuthRequirement::Buyer)
         .description("When `status` is `won`, pay for `reservation_id` before `expires_at`.")
-        .json_response::<DrawEntryJson<'_>>(200, "Returns the buyer's entry.")
+        .json_response::<DrawEntryJson>(200, "Returns the buyer's entry.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Shop, get_draw_entry);
     delete(DRAW_ENTRIES_PATH, "withdraw_from_draw", "Withdraw from a draw")

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use api_model::schemas;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -23,7 +24,7 @@ use crate::json::Timestamp;
 use crate::openapi::{AuthRequirement, ResponseObject, post};
 use crate::problem::{ErrorCode, Problem, SIGN_IN_TOTAL_LIMIT};
 use crate::responses::json_response;
-use crate::{schemas, time};
+use crate::time;
 
 const START_PATH: &str = "/v1/sign-in";
 /// A sign-in is refused if its mail would wait longer, because its code would be about to expire.

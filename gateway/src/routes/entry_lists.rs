@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use api_model::{ListPageJson, ListedEntryJson};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -17,12 +18,10 @@ use crate::api_request::ApiRequest;
 use crate::context::HandlerContext;
 use crate::download::{self, FileOptions, page_deadline};
 use crate::identity::Role;
-use crate::list_query::ListPageJson;
 use crate::openapi::{ApiOperation, AuthRequirement, get};
 use crate::path_id::{PathId, PathParam};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
-use crate::view::ListedEntryJson;
 
 /// The shard's actor reads a page between two batches of commands, so pages stay small.
 const EXPORT_PAGE_SIZE: usize = 250;
@@ -68,7 +67,7 @@ fn declare<Id: PathParam + Send + 'static>(
     });
     let cursor =
         ObjectBuilder::new().schema_type(Type::String).pattern(Some("^[0-2](-[0-9]{1,20}){2}$")).build();
-    list.list_response::<ListedEntryJson<'_>>(cursor).register(
+    list.list_response::<ListedEntryJson>(cursor).register(
         table,
         RouteCategory::Operator,
         move |State(context): State<HandlerContext>, PathId(id): PathId<Id>, request: ApiRequest| {

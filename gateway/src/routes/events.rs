@@ -3,6 +3,7 @@
 use std::iter::successors;
 use std::time::{Duration, Instant};
 
+use api_model::{ListPageJson, schemas};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -15,11 +16,9 @@ use crate::backend_api::{EventPage, EventPosition, ReadEventsError, SubmitError}
 use crate::context::{HandlerContext, with_deadline};
 use crate::event_cursor::{EventCursor, HistoryId, StartPosition};
 use crate::identity::Role;
-use crate::list_query::ListPageJson;
 use crate::openapi::{AuthRequirement, get, parameters};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
-use crate::schemas;
 use crate::view::{EventJson, EventType, UnknownEventType};
 
 /// Maximum number of events per read from a shard, which bounds memory use. If the `types` filter leaves the
@@ -42,7 +41,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         )
         .parameters([parameters::optional_query_parameter(
             "types",
-            schemas::event_types(),
+            EventType::list_schema(),
             "The event types to return, separated by commas. The default is `product`, `adjustment`, \
              `reservation`, `order` and `refund`; the other types must be requested.",
         )])

@@ -1,5 +1,6 @@
 //! Routes with which an operator corrects an order or mails its confirmation again, and a buyer cancels a free one.
 
+use api_model::OrderJson;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -19,7 +20,6 @@ use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, patch, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{json_response, with_replayed_header};
-use crate::view::OrderJson;
 
 /// Fits the largest metadata with every character escaped.
 const BODY_BYTES_MAX: usize = 256 * 1024;
@@ -30,7 +30,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .description("Merges `metadata` by key. The amounts do not change, even if the country does.")
         .accepts_idempotency_key()
         .request_body::<OrderPatch>()
-        .json_response::<OrderJson<'_>>(200, "Returns the corrected order.")
+        .json_response::<OrderJson>(200, "Returns the corrected order.")
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, update_order);
@@ -42,7 +42,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         )
         .accepts_idempotency_key()
         .requires_empty_body()
-        .json_response::<OrderJson<'_>>(200, "Returns the order. The mail will be sent.")
+        .json_response::<OrderJson>(200, "Returns the order. The mail will be sent.")
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, resend_confirmation);
@@ -53,7 +53,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
              changes nothing.",
         )
         .requires_empty_body()
-        .json_response::<OrderJson<'_>>(200, "Returns the order, with the status `refunded`.")
+        .json_response::<OrderJson>(200, "Returns the order, with the status `refunded`.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Shop, cancel_order);
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use api_model::{OrderJson, schemas};
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
@@ -25,8 +26,6 @@ use crate::list_query::QueryParams;
 use crate::openapi::parameters::{self, optional_query_parameter};
 use crate::openapi::{AuthRequirement, get};
 use crate::problem::{ErrorCode, Problem};
-use crate::schemas;
-use crate::view::OrderJson;
 
 const PAGE_SIZE: usize = 100;
 /// Bounds the memory of a page of rows.

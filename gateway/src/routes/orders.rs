@@ -1,5 +1,6 @@
 //! HTTP routes for orders, their refunds, and returns of units to stock.
 
+use api_model::{ListPageJson, OrderJson, RefundJson, ReturnJson, schemas};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -14,13 +15,11 @@ use crate::body::{RefundBody, ReturnBody};
 use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
-use crate::list_query::ListPageJson;
+use crate::ids;
 use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, get, parameters, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
-use crate::view::{OrderJson, RefundJson, ReturnJson};
-use crate::{ids, schemas};
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/orders", "list_orders", "List orders, newest first")
@@ -33,27 +32,27 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             parameters::consistent_read_flag(),
             reservation_and_order_lists::skip_shards_parameter(),
         ])
-        .list_response::<OrderJson<'_>>(schemas::uuid())
+        .list_response::<OrderJson>(schemas::uuid())
         .register(table, RouteCategory::SharedRead, reservation_and_order_lists::list_for_buyer::<OrderView>);
     get("/v1/orders/{id}", "get_order", "Retrieve an order")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
-        .json_response::<OrderJson<'_>>(200, "Returns the order.")
+        .json_response::<OrderJson>(200, "Returns the order.")
         .register(table, RouteCategory::SharedRead, get_order);
     get("/v1/orders/{id}/refunds", "list_refunds", "List an order's refunds, newest first")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .list_response::<RefundJson<'_>>(schemas::uuid())
+        .list_response::<RefundJson>(schemas::uuid())
         .register(table, RouteCategory::Operator, list_refunds);
     post("/v1/orders/{id}/refunds", "refund_order", "Create a refund")
         .requires_auth(AuthRequirement::Role(Role::Support))
         .requires_idempotency_key()
         .request_body::<RefundBody>()
-        .json_response::<RefundJson<'_>>(202, "Returns the refund, which may still be pending.")
+        .json_response::<RefundJson>(202, "Returns the refund, which may still be pending.")
         .response_headers(&[("Location", "The path of the refund."), REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, create_refund);
     get("/v1/refunds/{id}", "get_refund", "Retrieve a refund")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<RefundJson<'_>>(200, "Returns the refund.")
+        .json_response::<RefundJson>(200, "Returns the refund.")
         .register(table, RouteCategory::Operator, get_refund);
     post("/v1/orders/{id}/returns", "return_units", "Return units of an order")
         .requires_auth(AuthRequirement::Role(Role::Support))
@@ -63,7 +62,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
  token is enough if the order's `capture` is `external`.",
         )
         .request_body::<ReturnBody>()
-        .json_response::<ReturnJson<'_>>(201, "Returns the record of the returned units.")
+        .json_response::<ReturnJson>(201, "Returns the record of the returned units.")
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::SharedChange, create_return);
@@ -75,7 +74,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
              this operation for older changes.",
         )
         .requires_empty_body()
-        .json_response::<OrderJson<'_>>(202, "Returns the order as it is before the read.")
+        .json_response::<OrderJson>(202, "Returns the order as it is before the read.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, sync_order);
 }

@@ -3,6 +3,7 @@
 
 use std::time::Instant;
 
+use api_model::{ProductJson, schemas};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -23,8 +24,7 @@ use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, parameters, patch, po
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::stream_ticket::StreamUrlSigner;
-use crate::view::ProductJson;
-use crate::{price_limits, responses, schemas};
+use crate::{price_limits, responses};
 
 /// Body size limit for an admin's product edits. It fits the largest product description and metadata, even
 /// if the client escapes every character.
@@ -46,9 +46,9 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             ),
         ])
         .request_body::<ProductBody>()
-        .json_response::<ProductJson<'_>>(201, "Returns the created product.")
+        .json_response::<ProductJson>(201, "Returns the created product.")
         .response_headers(&[ETAG_HEADER_DOC, ("Location", "The path of the product.")])
-        .json_response::<ProductJson<'_>>(200, "Returns the updated product.")
+        .json_response::<ProductJson>(200, "Returns the updated product.")
         .response_headers(&[ETAG_HEADER_DOC])
         .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, put_product);
@@ -56,10 +56,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .parameters([parameters::if_match_header()])
         .request_body::<ProductPatch>()
-        .json_response::<ProductJson<'_>>(
-            200,
-            "Returns the updated product. Fields that you omit are unchanged.",
-        )
+        .json_response::<ProductJson>(200, "Returns the updated product. Fields that you omit are unchanged.")
         .response_headers(&[ETAG_HEADER_DOC])
         .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, update_product);
@@ -70,7 +67,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             .requires_idempotency_key()
             .parameters([parameters::if_match_header()])
             .requires_empty_body()
-            .json_response::<ProductJson<'_>>(200, "Returns the updated product.")
+            .json_response::<ProductJson>(200, "Returns the updated product.")
             .response_headers(&[ETAG_HEADER_DOC, REPLAYED_HEADER_DOC])
             .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
             .register(table, RouteCategory::Operator, move |context, id, request| {
@@ -157,7 +154,7 @@ async fn update_product(
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     let edit = |stored: Option<&ProductView>| {
         let stored = stored.ok_or_else(Problem::not_found)?;
-        let validated_product = patch.apply(&ProductJson::new(stored, &StreamUrlSigner::NONE))?;
+        let validated_product = patch.apply(&ProductJson::new(stored, None))?;
         if validated_product.terms != stored.terms {
             price_limits::check_chargeable(&*context.backend.payment_provider, &validated_product.terms)?;
         }

@@ -1,6 +1,7 @@
 //! Routes that pause, resume or schedule all products of a product group at once. A product's group is the
 //! part of its id before the first dot.
 
+use api_model::ProductGroupChangeJson;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
@@ -19,14 +20,13 @@ use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
-use crate::view::ProductGroupChangeJson;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     let group_operation = |path, id, summary| {
         post(path, id, summary)
             .requires_auth(AuthRequirement::Role(Role::Admin))
             .requires_idempotency_key()
-            .json_response::<ProductGroupChangeJson<'_>>(200, "The change was applied atomically.")
+            .json_response::<ProductGroupChangeJson>(200, "The change was applied atomically.")
             .response_headers(&[REPLAYED_HEADER_DOC])
     };
     group_operation("/v1/groups/{group}/pause", "pause_group", "Pause a group")
@@ -94,7 +94,7 @@ async fn submit_group_change(
     let response = json_response(
         StatusCode::OK,
         &ProductGroupChangeJson {
-            group: &group,
+            group: group.to_string(),
             products: product_count,
             changed: changed_count,
             skipped: skipped_count,

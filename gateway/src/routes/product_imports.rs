@@ -4,6 +4,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api_model::{ProductJson, schemas};
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -21,9 +22,7 @@ use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, parameters, post};
 use crate::problem::{Problem, ProblemExtension};
-use crate::stream_ticket::StreamUrlSigner;
-use crate::view::ProductJson;
-use crate::{responses, schemas};
+use crate::responses;
 
 pub(crate) const IMPORT_PREVIEW_PATH: &str = "/v1/product-imports/preview";
 const FILE_BYTES_MAX: usize = 16 << 20;
@@ -179,8 +178,7 @@ fn product_pages(context: &HandlerContext) -> ProductPages<'_> {
     Box::new(std::iter::from_fn(move || {
         let page = shard_client.cached_products(&no_filter, after.as_ref(), PRODUCT_CACHE_PAGE_SIZE);
         after = Some(page.last()?.id.clone());
-        let products: Vec<_> =
-            page.iter().map(|product| ProductJson::new(product, &StreamUrlSigner::NONE)).collect();
+        let products: Vec<_> = page.iter().map(|product| ProductJson::new(product, None)).collect();
         Some(serde_json::to_vec(&products).expect("products are valid JSON"))
     }))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use api_model::{ListPageJson, ProductJson, StockJson, schemas};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -12,13 +13,10 @@ use super::route_table::{RouteCategory, RouteTable};
 use super::search::{self, ProductSearch};
 use crate::api_request::ApiRequest;
 use crate::context::HandlerContext;
-use crate::list_query::ListPageJson;
 use crate::openapi::{AuthRequirement, get, parameters};
 use crate::path_id::PathId;
 use crate::problem::Problem;
 use crate::responses::{self, json_response};
-use crate::schemas;
-use crate::view::{ProductJson, StockJson};
 
 /// The `ETag` response header and its description.
 pub(super) const ETAG_HEADER_DOC: (&str, &str) =
@@ -40,11 +38,11 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             parameters::product_group_filter(),
             parameters::consistent_read_flag(),
         ])
-        .list_response::<ProductJson<'_>>(schemas::product_id())
+        .list_response::<ProductJson>(schemas::product_id())
         .register(table, RouteCategory::SharedRead, list_products);
     get("/v1/products/{id}", "get_product", "Retrieve a product")
         .requires_auth(AuthRequirement::CatalogReader)
-        .json_response::<ProductJson<'_>>(200, "Returns the product, including its current stock.")
+        .json_response::<ProductJson>(200, "Returns the product, including its current stock.")
         .response_headers(&[ETAG_HEADER_DOC])
         .register(table, RouteCategory::SharedRead, get_product);
 }
@@ -93,7 +91,7 @@ async fn list_products(
         &products,
         has_more,
         |last| last.id.to_string(),
-        |product| ProductJson::new(product, &signer),
+        |product| ProductJson::new(product, signer.stock_url(product)),
     );
     Ok(json_response(StatusCode::OK, &page))
 }

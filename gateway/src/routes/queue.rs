@@ -1,5 +1,6 @@
 //! Routes with which a buyer joins a product group's queue, checks their place, and leaves.
 
+use api_model::QueuePlaceJson;
 use axum::extract::State;
 use axum::response::Response;
 use engine::access::{AccessListName, EntryView, JoinRequest};
@@ -14,7 +15,7 @@ use crate::context::HandlerContext;
 use crate::openapi::{AuthRequirement, delete, get};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
-use crate::view::QueuePlaceJson;
+use crate::view::place_json;
 
 pub(super) const QUEUE_PATH: &str = "/v1/groups/{group}/queue";
 
@@ -25,12 +26,12 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
              place at the back.",
         )
         .requires_empty_body()
-        .json_response::<QueuePlaceJson<'_>>(200, "Returns the buyer's place.")
+        .json_response::<QueuePlaceJson>(200, "Returns the buyer's place.")
         .register(table, RouteCategory::Shop, join_queue);
     get(QUEUE_PATH, "get_place", "Retrieve a place in a queue")
         .requires_auth(AuthRequirement::Buyer)
         .description("Poll again after `poll_after_seconds`, and reserve when `status` is `admitted`.")
-        .json_response::<QueuePlaceJson<'_>>(200, "Returns the buyer's place.")
+        .json_response::<QueuePlaceJson>(200, "Returns the buyer's place.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Shop, get_place);
     delete(QUEUE_PATH, "leave_queue", "Leave a queue")
@@ -68,7 +69,7 @@ pub(super) async fn get_place(
 
 fn place_response(context: &HandlerContext, group: &GroupId, entry: &EntryView) -> Result<Response, Problem> {
     let unsold_units = entry.entries_ahead.map_or(u64::MAX, |_| context.unsold_units(group));
-    entry_response(QueuePlaceJson::new(group, entry, unsold_units))
+    entry_response(place_json(group, entry, unsold_units))
 }
 
 async fn leave_queue(

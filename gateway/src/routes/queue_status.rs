@@ -1,6 +1,7 @@
 //! Routes that return or stream the public status of a product group's queue. The status is the same for
 //! every client.
 
+use api_model::QueueStatusJson;
 use axum::extract::State;
 use axum::response::Response;
 use engine::GroupId;
@@ -15,15 +16,11 @@ use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{CACHE_FOR_A_SECOND, cacheable_json_response};
 use crate::streams::{QueueEventSource, SseSubscriber, StreamKind};
-use crate::view::QueueStatusJson;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/groups/{group}/queue/status", "get_queue_status", "Retrieve a queue's status")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
-        .json_response::<QueueStatusJson<'_>>(
-            200,
-            "Returns the status, which can be about a second out of date.",
-        )
+        .json_response::<QueueStatusJson>(200, "Returns the status, which can be about a second out of date.")
         .error_codes(&[ErrorCode::Unavailable])
         .register(table, RouteCategory::SharedRead, get_queue_status);
     get("/v1/groups/{group}/queue/status/stream", "watch_queue_status", "Stream a queue's status")
@@ -36,7 +33,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::SharedRead, stream_queue_status);
 }
 
-impl ResponseObject for QueueStatusJson<'_> {}
+impl ResponseObject for QueueStatusJson {}
 
 async fn get_queue_status(
     State(context): State<HandlerContext>,

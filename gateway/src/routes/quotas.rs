@@ -1,5 +1,6 @@
 //! Routes that read and change a group's quotas.
 
+use api_model::{QuotaJson, QuotaListJson};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -16,7 +17,6 @@ use crate::openapi::{AuthRequirement, ResponseObject, delete, get, put};
 use crate::path_id::{PathId, PathIds};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{json_response, with_replayed_header};
-use crate::view::{QuotaJson, QuotaListJson};
 
 const PATH: &str = "/v1/groups/{group}/quotas/{name}";
 /// Fits the longest list of products.
@@ -25,29 +25,29 @@ pub(super) const LIST_BODY_BYTES_MAX: usize = 512 * 1024;
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/groups/{group}/quotas", "list_quotas", "List a group's quotas")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<QuotaListJson<'_>>(200, "Returns all quotas, by name.")
+        .json_response::<QuotaListJson>(200, "Returns all quotas, by name.")
         .register(table, RouteCategory::Operator, list_quotas);
     get(PATH, "get_quota", "Retrieve a quota")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<QuotaJson<'_>>(200, "Returns the quota.")
+        .json_response::<QuotaJson>(200, "Returns the quota.")
         .register(table, RouteCategory::Operator, get_quota);
     put(PATH, "put_quota", "Create or replace a quota")
         .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description("A unit needs room in its product's stock and in each of its quotas. Existing holds and orders count.")
         .request_body::<QuotaBody>()
-        .json_response::<QuotaJson<'_>>(200, "Returns the quota.")
+        .json_response::<QuotaJson>(200, "Returns the quota.")
         .error_codes(&[ErrorCode::Conflict, ErrorCode::StockCommitted])
         .register(table, RouteCategory::Operator, put_quota);
     delete(PATH, "delete_quota", "Delete a quota")
         .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
-        .json_response::<QuotaJson<'_>>(200, "Returns the deleted quota.")
+        .json_response::<QuotaJson>(200, "Returns the deleted quota.")
         .register(table, RouteCategory::Operator, delete_quota);
 }
 
-impl ResponseObject for QuotaJson<'_> {}
-impl ResponseObject for QuotaListJson<'_> {}
+impl ResponseObject for QuotaJson {}
+impl ResponseObject for QuotaListJson {}
 
 async fn list_quotas(
     State(context): State<HandlerContext>,

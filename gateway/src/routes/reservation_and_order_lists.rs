@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Instant;
 
+use api_model::{ApiEnum, ListPageJson, OrderJson, schemas};
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
@@ -15,21 +16,19 @@ use utoipa::openapi::{ObjectBuilder, Type};
 
 use super::route_table::{RouteCategory, RouteTable};
 use super::{products, search};
-use crate::api_enum::ApiEnum;
 use crate::api_request::ApiRequest;
 use crate::backend_api::{
     ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister, SubmitError,
 };
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::{Credential, ReadPermission, Role};
-use crate::list_query::{ListPageJson, QueryParams};
+use crate::list_query::QueryParams;
 use crate::openapi::{AuthRequirement, get, parameters};
 use crate::path_id::PathId;
 use crate::problem::Problem;
 use crate::responses::json_response;
-use crate::schemas;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
-use crate::view::{OrderJson, ReservationJson};
+use crate::view::ReservationJson;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     let buyer_parameter = || {
@@ -64,7 +63,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             parameters::consistent_read_flag(),
             skip_shards_parameter(),
         ])
-        .list_response::<OrderJson<'_>>(schemas::uuid())
+        .list_response::<OrderJson>(schemas::uuid())
         .register(table, RouteCategory::Operator, list_for_product::<OrderView>);
 }
 
@@ -159,7 +158,7 @@ impl ListItem for ReservationView {
 impl ListItem for OrderView {
     type Id = OrderId;
     type Status = OrderStatus;
-    type Json<'a> = OrderJson<'a>;
+    type Json<'a> = OrderJson;
     const IS_SEARCHABLE: bool = true;
 
     fn id(&self) -> OrderId {
@@ -170,7 +169,7 @@ impl ListItem for OrderView {
         self.id.shard()
     }
 
-    fn to_json(&self, _: ResponseAudience, _: &StreamUrlSigner<'_>) -> OrderJson<'_> {
+    fn to_json(&self, _: ResponseAudience, _: &StreamUrlSigner<'_>) -> OrderJson {
         OrderJson::from(self)
     }
 

@@ -4,6 +4,7 @@
 
 use std::time::Instant;
 
+use api_model::schemas;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
@@ -21,8 +22,8 @@ use crate::context::{HandlerContext, with_deadline};
 use crate::limits::SMALL_BODY_BYTES_MAX;
 use crate::openapi::{AuthRequirement, parameters, post};
 use crate::problem::{Problem, ProblemVerbosity};
+use crate::responses;
 use crate::view::BatchResultsJson;
-use crate::{responses, schemas};
 
 pub(super) const BATCH_RESERVATION_PATH: &str = "/v1/reservations/batch";
 

@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
+use api_model::schemas;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use engine::command::{Purchase, Reserve};
@@ -24,8 +25,8 @@ use crate::identity::Credential;
 use crate::limits::{Guesser, RemainingQuota};
 use crate::openapi::{ApiOperation, AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::problem::{ErrorCode, Problem};
+use crate::responses;
 use crate::stream_ticket::{ResponseAudience, push_reservation_path};
-use crate::{responses, schemas};
 
 pub(super) const SUCCESS_HEADER_DOCS: &[(&str, &str)] =
     &[("Location", "The path of the reservation."), REPLAYED_HEADER_DOC];

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
+use api_model::schemas;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -27,9 +28,9 @@ use crate::idempotency::IdempotencyKey;
 use crate::openapi::{AuthRequirement, EVENT_STREAM_MEDIA_TYPE, delete, get, parameters};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
+use crate::responses;
 use crate::stream_ticket::ResponseAudience;
 use crate::view::ReservationJson;
-use crate::{responses, schemas};
 
 pub(super) const CREATE_RESERVATION_PATH: &str = "/v1/products/{id}/reservations";
 

@@ -2,30 +2,25 @@
 
 use std::time::Instant;
 
+use api_model::{AttentionJson, CancellationJson, ListPageJson, schemas};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::cancellation::{AttentionReason, CancellationView};
-use engine::view::{OrderStatus, OrderView, ReservationStatus};
-use engine::{Command, GroupId, Query, SalesStats, ShardResponse};
-use serde::Serialize;
-use utoipa::ToSchema;
+use engine::view::OrderView;
+use engine::{Command, GroupId, Query, ShardResponse};
 use utoipa::openapi::{Object, Type};
 
 use super::product_groups::{explain_group_not_found, submit_group_command};
 use super::route_table::{RouteCategory, RouteTable};
-use crate::api_enum::{ApiEnum, CancellationStatus};
 use crate::api_request::ApiRequest;
 use crate::context::HandlerContext;
 use crate::identity::Role;
-use crate::json::Timestamp;
-use crate::list_query::ListPageJson;
 use crate::openapi::{AuthRequirement, ResponseObject, get, parameters, post};
+use crate::operator_change;
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
-use crate::view::OrderJson;
-use crate::{operator_change, schemas};
 
 const PATH: &str = "/v1/groups/{group}/cancellation";
 const RETRY: &str = "retry_failed";
@@ -33,10 +28,7 @@ const RETRY: &str = "retry_failed";
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get(PATH, "get_cancellation", "Retrieve a sale's cancellation")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<CancellationJson<'_>>(
-            200,
-            "Returns the progress, or what a cancellation would cover.",
-        )
+        .json_response::<CancellationJson>(200, "Returns the progress, or what a cancellation would cover.")
         .register(table, RouteCategory::Operator, get_cancellation);
     post(PATH, "cancel_sale", "Cancel a sale")
         .requires_auth(AuthRequirement::Role(Role::Admin))
@@ -51,7 +43,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         )])
         .accepts_idempotency_key()
         .requires_empty_body()
-        .json_response::<CancellationJson<'_>>(202, "Returns the progress.")
+        .json_response::<CancellationJson>(202, "Returns the progress.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, cancel_sale);
     get(
@@ -61,95 +53,12 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
     )
     .requires_auth(AuthRequirement::Role(Role::Viewer))
     .description("Lists the orders of a cancelled sale that the cluster cannot refund, oldest first.")
-    .list_response::<AttentionJson<'_>>(schemas::uuid())
+    .list_response::<AttentionJson>(schemas::uuid())
     .register(table, RouteCategory::Operator, list_orders);
 }
 
-/// The cancellation of a group's sale.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Cancellation)]
-struct CancellationJson<'a> {
-    #[schema(schema_with = schemas::product_group_id)]
-    group: &'a str,
-    #[schema(schema_with = schemas::enum_of::<CancellationStatus>)]
-    status: &'static str,
-    #[schema(schema_with = schemas::time_or_null, required)]
-    cancelled_at: Option<Timestamp>,
-    /// Reservations that are held or being paid.
-    holds: u64,
-    /// All orders, except those whose capture failed. It is the sum of the next three.
-    orders: u64,
-    orders_remaining: u64,
-    orders_refunded: u64,
-    /// Orders that the cluster cannot refund.
-    needs_attention: u64,
-    amounts: Vec<AmountsJson>,
-}
-
-/// A sale's money in one currency, in its smallest unit.
-#[derive(Serialize, ToSchema)]
-#[schema(as = CancellationAmounts)]
-struct AmountsJson {
-    #[schema(schema_with = schemas::currency)]
-    currency: String,
-    paid_amount: u64,
-    refunded_amount: u64,
-    remaining_amount: u64,
-}
-
-/// An order of a cancelled sale that the cluster cannot refund.
-#[derive(Serialize, ToSchema)]
-#[schema(as = UnrefundedOrder)]
-struct AttentionJson<'a> {
-    #[schema(schema_with = schemas::enum_of::<AttentionReason>)]
-    reason: &'static str,
-    order: OrderJson<'a>,
-}
-
-impl ResponseObject for CancellationJson<'_> {}
-impl ResponseObject for AttentionJson<'_> {}
-
-impl<'a> CancellationJson<'a> {
-    /// `lanes` starts with the shard of lane 0.
-    fn new(group: &'a GroupId, lanes: &[CancellationView]) -> CancellationJson<'a> {
-        let mut stats = SalesStats::default();
-        for lane in lanes.iter() {
-            stats.add(&lane.stats);
-        }
-        let holds = stats.reservation_count(ReservationStatus::Held)
-            + stats.reservation_count(ReservationStatus::Paying);
-        let unrefunded =
-            stats.order_count(OrderStatus::Confirmed) + stats.order_count(OrderStatus::PartiallyRefunded);
-        let orders_refunded = stats.order_count(OrderStatus::Refunded);
-        let cancelled_at = lanes[0].cancelled_at;
-        let needs_attention = lanes.iter().map(|lane| lane.attention_count).sum();
-        let orders_remaining = unrefunded.saturating_sub(needs_attention);
-        let status = if cancelled_at.is_none() {
-            CancellationStatus::NotCancelled
-        } else if holds + orders_remaining > 0 || lanes.iter().any(|lane| lane.cancelled_at.is_none()) {
-            CancellationStatus::Running
-        } else {
-            CancellationStatus::Finished
-        };
-        let amounts = stats.revenues().iter().map(|revenue| AmountsJson {
-            currency: revenue.currency.to_string(),
-            paid_amount: revenue.ordered_amount,
-            refunded_amount: revenue.refunded_amount,
-            remaining_amount: revenue.ordered_amount.saturating_sub(revenue.refunded_amount),
-        });
-        CancellationJson {
-            group,
-            status: status.api_name(),
-            cancelled_at: cancelled_at.map(Timestamp),
-            holds,
-            orders: unrefunded + orders_refunded,
-            orders_remaining,
-            orders_refunded,
-            needs_attention,
-            amounts: amounts.collect(),
-        }
-    }
-}
+impl ResponseObject for CancellationJson {}
+impl ResponseObject for AttentionJson {}
 
 async fn read_lanes(
     context: &HandlerContext,
@@ -238,7 +147,7 @@ async fn list_orders(
         &orders,
         has_more,
         |(_, last)| last.id.to_string(),
-        |(reason, order)| AttentionJson { reason: reason.api_name(), order: order.into() },
+        |(reason, order)| AttentionJson { reason: (*reason).into(), order: order.into() },
     );
     Ok(json_response(StatusCode::OK, &page))
 }

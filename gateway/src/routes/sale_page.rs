@@ -3,6 +3,7 @@
 
 use std::time::Instant;
 
+use api_model::SalePageStockJson;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -21,7 +22,7 @@ use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, CACHE_FOR_A_SECOND, cacheable_json_response};
 use crate::stream_ticket::ResponseAudience;
-use crate::view::{FrontPageJson, ReservationJson, SalePageJson, SalePageStockJson};
+use crate::view::{FrontPageJson, ReservationJson, SalePageJson};
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     let not_found_response = ResponseBuilder::new()
@@ -61,7 +62,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             "The response is the same for every client, and a CDN can cache it for a second. Retrieve the \
              products again when an `id` or `revision` changes.",
         )
-        .json_response::<SalePageStockJson<'_>>(
+        .json_response::<SalePageStockJson>(
             200,
             "Returns the stock, which can be about a second out of date.",
         )
@@ -82,7 +83,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 impl ResponseObject for FrontPageJson<'_> {}
 impl ResponseObject for SalePageJson<'_> {}
-impl ResponseObject for SalePageStockJson<'_> {}
+impl ResponseObject for SalePageStockJson {}
 
 async fn get_front_page_html(State(context): State<HandlerContext>) -> Result<Response, Problem> {
     context.sale_page.config().map(|_| context.sale_page.page.clone().into_response())

@@ -1,5 +1,6 @@
 //! The route that returns a group's report.
 
+use api_model::ReportJson;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -16,16 +17,15 @@ use crate::openapi::{AuthRequirement, ResponseObject, get};
 use crate::path_id::PathId;
 use crate::problem::Problem;
 use crate::responses::json_response;
-use crate::view::ReportJson;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/groups/{group}/report", "get_report", "Retrieve a sale's report")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<ReportJson<'_>>(200, "Returns the results, which outlast restarts and archiving.")
+        .json_response::<ReportJson>(200, "Returns the results, which outlast restarts and archiving.")
         .register(table, RouteCategory::Operator, get_report);
 }
 
-impl ResponseObject for ReportJson<'_> {}
+impl ResponseObject for ReportJson {}
 
 async fn get_report(
     State(context): State<HandlerContext>,

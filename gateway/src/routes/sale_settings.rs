@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use api_model::SaleJson;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -20,7 +21,6 @@ use crate::openapi::{AuthRequirement, ResponseObject, get, patch};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{expect_sale, json_response};
-use crate::view::SaleJson;
 
 const PATH: &str = "/v1/groups/{group}";
 /// Fits the longest description with every character escaped.
@@ -31,18 +31,18 @@ const MERGES_MAX: usize = 5;
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get(PATH, "get_group", "Retrieve a group's settings")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<SaleJson<'_>>(200, "Returns the settings.")
+        .json_response::<SaleJson>(200, "Returns the settings.")
         .register(table, RouteCategory::Operator, get_settings);
     patch(PATH, "update_group", "Change a group's settings")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description("Repeating the request changes nothing. A hold keeps its charges until it is edited.")
         .request_body::<SalePatch>()
-        .json_response::<SaleJson<'_>>(200, "Returns the new settings.")
+        .json_response::<SaleJson>(200, "Returns the new settings.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, update_settings);
 }
 
-impl ResponseObject for SaleJson<'_> {}
+impl ResponseObject for SaleJson {}
 
 async fn get_settings(
     State(context): State<HandlerContext>,

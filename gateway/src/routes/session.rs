@@ -1,5 +1,6 @@
 //! Routes for signing in to and out of the operators' web console.
 
+use api_model::{role_schema, schemas};
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Response};
@@ -7,19 +8,19 @@ use engine::operator::Revocation;
 use engine::{Command, Refusal};
 use serde::Serialize;
 use utoipa::ToSchema;
-use utoipa::openapi::{self, Object, ObjectBuilder, Type};
+use utoipa::openapi::{self, ObjectBuilder, Type};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend_api::OPERATOR_SHARD;
 use crate::body::SignInBody;
 use crate::context::HandlerContext;
-use crate::identity::{Role, Session, SetCookie, is_same_origin_script};
+use crate::identity::{Session, SetCookie, is_same_origin_script};
 use crate::json::Timestamp;
 use crate::openapi::{ResponseObject, delete, get, parameters, post};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{json_response, no_content_response};
-use crate::{schemas, time};
+use crate::time;
 
 const SESSION_PATH: &str = "/v1/session";
 
@@ -75,14 +76,6 @@ struct SessionJson<'a> {
 }
 
 impl ResponseObject for SessionJson<'_> {}
-
-pub(super) fn role_schema() -> Object {
-    ObjectBuilder::new()
-        .schema_type(Type::String)
-        .enum_values(Some(Role::ALL.map(Role::as_str)))
-        .description(Some("The role of the token."))
-        .build()
-}
 
 async fn sign_in(
     State(context): State<HandlerContext>,

@@ -1,16 +1,15 @@
 //! Routes that show the delivery status of webhooks and sinks, and that replay events to them. A sink is a
 //! PostgreSQL database or Kafka cluster that receives events.
 
+use api_model::{ReplayJson, SinkList};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::ConsumerName;
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend_api::{ReplayError, SinkStatus, SubmitError};
+use crate::backend_api::{ReplayError, SubmitError};
 use crate::body::EventReplayBody;
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
@@ -36,25 +35,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Operator, replay_events);
 }
 
-/// The configured webhooks and sinks.
-#[derive(Serialize, ToSchema)]
-struct SinkList {
-    /// The status of each webhook and sink.
-    sinks: Vec<SinkStatus>,
-}
-
-/// A replay that has started.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Replay)]
-struct ReplayJson<'a> {
-    /// The name of the webhook or sink.
-    name: &'a str,
-    /// The number of events after the new position, including those of types that are not delivered.
-    events: u64,
-}
-
 impl ResponseObject for SinkList {}
-impl ResponseObject for ReplayJson<'_> {}
+impl ResponseObject for ReplayJson {}
 
 async fn list_sinks(State(context): State<HandlerContext>, request: ApiRequest) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
@@ -75,9 +57,10 @@ async fn replay_events(
     )
     .await;
     match result.unwrap_or(Err(ReplayError::Submit(SubmitError::OutcomeUnknown))) {
-        Ok(event_count) => {
-            Ok(json_response(StatusCode::ACCEPTED, &ReplayJson { name: &sink_name, events: event_count }))
-        }
+        Ok(event_count) => Ok(json_response(
+            StatusCode::ACCEPTED,
+            &ReplayJson { name: sink_name.to_string(), events: event_count },
+        )),
         Err(ReplayError::NotFound) => {
             Err(Problem::not_found()
                 .with_detail("no webhook or sink has this name in the node's configuration"))

@@ -1,5 +1,6 @@
 //! The route that returns live statistics: each node's request counters and the sales figures.
 
+use api_model::schemas;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -13,7 +14,6 @@ use crate::identity::Role;
 use crate::openapi::{AuthRequirement, get, parameters};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
-use crate::schemas;
 use crate::view::StatsJson;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {

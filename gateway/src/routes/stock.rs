@@ -1,5 +1,6 @@
 //! Routes that read, stream and adjust a product's stock.
 
+use api_model::{AdjustmentJson, StockJson};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -20,7 +21,6 @@ use crate::openapi::{AuthRequirement, EVENT_STREAM_MEDIA_TYPE, REPLAYED_HEADER_D
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
-use crate::view::{AdjustmentJson, StockJson};
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/products/{id}/stock", "get_stock", "Retrieve a product's stock")
@@ -45,7 +45,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .requires_idempotency_key()
         .parameters([parameters::if_match_header()])
         .request_body::<StockAdjustmentBody>()
-        .json_response::<AdjustmentJson<'_>>(201, "Returns the adjustment and the resulting stock.")
+        .json_response::<AdjustmentJson>(201, "Returns the adjustment and the resulting stock.")
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::StockCommitted, ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, adjust_stock);

@@ -1,68 +1,45 @@
 //! Routes that list and revoke API tokens.
 
+use api_model::{TokenJson, TokenListJson, time_text};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::operator::Revocation;
 use engine::{ActivityText, Command};
-use serde::Serialize;
-use utoipa::ToSchema;
 
 use super::route_table::{RouteCategory, RouteTable};
-use super::session::role_schema;
 use crate::api_request::ApiRequest;
 use crate::backend_api::OPERATOR_SHARD;
 use crate::context::HandlerContext;
 use crate::identity::{ApiToken, Role};
-use crate::json::Timestamp;
 use crate::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
-use crate::{schemas, time};
+use crate::time;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/tokens", "list_tokens", "List the API tokens")
         .requires_auth(AuthRequirement::Role(Role::Admin))
-        .json_response::<TokenListJson<'_>>(200, "Returns the tokens in this node's configuration.")
+        .json_response::<TokenListJson>(200, "Returns the tokens in this node's configuration.")
         .register(table, RouteCategory::Operator, list_tokens);
     post("/v1/tokens/{name}/revoke", "revoke_token", "Revoke an API token")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description("Permanently rejects the token and its sessions on every node.")
         .requires_empty_body()
-        .json_response::<TokenJson<'_>>(200, "Returns the revoked token.")
+        .json_response::<TokenJson>(200, "Returns the revoked token.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, revoke_token);
 }
 
-/// An API token, without its secret.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Token)]
-struct TokenJson<'a> {
-    name: &'a str,
-    #[schema(schema_with = role_schema)]
-    role: &'static str,
-    #[schema(schema_with = schemas::time_or_null, required)]
-    revoked_at: Option<Timestamp>,
-}
+impl ResponseObject for TokenJson {}
+impl ResponseObject for TokenListJson {}
 
-/// The API tokens of a node.
-#[derive(Serialize, ToSchema)]
-#[schema(as = TokenList)]
-struct TokenListJson<'a> {
-    data: Vec<TokenJson<'a>>,
-}
-
-impl ResponseObject for TokenJson<'_> {}
-impl ResponseObject for TokenListJson<'_> {}
-
-impl<'a> From<&'a ApiToken> for TokenJson<'a> {
-    fn from(token: &'a ApiToken) -> TokenJson<'a> {
-        TokenJson {
-            name: &token.name,
-            role: token.role.as_str(),
-            revoked_at: token.revoked_at().map(Timestamp),
-        }
+fn token_json(token: &ApiToken) -> TokenJson {
+    TokenJson {
+        name: token.name.to_string(),
+        role: token.role.as_str().to_string(),
+        revoked_at: token.revoked_at().map(time_text),
     }
 }
 
@@ -72,7 +49,7 @@ async fn list_tokens(
 ) -> Result<Response, Problem> {
     context.authenticator.authorize_role(&request.headers, Role::Admin)?;
     context.refresh_revocations().await;
-    let data = context.authenticator.api_tokens().iter().map(TokenJson::from).collect();
+    let data = context.authenticator.api_tokens().iter().map(token_json).collect();
     Ok(json_response(StatusCode::OK, &TokenListJson { data }))
 }
 
@@ -102,5 +79,5 @@ async fn revoke_token(
     // The shard's time is the one that every node shows. This node's own is a fallback.
     context.refresh_revocations().await;
     tokens.revoke(&[Revocation { credential, revoked_at: time::now(), expires_at: None }]);
-    Ok(json_response(StatusCode::OK, &TokenJson::from(token)))
+    Ok(json_response(StatusCode::OK, &token_json(token)))
 }

@@ -1,5 +1,6 @@
 //! Routes for a product's waitlist, on which buyers wait in order for units to become available.
 
+use api_model::WaitlistEntryJson;
 use axum::extract::State;
 use axum::response::Response;
 use engine::access::{AccessCommand, AccessListName, JoinRequest};
@@ -18,7 +19,6 @@ use crate::openapi::{AuthRequirement, delete, get};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses;
-use crate::view::WaitlistEntryJson;
 
 const PATH: &str = "/v1/products/{id}/waitlist";
 
@@ -30,13 +30,13 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
              the entry has ended.",
         )
         .optional_request_body::<WaitlistBody>()
-        .json_response::<WaitlistEntryJson<'_>>(200, "Returns the buyer's entry.")
+        .json_response::<WaitlistEntryJson>(200, "Returns the buyer's entry.")
         .error_codes(&[ErrorCode::NotAdmitted, ErrorCode::LimitReached])
         .register(table, RouteCategory::Shop, join_waitlist);
     get(PATH, "get_waitlist_entry", "Retrieve a waitlist entry")
         .requires_auth(AuthRequirement::Buyer)
         .description("When `status` is `offered`, pay for `reservation_id` before `expires_at`.")
-        .json_response::<WaitlistEntryJson<'_>>(200, "Returns the buyer's entry.")
+        .json_response::<WaitlistEntryJson>(200, "Returns the buyer's entry.")
         .register(table, RouteCategory::Shop, get_waitlist_entry);
     delete(PATH, "leave_waitlist", "Leave a waitlist")
         .accepts_idempotency_key()

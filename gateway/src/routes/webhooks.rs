@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api_model::schemas;
 use axum::extract::State;
 use axum::http::{HeaderName, StatusCode};
 use utoipa::openapi::{Object, Response, Type};
@@ -14,7 +15,6 @@ use crate::context::{HandlerContext, with_deadline};
 use crate::header::single_header_value;
 use crate::openapi::{parameters, post};
 use crate::problem::{ErrorCode, Problem};
-use crate::schemas;
 
 pub(crate) const PROVIDER_WEBHOOK_PATH: &str = "/v1/webhooks/stripe";
 /// Maximum size of a webhook's body. It is larger than the usual body limit, because an event embeds a whole

@@ -1,5 +1,6 @@
 //! Routes with which a buyer asks to withdraw from an order, and the operator finds such requests.
 
+use api_model::{ListPageJson, OrderJson, schemas};
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -13,13 +14,10 @@ use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::context::HandlerContext;
 use crate::identity::Role;
-use crate::list_query::ListPageJson;
 use crate::openapi::{AuthRequirement, get, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::json_response;
-use crate::schemas;
-use crate::view::OrderJson;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     post("/v1/orders/{id}/withdrawal", "request_withdrawal", "Ask to withdraw from an order")
@@ -29,13 +27,13 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
              is set.",
         )
         .requires_empty_body()
-        .json_response::<OrderJson<'_>>(200, "Returns the order with `withdrawal_requested_at`.")
+        .json_response::<OrderJson>(200, "Returns the order with `withdrawal_requested_at`.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Shop, request_withdrawal);
     get("/v1/withdrawals", "list_withdrawals", "List open withdrawals, oldest order first")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .description("Lists the orders with a request to withdraw, until they are refunded in full.")
-        .list_response::<OrderJson<'_>>(schemas::uuid())
+        .list_response::<OrderJson>(schemas::uuid())
         .register(table, RouteCategory::Operator, list_withdrawals);
 }
 

@@ -83,6 +83,11 @@ pub enum PaymentFormKind {
     TestCards,
 }
 
+api_model::api_enum!(PaymentFormKind {
+    Stripe => "stripe",
+    TestCards => "test_cards",
+});
+
 /// The CAPTCHA widget that the sale page shows to suspected bots.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct CaptchaWidget {

@@ -24,7 +24,7 @@ use crate::html::{self, ContentSecurityPolicy, HtmlPage, LinkPreview, PageHead};
 use crate::json::to_json_bytes;
 use crate::problem::{ErrorCode, Problem};
 use crate::product_group_status_cache::PublicGroupStatus;
-use crate::view::{SalePageJson, SalePageStockJson};
+use crate::view::{SalePageJson, page_stock_json};
 
 /// The age at which a group's cached data is stale, so that the next request refreshes it. The data includes
 /// the server's time, from which the page sets its clock. Caching puts that clock behind by at most this
@@ -203,8 +203,7 @@ impl HandlerContext {
         let poll_after_secs =
             pace::poll_after_secs(access, &products, self.sale_page.crowd.page_count(now), now);
         let unsold_units = if access.queue.is_some() { self.unsold_units(group) } else { 0 };
-        let mut stock =
-            SalePageStockJson::new((access, unsold_units), sale.revision, &products, poll_after_secs);
+        let mut stock = page_stock_json((access, unsold_units), sale.revision, &products, poll_after_secs);
         stock.has_codes = has_codes.then_some(true);
         Ok(SalePageData {
             poll_after_secs,

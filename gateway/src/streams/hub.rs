@@ -1,6 +1,7 @@
 //! State shared by all server-sent event streams: the limit on open streams, and the channels that carry
 //! their updates.
 
+use api_model::StockJson;
 use bytes::Bytes;
 use engine::{GroupId, ProductId, ReservationId};
 use tokio::sync::{Mutex, Notify};
@@ -12,7 +13,6 @@ use super::stream_limit::{StreamSlot, StreamSlots};
 use crate::backend_api::SubmitError;
 use crate::limits::{AdaptiveBackoff, ClientPermit};
 use crate::problem::{ErrorCode, Problem};
-use crate::view::StockJson;
 
 pub(crate) struct StreamHub {
     pub(super) stock_channels: WatchMap<ProductId, EncodedStockEvent>,

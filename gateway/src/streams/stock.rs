@@ -1,12 +1,12 @@
 //! Source of server-sent events for a product's stock. Each event is encoded once for all subscribers.
 
+use api_model::StockJson;
 use bytes::Bytes;
 use engine::ProductId;
 
 use super::channels::Subscription;
 use super::metrics::StreamKind;
 use super::subscriber::{SseSource, encode_event};
-use crate::view::StockJson;
 
 /// An encoded stock event and its version.
 #[derive(Clone)]

@@ -2,16 +2,15 @@
 
 use std::str::FromStr;
 
+use api_model::{AdjustmentJson, DisputeJson, OrderJson, ProductJson, RefundJson, ReturnJson, schemas};
 use engine::access::{AccessEvent, AccessListName, EntryStatus};
 use engine::{Event, EventPayload, ShardId, UnixMillis};
 use serde::Serialize;
 use utoipa::ToSchema;
+use utoipa::openapi::Object;
 
-use super::order::{DisputeJson, OrderJson, RefundJson, ReturnJson};
-use super::product::{AdjustmentJson, ProductJson};
 use super::reservation::ReservationJson;
 use crate::json::Timestamp;
-use crate::schemas;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 
 /// A change to a product, its stock, a reservation, an order, a refund or a dispute. An event can also report
@@ -33,20 +32,20 @@ pub(crate) struct EventJson<'a> {
 #[schema(as = Fact)]
 #[serde(tag = "type", content = "data", rename_all = "snake_case")]
 enum EventPayloadJson<'a> {
-    Product(ProductJson<'a>),
-    Adjustment(AdjustmentJson<'a>),
+    Product(ProductJson),
+    Adjustment(AdjustmentJson),
     Reservation(ReservationJson<'a>),
-    Order(OrderJson<'a>),
-    Refund(RefundJson<'a>),
-    Dispute(DisputeJson<'a>),
-    Return(ReturnJson<'a>),
+    Order(OrderJson),
+    Refund(RefundJson),
+    Dispute(DisputeJson),
+    Return(ReturnJson),
     Admission(AccessEventJson<'a>),
     Offer(AccessEventJson<'a>),
     DrawWin(AccessEventJson<'a>),
     DrawLoss(AccessEventJson<'a>),
-    Withdrawal(OrderJson<'a>),
-    OrderCorrection(OrderJson<'a>),
-    SaleCancellation(OrderJson<'a>),
+    Withdrawal(OrderJson),
+    OrderCorrection(OrderJson),
+    SaleCancellation(OrderJson),
 }
 
 /// A buyer was admitted from a queue, was offered units by a waitlist, or won or lost a draw. Fields that do
@@ -108,7 +107,9 @@ impl<'a> EventJson<'a> {
     pub(crate) fn new(shard: ShardId, event: &'a Event) -> Option<EventJson<'a>> {
         let signer = &StreamUrlSigner::NONE;
         let payload = match &event.payload {
-            EventPayload::Product(product) => EventPayloadJson::Product(ProductJson::new(product, signer)),
+            EventPayload::Product(product) => {
+                EventPayloadJson::Product(ProductJson::new(product, signer.stock_url(product)))
+            }
             EventPayload::Adjustment(adjustment) => EventPayloadJson::Adjustment((&**adjustment).into()),
             EventPayload::Reservation(reservation) => EventPayloadJson::Reservation(ReservationJson::new(
                 reservation,
@@ -277,6 +278,15 @@ impl EventType {
             (AccessListName::Draw(_), EntryStatus::Lost) => EventType::DrawLoss,
             (AccessListName::Draw(_), _) => EventType::DrawWin,
         }
+    }
+
+    /// A comma-separated list of event types.
+    pub(crate) fn list_schema() -> Object {
+        let names = EventType::ALL.map(EventType::as_str).join("|");
+        schemas::string()
+            .pattern(Some(format!("^({names})(,({names}))*$")))
+            .examples(["order,dispute"])
+            .build()
     }
 }
 

@@ -2,19 +2,16 @@
 
 use std::io::Write;
 
-use engine::ProductId;
+use api_model::{ApiEnum, ChargeJson, PaymentErrorJson, PaymentJson, schemas, time_text};
 use engine::cart::Line;
-use engine::sale::{Tax, percent};
 use engine::view::{PaymentError, PaymentStatus, PaymentView, ReservationStatus, ReservationView};
-use engine::{Currency, ExtraChargeKind, ExtraChargeLine, OrderId, ReservationId};
+use engine::{Currency, OrderId, ProductId, ReservationId};
 use serde::Serialize;
 use serde_json::{Value, json, to_writer};
 use utoipa::ToSchema;
 
-use crate::api_enum::ApiEnum;
 use crate::json::{MetadataJson, SerializeAsString, Timestamp, serialize_text, write_id, write_unescaped};
 use crate::problem::ErrorCode;
-use crate::schemas;
 use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
 
 /// A temporary hold on units for one buyer.
@@ -45,7 +42,7 @@ pub(crate) struct ReservationJson<'a> {
     order_id: Option<SerializeAsString<'a, OrderId>>,
     #[schema(schema_with = schemas::stream_url)]
     stream_url: Option<String>,
-    payment: Option<PaymentJson<'a>>,
+    payment: Option<PaymentJson>,
     #[schema(schema_with = schemas::metadata)]
     metadata: MetadataJson<'a>,
     /// Amounts added to the price of the units. Null until you or the group's rates set them.
@@ -72,36 +69,6 @@ impl From<Line> for ReservationLineJson {
     }
 }
 
-/// An amount added to the price of the units, such as shipping.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Charge)]
-pub(super) struct ChargeJson {
-    #[serde(rename = "type")]
-    #[schema(schema_with = schemas::enum_of::<ExtraChargeKind>)]
-    kind: &'static str,
-    /// The amount in the smallest currency unit. Negative for a discount.
-    amount: i64,
-    /// The percentage of a tax that the group's `tax_rates` determined.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    rate: Option<f64>,
-    /// With `rate`: the tax that the prices and shipping already contain. It is not added to the total.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    included_amount: Option<u64>,
-}
-
-impl ChargeJson {
-    pub(super) fn from_lines(charges: &[ExtraChargeLine], tax: Option<Tax>) -> Vec<ChargeJson> {
-        let to_json = |&ExtraChargeLine { kind, amount }| {
-            let tax = tax.filter(|_| kind == ExtraChargeKind::Tax);
-            let (rate, included_amount) = tax.map(|tax| (percent(tax.rate), tax.included_amount)).unzip();
-            ChargeJson { kind: kind.api_name(), amount, rate, included_amount }
-        };
-        charges.iter().map(to_json).collect()
-    }
-}
-
 impl<'a> ReservationJson<'a> {
     /// Renders a reservation with the fields that `audience` may see.
     pub(crate) fn new(
@@ -122,7 +89,7 @@ impl<'a> ReservationJson<'a> {
             expires_at: Timestamp(reservation.expires_at),
             order_id: reservation.order.as_ref().map(SerializeAsString),
             stream_url: signer.reservation_url(reservation, audience),
-            payment: PaymentJson::from_reservation(reservation, audience),
+            payment: payment_json(reservation, audience),
             metadata: MetadataJson(&reservation.metadata),
             charges: reservation
                 .charges
@@ -176,45 +143,11 @@ fn after<'j>(json: &'j mut Vec<u8>, key: &str) -> &'j mut Vec<u8> {
     json
 }
 
-/// The most recent attempt to pay for a reservation.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Payment)]
-struct PaymentJson<'a> {
-    #[schema(schema_with = schemas::enum_of::<PaymentStatus>)]
-    status: &'static str,
-    /// The number of this payment attempt, starting at 1.
-    #[serde(rename = "try")]
-    attempt: u8,
-    #[schema(schema_with = schemas::time)]
-    pay_by: Timestamp,
-    #[schema(schema_with = schemas::next_action_or_null)]
-    next_action: Option<Value>,
-    error: Option<PaymentErrorJson<'a>>,
-    /// The total of this attempt. It differs from the reservation's `amount` if the reservation changed
-    /// later.
-    amount: u64,
-}
-
-/// The reason that a payment failed.
-#[derive(Serialize, ToSchema)]
-#[schema(as = PaymentProblem)]
-struct PaymentErrorJson<'a> {
-    code: &'static str,
-    decline_code: Option<&'a str>,
-}
-
-impl<'a> PaymentJson<'a> {
-    /// Returns the reservation's most recent payment attempt, if any.
-    fn from_reservation(
-        reservation: &'a ReservationView,
-        audience: ResponseAudience,
-    ) -> Option<PaymentJson<'a>> {
-        match &reservation.payment {
-            Some(payment) => Some(provider_payment_json(payment, reservation.price.amount, audience)),
-            None => {
-                (reservation.status == ReservationStatus::Paying).then(|| external_payment_json(reservation))
-            }
-        }
+/// Returns the reservation's most recent payment attempt, if any.
+fn payment_json(reservation: &ReservationView, audience: ResponseAudience) -> Option<PaymentJson> {
+    match &reservation.payment {
+        Some(payment) => Some(provider_payment_json(payment, reservation.price.amount, audience)),
+        None => (reservation.status == ReservationStatus::Paying).then(|| external_payment_json(reservation)),
     }
 }
 
@@ -222,11 +155,11 @@ fn provider_payment_json(
     payment: &PaymentView,
     reservation_total: u64,
     audience: ResponseAudience,
-) -> PaymentJson<'_> {
+) -> PaymentJson {
     PaymentJson {
-        status: payment.status.api_name(),
+        status: payment.status.into(),
         attempt: payment.attempt,
-        pay_by: Timestamp(payment.pay_by),
+        pay_by: time_text(payment.pay_by),
         next_action: payment.next_action.as_deref().and_then(|action| visible_next_action(action, audience)),
         error: payment.error.as_ref().map(payment_error_json),
         amount: payment.amount.unwrap_or(reservation_total),
@@ -243,7 +176,7 @@ fn visible_next_action(action: &str, audience: ResponseAudience) -> Option<Value
     })
 }
 
-fn payment_error_json(error: &PaymentError) -> PaymentErrorJson<'_> {
+fn payment_error_json(error: &PaymentError) -> PaymentErrorJson {
     let (code, decline_code) = match error {
         PaymentError::Declined(decline) => (ErrorCode::PaymentDeclined, Some(&**decline)),
         // The provider's error code is only logged, not returned, because it concerns the merchant's account
@@ -253,15 +186,15 @@ fn payment_error_json(error: &PaymentError) -> PaymentErrorJson<'_> {
         PaymentError::Cancelled => (ErrorCode::PaymentCancelled, None),
         PaymentError::CaptureFailed(decline) => (ErrorCode::CaptureFailed, Some(&**decline)),
     };
-    PaymentErrorJson { code: code.as_str(), decline_code }
+    PaymentErrorJson { code: code.as_str().to_string(), decline_code: decline_code.map(String::from) }
 }
 
 /// Returns placeholder values for a payment that the merchant collects outside this server.
-fn external_payment_json(reservation: &ReservationView) -> PaymentJson<'_> {
+fn external_payment_json(reservation: &ReservationView) -> PaymentJson {
     PaymentJson {
-        status: "processing",
+        status: PaymentStatus::Processing.into(),
         attempt: 1,
-        pay_by: Timestamp(reservation.pay_by.unwrap_or(reservation.expires_at)),
+        pay_by: time_text(reservation.pay_by.unwrap_or(reservation.expires_at)),
         next_action: None,
         error: None,
         amount: reservation.price.amount,

@@ -2,19 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use api_model::{AlarmCounts, ApiEnum, schemas};
 use engine::access::AccessModeKind;
 use engine::view::{OrderStatus, ReservationStatus};
 use engine::{Currency, ProductStatus, Revenue, Stock};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::api_enum::ApiEnum;
-use crate::backend_api::{
-    AlarmCounts, AttemptCounts, DrawTotals, LiveStats, ProductGroupTotals, QueueTotals, SaleTotals,
-};
+use crate::backend_api::{AttemptCounts, DrawTotals, LiveStats, ProductGroupTotals, QueueTotals, SaleTotals};
 use crate::json::{SerializeAsString, Timestamp};
 use crate::openapi::ResponseObject;
-use crate::{reservation_attempt_counters, schemas};
+use crate::reservation_attempt_counters;
 
 /// The cluster's request counters and the figures of a sale. Compute rates from the difference between two
 /// responses.

@@ -1,13 +1,11 @@
 //! Maps products, reservations, orders and refunds to PostgreSQL columns. Column names and status values
 //! match the HTTP API.
 
+use api_model::{ApiEnum, ChargeJson, OrderLineJson};
 use engine::cart::Line;
-use engine::sale::{Tax, percent};
-use engine::view::{
-    CaptureStatus, OrderStatus, OrderView, ProductView, RefundStatus, RefundView, ReservationStatus,
-    ReservationView,
-};
-use engine::{ExtraChargeKind, ExtraChargeLine, Metadata, PaymentMode, ProductStatus, UnixMillis};
+use engine::sale::Tax;
+use engine::view::{CaptureStatus, OrderView, ProductView, RefundView, ReservationView};
+use engine::{ExtraChargeLine, Metadata, ProductStatus, UnixMillis};
 use serde_json::{Value, json};
 
 use self::Column::{Cast, Number, Text, Time};
@@ -46,24 +44,13 @@ impl TableRow for ProductView {
             Some(product.terms.opens_at).filter(|&time| time != UnixMillis::default())
         }),
         Time("closes_at", |product| product.terms.closes_at),
-        Text("payment", |product| {
-            Some(match product.terms.payment_mode {
-                PaymentMode::Provider => "provider",
-                PaymentMode::External => "external",
-                PaymentMode::None => "none",
-            })
-        }),
+        Text("payment", |product| Some(product.terms.payment_mode.api_name())),
         Text("status", |product| {
-            Some(match product.status {
-                ProductStatus::Scheduled => "scheduled",
-                // Store `SoldOut` as `open`. Selling out and becoming available again emit no product event,
-                // so a stored `sold_out` could be stale.
-                ProductStatus::Open | ProductStatus::SoldOut => "open",
-                ProductStatus::Paused => "paused",
-                ProductStatus::Frozen => "frozen",
-                ProductStatus::Closed => "closed",
-                ProductStatus::Archived => "archived",
-            })
+            // Store `SoldOut` as `open`. Selling out and becoming available again emit no product event, so a
+            // stored `sold_out` could be stale.
+            let status =
+                if product.status == ProductStatus::SoldOut { ProductStatus::Open } else { product.status };
+            Some(status.api_name())
         }),
         Number("revision", |product| Some(product.revision)),
         Cast("metadata", "jsonb", |product| Some(metadata_json(&product.details.metadata))),
@@ -83,15 +70,7 @@ impl TableRow for ReservationView {
         Number("amount", |hold| Some(hold.price.amount)),
         Cast("currency", "text", |hold| Some(hold.price.currency.to_string())),
         Text("reference", |hold| hold.reference.as_deref()),
-        Text("status", |hold| {
-            Some(match hold.status {
-                ReservationStatus::Held => "held",
-                ReservationStatus::Paying => "paying",
-                ReservationStatus::Paid => "paid",
-                ReservationStatus::Expired => "expired",
-                ReservationStatus::Cancelled => "cancelled",
-            })
-        }),
+        Text("status", |hold| Some(hold.status.api_name())),
         Cast("order_id", "uuid", |hold| hold.order.map(|id| id.to_string())),
         Cast("metadata", "jsonb", |hold| Some(metadata_json(&hold.metadata))),
         Cast("charges", "jsonb", |hold| hold.charges.as_deref().map(|lines| charges_json(lines, *hold.tax))),
@@ -122,22 +101,8 @@ impl TableRow for OrderView {
         Cast("currency", "text", |order| Some(order.price.currency.to_string())),
         Text("reference", |order| order.reference.as_deref()),
         Text("payment_id", |order| order.payment.as_deref()),
-        Text("status", |order| {
-            Some(match order.status {
-                OrderStatus::Confirmed => "confirmed",
-                OrderStatus::PartiallyRefunded => "partially_refunded",
-                OrderStatus::Refunded => "refunded",
-                OrderStatus::Cancelled => "cancelled",
-            })
-        }),
-        Text("capture", |order| {
-            Some(match order.capture {
-                CaptureStatus::External => "external",
-                CaptureStatus::Pending => "pending",
-                CaptureStatus::Captured => "captured",
-                CaptureStatus::Failed => "failed",
-            })
-        }),
+        Text("status", |order| Some(order.status.api_name())),
+        Text("capture", |order| Some(order.capture.api_name())),
         Text("dispute_id", |order| Some(&order.dispute.as_ref()?.id)),
         Text("dispute_status", |order| Some(&order.dispute.as_ref()?.status)),
         Text("dispute_reason", |order| Some(&order.dispute.as_ref()?.reason)),
@@ -148,7 +113,7 @@ impl TableRow for OrderView {
             order.charges.as_deref().map(|lines| charges_json(lines, *order.tax))
         }),
         Cast("lines", "jsonb", |order| {
-            Some(order.lines().iter().map(sold_line_json).collect::<Value>().to_string())
+            Some(json!(Vec::from_iter(order.lines().into_iter().map(OrderLineJson::from))).to_string())
         }),
         Cast("sale_cancelled", "boolean", |order| Some(order.is_sale_cancelled.to_string())),
         Time("created_at", |order| Some(order.created_at)),
@@ -163,13 +128,7 @@ impl TableRow for RefundView {
         Number("amount", |refund| Some(refund.price.amount)),
         Cast("currency", "text", |refund| Some(refund.price.currency.to_string())),
         Cast("restock", "boolean", |refund| Some(refund.restock.to_string())),
-        Text("status", |refund| {
-            Some(match refund.status {
-                RefundStatus::Pending => "pending",
-                RefundStatus::Succeeded => "succeeded",
-                RefundStatus::Failed => "failed",
-            })
-        }),
+        Text("status", |refund| Some(refund.status.api_name())),
         Text("failure_reason", |refund| refund.error.as_deref()),
         Text("source", |refund| Some(if *refund.is_made_at_provider { "provider" } else { "api" })),
         Time("created_at", |refund| Some(refund.created_at)),
@@ -184,25 +143,6 @@ fn held_line_json(line: &Line) -> Value {
     json!({ "product_id": *line.product, "quantity": line.quantity, "unit_amount": line.unit_amount })
 }
 
-fn sold_line_json(line: &Line) -> Value {
-    let mut json = held_line_json(line);
-    json["sku"] = line.sku.as_deref().into();
-    json["returned_quantity"] = line.returned_units.into();
-    json
-}
-
 fn charges_json(charges: &[ExtraChargeLine], tax: Option<Tax>) -> String {
-    let lines = charges.iter().map(|charge| {
-        let kind = match charge.kind {
-            ExtraChargeKind::Shipping => "shipping",
-            ExtraChargeKind::Tax => "tax",
-            ExtraChargeKind::Fee => "fee",
-            ExtraChargeKind::Discount => "discount",
-        };
-        match tax.filter(|_| charge.kind == ExtraChargeKind::Tax) {
-            Some(tax) => json!({ "type": kind, "amount": charge.amount, "rate": percent(tax.rate), "included_amount": tax.included_amount }),
-            None => json!({ "type": kind, "amount": charge.amount }),
-        }
-    });
-    lines.collect::<Value>().to_string()
+    json!(ChargeJson::from_lines(charges, tax)).to_string()
 }

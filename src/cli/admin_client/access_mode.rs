@@ -8,15 +8,17 @@ pub(super) mod queue;
 mod queue_admit;
 pub(super) mod waitlist;
 
+use api_model::{ListPageJson, ProductJson};
 use catalog::time::{parse_seconds, parse_zone};
 use clap::Subcommand;
+use engine::ProductStatus;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use super::product::fields::{now, object_without_empty_members, parse_time};
 use super::time_flags::parse_time_flag;
 use super::url_path::encode_segment;
-use super::{ApiRequest, ConnectionArgs, Error, ListPage, Product};
+use super::{ApiRequest, ConnectionArgs, Error};
 use crate::output;
 
 /// Subcommands of `flashsale access`.
@@ -139,9 +141,11 @@ impl GroupArgs {
         let request =
             ApiRequest::get("/v1/products").query("group", Some(&self.name)).query("limit", Some("100"));
         let request = request.query("consistent", Some("true"));
-        let products: ListPage<Product> = self.connection.api_client()?.call(request).await?.json()?;
-        let unended =
-            products.data.into_iter().filter(|product| !matches!(&*product.status, "closed" | "archived"));
+        let products: ListPageJson<ProductJson> =
+            self.connection.api_client()?.call(request).await?.json()?;
+        let unended = products.data.into_iter().filter(|product| {
+            !matches!(product.status.known(), Some(ProductStatus::Closed | ProductStatus::Archived))
+        });
         let opening = unended.map(|product| parse_time(&product.opens_at?, None).ok()).min().flatten();
         if let Some(time) = opening.filter(|time| *time > now()) {
             output::print_note(format_args!(

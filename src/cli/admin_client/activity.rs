@@ -1,10 +1,10 @@
 //! `flashsale activity`: lists operators' changes.
 
+use api_model::{ActivityJson, ListPageJson};
 use catalog::money::format_with_currency;
-use serde::Deserialize;
 
 use super::table::{self, Table};
-use super::{ApiRequest, ConnectionArgs, Error, ListPage};
+use super::{ApiRequest, ConnectionArgs, Error};
 
 /// Lists the changes that operators have made, newest first.
 #[derive(Debug, clap::Args)]
@@ -25,31 +25,21 @@ pub struct Args {
     connection: ConnectionArgs,
 }
 
-#[derive(Deserialize)]
-pub(super) struct Activity {
-    created_at: String,
-    operator: String,
-    summary: String,
-    object: Option<String>,
-    detail: Option<String>,
-    amount: Option<u64>,
-    currency: Option<String>,
-}
-
 pub(super) async fn run(Args { operator, object, limit, after, connection }: Args) -> Result<(), Error> {
     let request = ApiRequest::get("/v1/activity")
         .query("operator", operator)
         .query("object", object)
         .query("limit", limit.map(|limit| limit.to_string()))
         .query("after", after);
-    let render =
-        |page: ListPage<Activity>| table::with_next_page_hint(format_activity(page.data), page.next_cursor);
+    let render = |page: ListPageJson<ActivityJson>| {
+        table::with_next_page_hint(format_activity(page.data), page.next_cursor)
+    };
     connection.call_and_print(request, render).await
 }
 
-pub(super) fn format_activity(entries: Vec<Activity>) -> String {
+pub(super) fn format_activity(entries: Vec<ActivityJson>) -> String {
     let mut table = Table::new(["time", "operator", "action", "object", "detail"]);
-    for Activity { created_at, operator, summary, object, detail, amount, currency } in entries {
+    for ActivityJson { created_at, operator, summary, object, detail, amount, currency, .. } in entries {
         let money = amount.zip(currency).map(|(amount, currency)| format_with_currency(amount, &currency));
         let detail = Vec::from_iter(money.into_iter().chain(detail)).join(" ");
         table.push_row([&created_at, &operator, &summary, &object.unwrap_or_default(), &detail]);

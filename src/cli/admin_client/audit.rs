@@ -1,8 +1,9 @@
 //! `flashsale audit`: checks the cluster's consistency.
 
-use super::response_bodies::{
+use api_model::{
     AlarmCounts, AuditReport, CurrencyTotals, OpenAlarm, PaymentAudit, PaymentCounts, ProductAudit,
 };
+
 use super::table::Table;
 use super::{ApiRequest, ConnectionArgs, Error};
 use crate::output;
@@ -165,6 +166,7 @@ mod tests {
 
     fn report(ok: bool, violations: &[&str], reached: &[u64], not_reached: &[u64]) -> AuditReport {
         AuditReport {
+            shards: Vec::new(),
             ok,
             violations: violations.iter().map(|violation| (*violation).to_owned()).collect(),
             reached: reached.to_vec(),

@@ -4,10 +4,10 @@ mod api_source;
 
 use std::path::PathBuf;
 
+use api_model::ClusterStatus;
 use serde_json::json;
 
 use self::api_source::ApiSource;
-use super::response_bodies::ClusterStatus;
 use super::{ApiRequest, ConnectionArgs, Error};
 use crate::backup::{self, Manifest, from_data, manifest, stored};
 use crate::output;

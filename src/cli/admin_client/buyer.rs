@@ -63,7 +63,7 @@ async fn warn_of_remaining_orders(id: &str, connection: &ConnectionArgs) {
     }
     // Older servers cannot search.
     let orders = order::search(id, connection).await.unwrap_or_default();
-    let buyers = BTreeSet::from_iter(orders.iter().map(|it| output::escape_for_terminal(&it.order.buyer_id)));
+    let buyers = BTreeSet::from_iter(orders.iter().map(|it| output::escape_for_terminal(&it.buyer_id)));
     if !buyers.is_empty() {
         output::print_note(format_args!(
             "warning: orders of other buyer ids still have this address; erase those too: {}",

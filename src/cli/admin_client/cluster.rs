@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use api_model::{ClusterStatus, MemberRole, MemberStatus, NodeRole, NodeStatus, ReplicaStatus, ShardStatus};
 use clap::Subcommand;
 use config::NO_FAILOVER_WARNING;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::response_bodies::{ClusterStatus, NodeStatus, ReplicaStatus, ShardMember, ShardStatus};
 use super::table::Table;
 use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster_change, replace_node};
 use crate::output;
@@ -134,8 +134,9 @@ fn leaderless_shards(status: &ClusterStatus) -> impl Iterator<Item = &ShardStatu
 }
 
 fn has_reachable_quorum(shard: &ShardStatus) -> bool {
-    let voters = || shard.members.iter().filter(|member| member.role != "learner");
-    let is_reached = |member: &&ShardMember| shard.replicas.iter().any(|replica| replica.node == member.node);
+    let voters = || shard.members.iter().filter(|member| member.role != MemberRole::Learner);
+    let is_reached =
+        |member: &&MemberStatus| shard.replicas.iter().any(|replica| replica.node == member.node);
     voters().filter(is_reached).count() * 2 > voters().count()
 }
 
@@ -143,7 +144,7 @@ fn format_status(cluster: ClusterStatus) -> String {
     let mut node_table = Table::new(["node", "", "http", "peer", "role", "zone", "replicas", "leads"]);
     for node in &cluster.nodes {
         let reachable = if node.reachable { "reachable" } else { "not reachable" };
-        let role = node.role.as_deref().unwrap_or("storage");
+        let role = if node.role.is_empty() { "storage" } else { &node.role };
         let zone = node.zone.as_deref().unwrap_or("-");
         let members = cluster.shards.iter().flat_map(|shard| &shard.members);
         let replica_count = members.filter(|member| member.node == node.id).count();
@@ -176,7 +177,7 @@ fn format_status(cluster: ClusterStatus) -> String {
         let progress = cluster_change::format_progress(change);
         sections.push(format!("in progress: {description}\n{progress}"));
         sections.extend(cluster_change::change_warnings(change));
-    } else if let Some((old, new)) = cluster.unfinished_replacement {
+    } else if let Some(&[old, new]) = cluster.unfinished_replacement.as_deref() {
         sections.push(format!(
             "in progress: replace node {old} with node {new}; if `flashsale cluster replace` is not running, run it \
              again, or end it with `flashsale cluster abort`"
@@ -219,7 +220,7 @@ pub(super) fn cluster_warnings(cluster: &ClusterStatus) -> Vec<String> {
 
 fn gateway_warning(node: &NodeStatus, shards: &[ShardStatus]) -> Option<String> {
     let holds_replicas = shards.iter().flat_map(|shard| &shard.members).any(|member| member.node == node.id);
-    (holds_replicas && node.role.as_deref() == Some("gateway")).then(|| {
+    (holds_replicas && node.role == NodeRole::Gateway).then(|| {
         format!(
             "warning: node {} is a gateway, but still holds replicas; run `flashsale cluster rebalance` to move \
              them, or restart it with the role \"storage\"",
@@ -231,7 +232,7 @@ fn gateway_warning(node: &NodeStatus, shards: &[ShardStatus]) -> Option<String> 
 /// Warns if the storage nodes span several zones, but the loss of a single zone would stop a replicated
 /// shard.
 fn zone_warning(cluster: &ClusterStatus) -> Option<String> {
-    let storage_nodes = cluster.nodes.iter().filter(|node| node.role.as_deref() != Some("gateway"));
+    let storage_nodes = cluster.nodes.iter().filter(|node| node.role != NodeRole::Gateway);
     let zone_of: BTreeMap<u64, &str> =
         storage_nodes.filter_map(|node| Some((node.id, node.zone.as_deref()?))).collect();
     let zones: BTreeSet<&str> = zone_of.values().copied().collect();
@@ -239,7 +240,7 @@ fn zone_warning(cluster: &ClusterStatus) -> Option<String> {
         return None;
     }
     let is_replicated_and_stable = |shard: &&ShardStatus| {
-        shard.members.len() > 1 && shard.members.iter().all(|member| member.role == "voter")
+        shard.members.len() > 1 && shard.members.iter().all(|member| member.role == MemberRole::Voter)
     };
     let (shard, zone) = cluster.shards.iter().filter(is_replicated_and_stable).find_map(|shard| {
         let has_majority = |zone: &&str| {
@@ -265,7 +266,7 @@ fn unreachable_warning(
             "that address is from node {observer}'s configuration, but the cluster has recorded {recorded}; correct \
              the configuration and restart node {observer} or, if node {id} has moved, run `flashsale cluster set-address`"
         ),
-        None if role.as_deref() == Some("gateway") => {
+        None if *role == NodeRole::Gateway => {
             "it is still a member, so start it; if it has moved, run `flashsale cluster set-address`; if it is \
              permanently lost, remove it"
                 .to_owned()
@@ -286,7 +287,7 @@ fn unreachable_warning(
 
 /// Formats a shard's members, with the role of each member that is not a plain voter.
 fn format_members(shard: &ShardStatus) -> String {
-    let member = |ShardMember { node, role }: &ShardMember| match role.as_str() {
+    let member = |MemberStatus { node, role }: &MemberStatus| match &**role {
         "voter" => node.to_string(),
         role => format!("{node} ({role})"),
     };
@@ -315,14 +316,20 @@ mod tests {
     use super::*;
 
     fn shard(leader: Option<u64>, lags: &[u64]) -> ShardStatus {
-        let replica = |(node, &lag)| ReplicaStatus { node, applied_index: 40 - lag, lag };
+        let replica = |(node, &lag)| ReplicaStatus {
+            node,
+            applied_index: 40 - lag,
+            lag,
+            last_log_index: 40,
+            snapshot_index: 0,
+        };
         let replicas = (1..).zip(lags).map(replica).collect();
         let members = (1..4).map(|node| member(node, "voter")).collect();
         ShardStatus { id: 0, leader, term: 3, members, replicas }
     }
 
-    fn member(node: u64, role: &str) -> ShardMember {
-        ShardMember { node, role: role.to_owned() }
+    fn member(node: u64, role: &str) -> MemberStatus {
+        MemberStatus { node, role: serde_json::from_value(role.into()).expect("a word") }
     }
 
     #[test]
@@ -366,11 +373,15 @@ mod tests {
                 peer: String::new(),
                 recorded_peer: None,
                 reachable: true,
-                role: Some(if id == 3 { role } else { "storage" }.to_owned()),
+                role: serde_json::from_value(if id == 3 { role } else { "storage" }.into()).expect("a word"),
+                pid: None,
                 zone: Some(zone.to_owned()),
             };
             let (nodes, shards) = ((1..).zip(zones).map(node).collect(), vec![shard(Some(1), &[0, 0, 0])]);
             cluster_warnings(&ClusterStatus {
+                replicas: 3,
+                open_buyers_exposed: false,
+                scheduled_backups: false,
                 payment_provider: None,
                 name: String::new(),
                 answered_by: 1,

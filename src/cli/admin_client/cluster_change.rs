@@ -3,11 +3,11 @@
 
 use std::time::{Duration, Instant};
 
+use api_model::{ClusterChangeStatus, ClusterChangeType, ClusterStatus, MoveStage, ShardMove};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde_json::{Value, json};
 
 use super::replace_node::parse_duration;
-use super::response_bodies::{ClusterChange, ClusterStatus, ShardMove};
 use super::table::Table;
 use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster};
 use crate::output;
@@ -147,7 +147,9 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
     body["dry_run"] = dry_run.into();
     let request = |body: &Value| ApiRequest::put("/v1/cluster/change", body.clone());
     if dry_run {
-        return connection.call_and_print(request(&body), |change: ClusterChange| format_plan(&change)).await;
+        return connection
+            .call_and_print(request(&body), |change: ClusterChangeStatus| format_plan(&change))
+            .await;
     }
     let api = connection.api_client()?;
     let started_at = Instant::now();
@@ -162,11 +164,11 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
             reply => reply?,
         };
         let raw_body = reply.raw_body.clone();
-        let change: ClusterChange = reply.json()?;
+        let change: ClusterChangeStatus = reply.json()?;
         if change.done {
             output::print_line(if connection.json {
                 raw_body
-            } else if change.kind == "abort" && last_progress.is_none() {
+            } else if change.kind == ClusterChangeType::Abort && last_progress.is_none() {
                 NOTHING_TO_ABORT.to_owned()
             } else {
                 format!("done: {}", describe_change(&change))
@@ -213,11 +215,13 @@ pub(super) async fn print_warnings(api: &ApiClient) {
 }
 
 /// Describes a change, such as `add nodes 4, 5, with 3 replicas per shard`.
-pub(super) fn describe_change(change: &ClusterChange) -> String {
+pub(super) fn describe_change(change: &ClusterChangeStatus) -> String {
     let added_node_ids: Vec<u64> = change.nodes.iter().map(|node| node.id).collect();
     let action = match (change.node, added_node_ids.as_slice()) {
-        _ if change.kind == "abort" => "abort".to_owned(),
-        (_, [node]) if change.kind == "set_address" => format!("set the address of node {node}"),
+        _ if change.kind == ClusterChangeType::Abort => "abort".to_owned(),
+        (_, [node]) if change.kind == ClusterChangeType::SetAddress => {
+            format!("set the address of node {node}")
+        }
         (Some(node), _) => format!("remove node {node}"),
         (None, []) => "rebalance".to_owned(),
         (None, [node]) => format!("add node {node}"),
@@ -230,9 +234,9 @@ pub(super) fn describe_change(change: &ClusterChange) -> String {
     }
 }
 
-fn format_plan(change: &ClusterChange) -> String {
+fn format_plan(change: &ClusterChangeStatus) -> String {
     let heading = format!("dry run: {}", describe_change(change));
-    if change.kind == "abort" && change.done {
+    if change.kind == ClusterChangeType::Abort && change.done {
         return NOTHING_TO_ABORT.to_owned();
     }
     let mut table = Table::new(["shard", "from nodes", "to nodes"]);
@@ -248,7 +252,7 @@ fn format_plan(change: &ClusterChange) -> String {
     sections.join("\n\n")
 }
 
-pub(super) fn change_warnings(change: &ClusterChange) -> Vec<String> {
+pub(super) fn change_warnings(change: &ClusterChangeStatus) -> Vec<String> {
     match &change.warnings {
         Some(warnings) => warnings.iter().map(|warning| format!("warning: {warning}")).collect(),
         None if change.moves.iter().any(|moved| moved.to.len() == 1) => {
@@ -264,13 +268,13 @@ fn format_ids(ids: &[u64]) -> String {
 
 /// Formats progress as one line: how many shards have moved their replicas, and the stage of one unfinished
 /// shard. Prefers a shard that is moving to one that is waiting for its turn.
-pub(super) fn format_progress(change: &ClusterChange) -> String {
-    let unfinished = || change.moves.iter().filter(|shard_move| shard_move.stage != "done");
+pub(super) fn format_progress(change: &ClusterChangeStatus) -> String {
+    let unfinished = || change.moves.iter().filter(|shard_move| shard_move.stage != MoveStage::Done);
     let summary = match change.moves.len() {
         0 => "no replica moves".to_owned(),
         total => format!("{} of {total} shards moved", total - unfinished().count()),
     };
-    let shown_move = unfinished().min_by_key(|shard_move| shard_move.stage == "waiting");
+    let shown_move = unfinished().min_by_key(|shard_move| shard_move.stage == MoveStage::Waiting);
     match change.waiting.clone().or_else(|| shown_move.map(describe_stage)) {
         Some(detail) => format!("{summary}; {detail}"),
         None => summary,
@@ -278,15 +282,15 @@ pub(super) fn format_progress(change: &ClusterChange) -> String {
 }
 
 fn describe_stage(shard_move: &ShardMove) -> String {
-    let stage = match (shard_move.stage.as_str(), &shard_move.reason, shard_move.behind) {
-        ("adding", ..) => "adding learners".to_owned(),
-        ("catching_up", _, Some(behind)) => format!("a new replica is {behind} entries behind"),
-        ("catching_up", ..) => "a new replica is starting to catch up".to_owned(),
-        ("handing_over", ..) => "transferring leadership".to_owned(),
-        ("swapping", ..) => format!("changing the voters to {}", format_ids(&shard_move.to)),
-        ("waiting", Some(reason), _) if reason == "queued" => reason.clone(),
-        ("waiting", Some(reason), _) => format!("waiting: {reason}"),
-        (stage, ..) => stage.to_owned(),
+    let stage = match (shard_move.stage.known(), &shard_move.reason, shard_move.behind) {
+        (Some(MoveStage::Adding), ..) => "adding learners".to_owned(),
+        (Some(MoveStage::CatchingUp), _, Some(behind)) => format!("a new replica is {behind} entries behind"),
+        (Some(MoveStage::CatchingUp), ..) => "a new replica is starting to catch up".to_owned(),
+        (Some(MoveStage::HandingOver), ..) => "transferring leadership".to_owned(),
+        (Some(MoveStage::Swapping), ..) => format!("changing the voters to {}", format_ids(&shard_move.to)),
+        (Some(MoveStage::Waiting), Some(reason), _) if reason == "queued" => reason.clone(),
+        (Some(MoveStage::Waiting), Some(reason), _) => format!("waiting: {reason}"),
+        _ => shard_move.stage.to_string(),
     };
     format!("shard {}: {stage}", shard_move.shard)
 }
@@ -301,7 +305,7 @@ mod tests {
         let moves = [shard_move(0, "done"), shard_move(1, "waiting"), shard_move(2, "catching_up")];
         let change =
             json!({ "nodes": [{ "id": 2 }, { "id": 3 }], "replicas": 3, "done": false, "moves": moves });
-        let mut change: ClusterChange = serde_json::from_value(change).expect("a valid response");
+        let mut change: ClusterChangeStatus = serde_json::from_value(change).expect("a valid response");
         assert_eq!(describe_change(&change), "add nodes 2, 3, with 3 replicas per shard");
         assert_eq!(
             format_progress(&change),

@@ -3,11 +3,11 @@
 use std::io::{self, Write};
 use std::path::PathBuf;
 
+use api_model::{CodeJson, CodeSetJson, CodeSetListJson};
 use catalog::buyers;
 use clap::Subcommand;
 use engine::limits::CODES_PER_COMMAND;
 use jiff::tz::TimeZone;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::access_mode::GroupArgs;
@@ -136,8 +136,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             group.connection.call_and_print(request, format_check).await
         }
         Command::Revoke { group, set: Some(name), .. } => {
-            let format =
-                |set: CodeSet| format!("deleted the set {} and its codes ({})", set.name, set.counts.codes);
+            let format = |set: CodeSetJson| {
+                format!("deleted the set {} and its codes ({})", set.name, set.counts.codes)
+            };
             group.connection.call_and_print(ApiRequest::delete(set_path(&group, &name)), format).await
         }
         Command::Revoke { group, set: None, codes } => {
@@ -187,7 +188,7 @@ impl SetArgs {
                 "{set} has other terms ({changed}); use a new set, or change all its codes with `code create {group} {set} --count 0`"
             )));
         }
-        let saved: CodeSet = api.call(ApiRequest::put(&path, terms)).await?.json()?;
+        let saved: CodeSetJson = api.call(ApiRequest::put(&path, terms)).await?.json()?;
         if parse_time(saved.valid_until.as_deref()).is_some_and(|until| until <= jiff::Timestamp::now()) {
             output::print_note("warning: --valid-until is in the past, so the codes do not work");
         }
@@ -280,30 +281,7 @@ fn print_change(group: &GroupArgs, verb: &str, changed_count: u64, code_count: u
     }
 }
 
-#[derive(Deserialize)]
-struct CodeSets {
-    data: Vec<CodeSet>,
-}
-
-#[derive(Deserialize)]
-struct CodeSet {
-    name: String,
-    skips_queue: bool,
-    unlocks: Vec<String>,
-    max_uses: Option<u32>,
-    valid_from: Option<String>,
-    valid_until: Option<String>,
-    counts: Counts,
-}
-
-#[derive(Deserialize)]
-struct Counts {
-    codes: u64,
-    revoked: u64,
-    uses: u64,
-}
-
-fn format_sets(sets: CodeSets) -> String {
+fn format_sets(sets: CodeSetListJson) -> String {
     let mut table = Table::new([
         "set",
         "codes",
@@ -315,7 +293,7 @@ fn format_sets(sets: CodeSets) -> String {
         "skips queue",
         "unlocks",
     ]);
-    for CodeSet { name, skips_queue, unlocks, max_uses, valid_from, valid_until, counts } in sets.data {
+    for CodeSetJson { name, skips_queue, unlocks, max_uses, valid_from, valid_until, counts } in sets.data {
         let from = valid_from.unwrap_or_default();
         let until = valid_until.unwrap_or_default();
         let uses = format_uses(max_uses);
@@ -339,14 +317,7 @@ fn format_uses(uses: Option<u32>) -> String {
     uses.map_or("unlimited".to_owned(), |uses| uses.to_string())
 }
 
-#[derive(Deserialize)]
-struct CodeCheck {
-    set: Option<String>,
-    problem: Option<String>,
-    uses_left: Option<u32>,
-}
-
-fn format_check(CodeCheck { set, problem, uses_left }: CodeCheck) -> String {
+fn format_check(CodeJson { set, problem, uses_left, .. }: CodeJson) -> String {
     let status = problem.map_or("valid".to_owned(), |problem| problem.replace('_', " "));
     let uses = (status != "revoked").then(|| ("uses left", format_uses(uses_left)));
     let rows = [("status", status)].into_iter().chain(uses);

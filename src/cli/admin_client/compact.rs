@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use api_model::{Compaction, NodeCompaction};
 
 use super::{ApiRequest, ConnectionArgs, Error};
 use crate::output;
@@ -19,18 +19,6 @@ const TIMEOUT: Duration = Duration::from_secs(310);
 pub struct Args {
     #[command(flatten)]
     connection: ConnectionArgs,
-}
-
-#[derive(Deserialize)]
-struct Compaction {
-    done: bool,
-    nodes: Vec<NodeCompaction>,
-}
-
-#[derive(Deserialize)]
-struct NodeCompaction {
-    id: u64,
-    error: Option<String>,
 }
 
 pub(super) async fn run(Args { connection }: Args) -> Result<(), Error> {

@@ -67,7 +67,7 @@ pub enum Error {
     #[error("delivery to {names} is failing; it resumes once the cause shown is removed")]
     DeliveryFailing { names: String },
     #[error("{count} orders are not refunded and need your attention")]
-    OrdersNeedAttention { count: usize },
+    OrdersNeedAttention { count: u64 },
     #[error("the audit found {count} violations")]
     AuditViolations { count: usize },
     #[error(transparent)]

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use api_model::SaleJson;
 use catalog::money::format_with_currency;
 use clap::Subcommand;
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::product::fields::parse_minor_units;
@@ -180,32 +180,7 @@ fn by_country(
     Ok(Some(values.into()))
 }
 
-#[derive(Deserialize)]
-struct Settings {
-    group: String,
-    title: Option<String>,
-    description: Option<String>,
-    image_url: Option<String>,
-    listed: bool,
-    language: Option<String>,
-    currency: Option<String>,
-    shipping: BTreeMap<String, u64>,
-    free_shipping_from: Option<u64>,
-    pickup: Option<Pickup>,
-    tax_rates: BTreeMap<String, f64>,
-    tax_included: Option<bool>,
-    max_orders_per_card: Option<u32>,
-    carts: bool,
-    buyers_cancel_free_orders: bool,
-}
-
-#[derive(Deserialize)]
-struct Pickup {
-    country: String,
-    instructions: String,
-}
-
-fn format_settings(settings: Settings) -> String {
+fn format_settings(settings: SaleJson) -> String {
     let money = |amount| format_with_currency(amount, settings.currency.as_deref().unwrap_or_default());
     let shipping = group_countries(
         "shipping",

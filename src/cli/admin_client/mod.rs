@@ -21,7 +21,6 @@ mod product;
 mod quota;
 mod reconcile;
 mod replace_node;
-mod response_bodies;
 mod sale;
 mod sink;
 mod table;
@@ -36,7 +35,6 @@ use clap::Subcommand;
 pub use connection_args::ConnectionArgs;
 pub use endpoint::{NodeEndpoint, NodeStream};
 pub use error::Error;
-pub use response_bodies::{AuditReport, ClusterStatus, ListPage, Order, Product, Refund, SinkList, Stock};
 pub use url_path::product_path;
 
 /// Commands that operate on a running cluster.

@@ -3,7 +3,7 @@
 mod export;
 mod query;
 
-use ::export::order::{Dispute, OrderCharge, OrderDetails, OrderLine};
+use api_model::{ChargeJson, DisputeJson, ListPageJson, OrderJson, OrderLineJson, RefundJson, ReturnJson};
 use catalog::money::format_with_currency;
 use clap::Subcommand;
 use query::OrderFilter;
@@ -13,7 +13,6 @@ use serde_json::{Value, json};
 
 use super::activity::format_activity;
 use super::product::fields::{object_without_empty_members, parse_minor_units};
-use super::response_bodies::{ListPage, Order, Refund};
 use super::table::{self, Table};
 use super::{ApiClient, ApiRequest, ConnectionArgs, Error, url_path};
 use crate::output;
@@ -118,7 +117,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 .list_request()
                 .query("limit", limit.map(|limit| limit.to_string()))
                 .query("after", after);
-            let render = |orders: ListPage<OrderDetails>| {
+            let render = |orders: ListPageJson<OrderJson>| {
                 if orders.data.is_empty() && filter.search.is_some() {
                     output::print_note(
                         "no match; --search needs a whole email address, full name, payment id or order number",
@@ -148,7 +147,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Resend { id, connection } => {
             let id = resolve_number(id, &connection).await?;
-            let render = |Order { id, .. }| format!("the confirmation of order {id} will be sent again");
+            let render = |OrderJson { id, .. }| format!("the confirmation of order {id} will be sent again");
             connection.call_and_print(ApiRequest::post(order_path(&id, "/confirmation"), None), render).await
         }
         Command::Refund { id, amount, restock, connection } => {
@@ -172,8 +171,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Sync { id, connection } => {
             let id = resolve_number(id, &connection).await?;
-            let render =
-                |Order { id, .. }| format!("sync requested; `flashsale order show {id}` shows the result");
+            let render = |OrderJson { id, .. }| {
+                format!("sync requested; `flashsale order show {id}` shows the result")
+            };
             connection.call_and_print(ApiRequest::post(order_path(&id, "/sync"), None), render).await
         }
     }
@@ -188,7 +188,7 @@ async fn resolve_number(text: String, connection: &ConnectionArgs) -> Result<Str
     let mut orders = search(number, connection).await?;
     orders.retain(|order| order.number.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(number)));
     match &*orders {
-        [only] => Ok(only.order.id.clone()),
+        [only] => Ok(only.id.clone()),
         [] => Err(Error::Usage(format!(
             "no order has the number {number}; try `flashsale order list --search`"
         ))),
@@ -199,10 +199,10 @@ async fn resolve_number(text: String, connection: &ConnectionArgs) -> Result<Str
 }
 
 /// Returns the newest 100 matches.
-pub(super) async fn search(text: &str, connection: &ConnectionArgs) -> Result<Vec<OrderDetails>, Error> {
+pub(super) async fn search(text: &str, connection: &ConnectionArgs) -> Result<Vec<OrderJson>, Error> {
     let request = ApiRequest::get("/v1/orders").query("search", Some(text)).query("limit", Some("100"));
     let reply = connection.api_client()?.call(request.query("consistent", Some("true"))).await?;
-    Ok(reply.json::<ListPage<OrderDetails>>()?.data)
+    Ok(reply.json::<ListPageJson<OrderJson>>()?.data)
 }
 
 fn parse_entry(text: &str) -> Result<(String, String), &'static str> {
@@ -214,25 +214,23 @@ fn order_path(id: &str, suffix: &str) -> String {
     format!("/v1/orders/{}{suffix}", url_path::encode_segment(id))
 }
 
-fn format_list(orders: ListPage<OrderDetails>) -> String {
+fn format_list(orders: ListPageJson<OrderJson>) -> String {
     let headings = [
         "order", "status", "units", "returned", "amount", "refunded", "dispute", "buyer", "created",
         "product", "sku", "name", "number", "to ship",
     ];
     let mut table = Table::new(headings);
-    for OrderDetails {
-        order, product_id, sku, returned_quantity, dispute, lines, buyer_name, number, ..
-    } in orders.data
-    {
+    for order in orders.data {
         let note = if order.sale_cancelled { " (sale cancelled)" } else { "" };
         let to_ship =
-            format!("{}{note}", order.quantity_to_ship(order.quantity, returned_quantity.unwrap_or(0)));
-        let Order { id, status, quantity, buyer_id, created_at, currency, .. } = &order;
+            format!("{}{note}", order.quantity_to_ship(order.quantity, order.returned_quantity.unwrap_or(0)));
+        let OrderJson { id, status, quantity, buyer_id, created_at, currency, product_id, lines, .. } =
+            &order;
         let [amount, refunded] =
             [order.amount, order.refunded_amount].map(|amount| format_with_currency(amount, currency));
-        let sku = sku.unwrap_or_default();
-        let returned = returned_quantity.map(|units| units.to_string()).unwrap_or_default();
-        let dispute = dispute.map(|dispute| dispute.status).unwrap_or_default();
+        let sku = order.sku.as_deref().unwrap_or_default();
+        let returned = order.returned_quantity.map(|units| units.to_string()).unwrap_or_default();
+        let dispute = order.dispute.as_ref().map_or("", |dispute| &dispute.status);
         table.push_row([
             &id,
             &status,
@@ -245,12 +243,12 @@ fn format_list(orders: ListPage<OrderDetails>) -> String {
             &created_at,
             &product_id,
             &sku,
-            &buyer_name.unwrap_or_default(),
-            &number.unwrap_or_default(),
+            &order.buyer_name.as_deref().unwrap_or_default(),
+            &order.number.as_deref().unwrap_or_default(),
             &to_ship,
         ]);
-        for OrderLine { product_id, sku, quantity, returned_quantity, .. } in lines.into_iter().skip(1) {
-            let sku = sku.unwrap_or_default();
+        for OrderLineJson { product_id, sku, quantity, returned_quantity, .. } in lines.iter().skip(1) {
+            let sku = sku.as_deref().unwrap_or_default();
             table.push_row([
                 &"",
                 &"",
@@ -265,39 +263,20 @@ fn format_list(orders: ListPage<OrderDetails>) -> String {
                 &sku,
                 &"",
                 &"",
-                &order.quantity_to_ship(quantity, returned_quantity),
+                &order.quantity_to_ship(*quantity, *returned_quantity),
             ]);
         }
     }
     table::with_next_page_hint(table.render(), orders.next_cursor.filter(|_| orders.has_more))
 }
 
-fn format_refund(refund: Refund) -> String {
-    let Refund { id, order_id, amount, currency, status } = refund;
+fn format_refund(refund: RefundJson) -> String {
+    let RefundJson { id, order_id, amount, currency, status, .. } = refund;
     format!("refund {id} of {} for order {order_id}: {status}", format_with_currency(amount, &currency))
 }
 
-#[derive(Deserialize)]
-struct ReturnResponse {
-    id: String,
-    order_id: String,
-    quantity: u64,
-    /// The total units returned from the order, including this return.
-    returned_quantity: u64,
-}
-
-fn format_return(ReturnResponse { id, order_id, quantity, returned_quantity }: ReturnResponse) -> String {
+fn format_return(ReturnJson { id, order_id, quantity, returned_quantity, .. }: ReturnJson) -> String {
     format!("return {id} for order {order_id}: {quantity} back on sale, {returned_quantity} in total")
-}
-
-#[derive(Deserialize)]
-struct RefundDetails {
-    #[serde(flatten)]
-    refund: Refund,
-    source: String,
-    restock: bool,
-    failure_reason: Option<String>,
-    created_at: String,
 }
 
 async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
@@ -332,7 +311,7 @@ async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
 }
 
 /// Returns an order's refunds, both parsed and as JSON.
-async fn list_refunds(api: &ApiClient, id: &str) -> Result<(Vec<RefundDetails>, Vec<Value>), Error> {
+async fn list_refunds(api: &ApiClient, id: &str) -> Result<(Vec<RefundJson>, Vec<Value>), Error> {
     let mut pages = Paginator::new(api, ApiRequest::get(order_path(id, "/refunds")));
     let mut refunds = Vec::new();
     while let Some(page) = pages.next_page().await? {
@@ -341,9 +320,22 @@ async fn list_refunds(api: &ApiClient, id: &str) -> Result<(Vec<RefundDetails>, 
     Ok(refunds.into_iter().unzip())
 }
 
-fn format_details(details: OrderDetails) -> String {
-    let OrderDetails {
-        order,
+fn format_details(order: OrderJson) -> String {
+    let OrderJson {
+        id,
+        reservation_id,
+        payment_id,
+        buyer_id,
+        quantity,
+        amount,
+        ref currency,
+        status,
+        capture,
+        captured_amount,
+        refunded_amount,
+        created_at,
+        withdrawal_requested_at,
+        sale_cancelled,
         number,
         buyer_name,
         product_id,
@@ -354,30 +346,29 @@ fn format_details(details: OrderDetails) -> String {
         returned_quantity,
         dispute,
         lines,
-    } = details;
-    let currency = &order.currency;
+    } = order;
     let is_cart = lines.len() > 1;
     let fields = [
         ("number", number),
-        ("status", Some(order.status)),
-        ("sale", order.sale_cancelled.then(|| "cancelled; do not ship".to_owned())),
-        ("created", Some(order.created_at)),
-        ("withdrawal", order.withdrawal_requested_at.map(|time| format!("requested at {time}"))),
+        ("status", Some(status.to_string())),
+        ("sale", sale_cancelled.then(|| "cancelled; do not ship".to_owned())),
+        ("created", Some(created_at)),
+        ("withdrawal", withdrawal_requested_at.map(|time| format!("requested at {time}"))),
         ("product", Some(product_id)),
         ("sku", sku),
-        ("units", Some(order.quantity.to_string())),
+        ("units", Some(quantity.to_string())),
         ("returned", returned_quantity.map(|units| units.to_string())),
-        ("amount", Some(format_with_currency(order.amount, currency))),
+        ("amount", Some(format_with_currency(amount, currency))),
         ("charges", charges.map(|charges| format_charges(&charges, currency))),
-        ("captured", order.captured_amount.map(|amount| format_with_currency(amount, currency))),
-        ("refunded", Some(format_with_currency(order.refunded_amount, currency))),
-        ("capture", Some(order.capture)),
+        ("captured", captured_amount.map(|amount| format_with_currency(amount, currency))),
+        ("refunded", Some(format_with_currency(refunded_amount, currency))),
+        ("capture", Some(capture.to_string())),
         ("dispute", dispute.map(|dispute| format_dispute(dispute, currency))),
-        ("payment", order.payment_id),
-        ("buyer", Some(order.buyer_id)),
+        ("payment", payment_id),
+        ("buyer", Some(buyer_id)),
         ("name", buyer_name),
         ("reference", reference),
-        ("reservation", Some(order.reservation_id)),
+        ("reservation", Some(reservation_id)),
     ];
     let fields = fields
         .into_iter()
@@ -385,7 +376,7 @@ fn format_details(details: OrderDetails) -> String {
     let lines = lines.into_iter().filter(|_| is_cart).map(|line| ("line", Some(format_line(line, currency))));
     let fields = fields.chain(lines).filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let metadata = metadata.into_iter().map(|(key, value)| (format!("metadata.{key}"), value));
-    let mut table = Table::new(["order", &order.id]);
+    let mut table = Table::new(["order", &id]);
     for (name, value) in fields.chain(metadata) {
         table.push_row([&name, &value]);
     }
@@ -393,7 +384,7 @@ fn format_details(details: OrderDetails) -> String {
 }
 
 fn format_line(
-    OrderLine { product_id, sku, quantity, unit_amount, returned_quantity }: OrderLine,
+    OrderLineJson { product_id, sku, quantity, unit_amount, returned_quantity }: OrderLineJson,
     currency: &str,
 ) -> String {
     let price = format_with_currency(unit_amount, currency);
@@ -401,8 +392,8 @@ fn format_line(
     format!("{quantity} × {product_id} at {price}{}, {returned_quantity} returned", sku.unwrap_or_default())
 }
 
-fn format_charges(charges: &[OrderCharge], currency: &str) -> String {
-    let format_charge = |OrderCharge { kind, amount, included_amount, .. }: &OrderCharge| {
+fn format_charges(charges: &[ChargeJson], currency: &str) -> String {
+    let format_charge = |ChargeJson { kind, amount, included_amount, .. }: &ChargeJson| {
         if let Some(included @ 1..) = *included_amount {
             return format!("included {kind} {}", format_with_currency(included, currency));
         }
@@ -413,8 +404,8 @@ fn format_charges(charges: &[OrderCharge], currency: &str) -> String {
     if charges.is_empty() { "none".to_owned() } else { charges.join(", ") }
 }
 
-fn format_dispute(dispute: Dispute, currency: &str) -> String {
-    let Dispute { id, status, open, reason, amount, evidence_due_by } = dispute;
+fn format_dispute(dispute: DisputeJson, currency: &str) -> String {
+    let DisputeJson { id, status, open, reason, amount, evidence_due_by, .. } = dispute;
     let deadline = evidence_due_by.filter(|_| open).map(|time| format!(", evidence due by {time}"));
     format!(
         "{id} of {} ({reason}): {status}{}",
@@ -423,16 +414,18 @@ fn format_dispute(dispute: Dispute, currency: &str) -> String {
     )
 }
 
-fn format_refunds(refunds: Vec<RefundDetails>) -> String {
+fn format_refunds(refunds: Vec<RefundJson>) -> String {
     if refunds.is_empty() {
         return "no refunds".to_owned();
     }
     let mut table = Table::new(["refund", "status", "amount", "source", "restock", "created", "failure"]);
-    for RefundDetails { refund, source, restock, failure_reason, created_at } in refunds {
-        let amount = format_with_currency(refund.amount, &refund.currency);
+    for RefundJson { id, status, amount, currency, source, restock, failure_reason, created_at, .. } in
+        refunds
+    {
+        let amount = format_with_currency(amount, &currency);
         let failure = failure_reason.unwrap_or_default();
         let restock = if restock { "yes" } else { "no" };
-        table.push_row([&refund.id, &refund.status, &amount, &source, &restock, &created_at, &failure]);
+        table.push_row([&id, &status, &amount, &source, &restock, &created_at, &failure]);
     }
     table.render()
 }

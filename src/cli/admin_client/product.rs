@@ -5,16 +5,15 @@ mod edit;
 pub(super) mod fields;
 mod import;
 
+use api_model::{AdjustmentJson, ListPageJson, ProductGroupChangeJson, ReservationSummary};
 use clap::{ArgGroup, Subcommand};
 use display::{format_list, format_product};
 use edit::{IfMatchArgs, PutArgs, UpdateArgs};
 use fields::{SaleScheduleArgs, object_without_empty_members};
-use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::response_bodies::StockAdjustment;
 use super::url_path::{encode_segment, product_path as path};
-use super::{ApiRequest, ConnectionArgs, Error, ListPage};
+use super::{ApiRequest, ConnectionArgs, Error};
 
 /// Subcommands of `flashsale product`.
 #[derive(Debug, Subcommand)]
@@ -131,19 +130,6 @@ pub struct ProductOrGroupArgs {
     connection: ConnectionArgs,
 }
 
-/// The response to a change of all products in a group.
-#[derive(Deserialize)]
-struct ProductGroupChangeCounts {
-    products: u64,
-    changed: u64,
-    skipped: u64,
-}
-
-#[derive(Deserialize)]
-struct Hold {
-    id: String,
-}
-
 impl ProductOrGroupArgs {
     /// Sends a POST to `action`, such as `/pause`, under the path of the product or product group. Only
     /// `/schedule` has a `body`, and that route exists only for product groups. To schedule a single product,
@@ -153,7 +139,7 @@ impl ProductOrGroupArgs {
         let id = self.id.as_deref().unwrap_or_default();
         match (&self.group, body) {
             (Some(group), body) => {
-                let render = |ProductGroupChangeCounts { products, changed, skipped }| {
+                let render = |ProductGroupChangeJson { products, changed, skipped, .. }| {
                     format!(
                         "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
                     )
@@ -187,8 +173,9 @@ impl ProductOrGroupArgs {
         let mut cursor = None;
         loop {
             let request = ApiRequest::get(&list).query("status", Some("held")).query("limit", Some("100"));
-            let page: ListPage<Hold> = api.call_with_backoff(request.query("after", cursor)).await?.json()?;
-            for Hold { id } in page.data {
+            let page: ListPageJson<ReservationSummary> =
+                api.call_with_backoff(request.query("after", cursor)).await?.json()?;
+            for ReservationSummary { id, .. } in page.data {
                 let request = ApiRequest::delete(format!("/v1/reservations/{}", encode_segment(&id)));
                 match api.call_with_backoff(request).await {
                     Ok(_) => cancelled_count += 1,
@@ -233,7 +220,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 ("reason", json!(reason)),
             ]);
             let request = ApiRequest::post(path(&id, "/stock-adjustments"), Some(body));
-            let render = |adjustment: StockAdjustment| {
+            let render = |adjustment: AdjustmentJson| {
                 format!("{id}: {:+} units ({})", adjustment.delta, adjustment.reason)
             };
             connection.call_and_print(precondition.add_if_match_header(request), render).await

@@ -1,7 +1,7 @@
 //! `flashsale quota`: capacity that products of a group share.
 
+use api_model::{QuotaJson, QuotaListJson};
 use clap::Subcommand;
-use serde::Deserialize;
 use serde_json::json;
 
 use super::access_mode::GroupArgs;
@@ -37,26 +37,6 @@ pub enum Command {
     },
 }
 
-#[derive(Deserialize)]
-pub(super) struct Quotas {
-    pub(super) data: Vec<Quota>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct Quota {
-    pub(super) name: String,
-    pub(super) capacity: u64,
-    pub(super) products: Vec<String>,
-    pub(super) usage: Usage,
-}
-
-#[derive(Deserialize)]
-pub(super) struct Usage {
-    pub(super) available: u64,
-    pub(super) held: u64,
-    sold: u64,
-}
-
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     let path = |group: &GroupArgs, name: &str| {
         group.api_path(&format!("/quotas/{}", url_path::encode_segment(name)))
@@ -64,14 +44,15 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::List(group) => {
             let request = ApiRequest::get(group.api_path("/quotas"));
-            group.connection.call_and_print(request, |quotas: Quotas| format_quotas(quotas.data)).await
+            group.connection.call_and_print(request, |quotas: QuotaListJson| format_quotas(quotas.data)).await
         }
         Command::Set { group, quota, capacity, products } => {
             let api = group.connection.api_client()?;
             let mut products: Vec<_> =
                 products.iter().map(|id| id.trim().to_owned()).filter(|id| !id.is_empty()).collect();
             if products.is_empty() {
-                let quotas: Quotas = api.call(ApiRequest::get(group.api_path("/quotas"))).await?.json()?;
+                let quotas: QuotaListJson =
+                    api.call(ApiRequest::get(group.api_path("/quotas"))).await?.json()?;
                 let existing = quotas.data.into_iter().find(|it| it.name == quota);
                 products =
                     existing.ok_or_else(|| Error::Usage("a new quota needs --products".to_owned()))?.products;
@@ -89,15 +70,15 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let request = ApiRequest::delete(path(&group, &quota));
             group
                 .connection
-                .call_and_print(request, |quota: Quota| format!("deleted the quota {}", quota.name))
+                .call_and_print(request, |quota: QuotaJson| format!("deleted the quota {}", quota.name))
                 .await
         }
     }
 }
 
-fn format_quotas(quotas: Vec<Quota>) -> String {
+fn format_quotas(quotas: Vec<QuotaJson>) -> String {
     let mut table = Table::new(["quota", "capacity", "available", "held", "sold", "products"]);
-    for Quota { name, capacity, products, usage } in quotas {
+    for QuotaJson { name, capacity, products, usage } in quotas {
         table.push_row([&name, &capacity, &usage.available, &usage.held, &usage.sold, &products.join(",")]);
     }
     table.render()

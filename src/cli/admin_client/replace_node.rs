@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use api_model::{ReplacementStage, ReplacementStatus, ShardReplacementStatus};
 use serde_json::json;
 
-use super::response_bodies::{ReplacementStatus, ShardReplacementStatus};
 use super::{ApiRequest, ConnectionArgs, Error, cluster_change};
 use crate::output;
 
@@ -94,19 +94,24 @@ fn format_progress(progress: &ReplacementStatus) -> String {
 }
 
 fn is_done(shard: &ShardReplacementStatus) -> bool {
-    shard.stage == "done"
+    shard.stage == ReplacementStage::Done
 }
 
 fn describe_stage(shard: &ShardReplacementStatus) -> String {
     let id = shard.id;
-    match (shard.stage.as_str(), &shard.reason, shard.behind) {
-        ("catching_up", _, Some(behind)) => format!("shard {id}: the new node is {behind} entries behind"),
-        ("catching_up", ..) => format!("shard {id}: the new node is starting to catch up"),
-        ("adding", ..) => format!("shard {id}: adding the new node as a learner"),
-        ("handing_over", ..) => format!("shard {id}: transferring leadership from the old node"),
-        ("swapping", ..) => format!("shard {id}: replacing the old voter with the new node"),
-        ("waiting", Some(reason), _) => format!("shard {id}: waiting: {reason}"),
-        (stage, ..) => format!("shard {id}: {stage}"),
+    match &shard.stage {
+        ReplacementStage::CatchingUp { behind: Some(behind) } => {
+            format!("shard {id}: the new node is {behind} entries behind")
+        }
+        ReplacementStage::CatchingUp { behind: None } => {
+            format!("shard {id}: the new node is starting to catch up")
+        }
+        ReplacementStage::Adding => format!("shard {id}: adding the new node as a learner"),
+        ReplacementStage::HandingOver => format!("shard {id}: transferring leadership from the old node"),
+        ReplacementStage::Swapping => format!("shard {id}: replacing the old voter with the new node"),
+        ReplacementStage::Waiting { reason } => format!("shard {id}: waiting: {reason}"),
+        ReplacementStage::Done => format!("shard {id}: done"),
+        ReplacementStage::Other { stage } => format!("shard {id}: {stage}"),
     }
 }
 
@@ -115,17 +120,19 @@ mod tests {
     use super::*;
 
     fn shard_status(id: u16, stage: &str) -> ShardReplacementStatus {
-        ShardReplacementStatus { id, stage: stage.to_owned(), behind: Some(7), reason: None }
+        serde_json::from_value(json!({ "id": id, "stage": stage, "behind": 7 })).expect("a status")
     }
 
     #[test]
     fn progress_shows_first_unfinished_shard() {
         let shards = vec![shard_status(0, "done"), shard_status(1, "catching_up"), shard_status(2, "adding")];
-        let mut progress = ReplacementStatus { done: false, shards, waiting: None, warnings: Vec::new() };
+        let mut progress =
+            ReplacementStatus { old: 1, new: 4, done: false, shards, waiting: None, warnings: Vec::new() };
         assert_eq!(
             format_progress(&progress),
             "1 of 3 shards done; shard 1: the new node is 7 entries behind"
         );
+        assert_eq!(describe_stage(&shard_status(3, "newer")), "shard 3: newer");
         progress.shards.truncate(1);
         assert_eq!(format_progress(&progress), "1 of 1 shards done");
         progress.waiting = Some("node 3 does not answer".to_owned());

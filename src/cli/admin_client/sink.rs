@@ -3,13 +3,12 @@
 
 use std::time::Duration;
 
+use api_model::{ReplayJson, SinkList, SinkShardStatus, SinkStatus};
 use clap::Subcommand;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use serde::Deserialize;
 use serde_json::json;
 
-use super::response_bodies::{SinkList, SinkShardStatus, SinkStatus};
 use super::table::Table;
 use super::{ApiRequest, ConnectionArgs, Error, url_path};
 use crate::output;
@@ -43,12 +42,6 @@ pub enum Command {
     },
 }
 
-#[derive(Deserialize)]
-struct ReplayResponse {
-    name: String,
-    events: u64,
-}
-
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Status { check, connection } => {
@@ -66,7 +59,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let from = parse_replay_position(&from, timezone.as_ref(), Timestamp::now())
                 .map_err(|reason| Error::Usage(format!("--from: {reason}")))?;
             let path = format!("/v1/sinks/{}/replay", url_path::encode_segment(&name));
-            let render = |ReplayResponse { name, events }| {
+            let render = |ReplayJson { name, events }| {
                 format!("{name} continues from {from}, {events} events behind; see `flashsale sink status`")
             };
             connection.call_and_print(ApiRequest::post(path, Some(json!({ "from": from }))), render).await

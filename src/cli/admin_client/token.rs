@@ -1,7 +1,7 @@
 //! `flashsale token`: lists and revokes API tokens.
 
+use api_model::{TokenJson, TokenListJson};
 use clap::Subcommand;
-use serde::Deserialize;
 
 use super::table::Table;
 use super::{ApiRequest, ConnectionArgs, Error, url_path};
@@ -23,23 +23,11 @@ pub enum Command {
     },
 }
 
-#[derive(Deserialize)]
-struct Token {
-    name: String,
-    role: String,
-    revoked_at: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct TokenList {
-    data: Vec<Token>,
-}
-
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::List { connection } => {
             connection
-                .call_and_print(ApiRequest::get("/v1/tokens"), |TokenList { data }| format_tokens(data))
+                .call_and_print(ApiRequest::get("/v1/tokens"), |TokenListJson { data }| format_tokens(data))
                 .await
         }
         Command::Revoke { name, connection } => {
@@ -50,9 +38,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     }
 }
 
-fn format_tokens(tokens: Vec<Token>) -> String {
+fn format_tokens(tokens: Vec<TokenJson>) -> String {
     let mut table = Table::new(["name", "role", "revoked"]);
-    for Token { name, role, revoked_at } in tokens {
+    for TokenJson { name, role, revoked_at } in tokens {
         table.push_row([&name, &role, &revoked_at.unwrap_or_default()]);
     }
     table.render()

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use api_model::ClusterStatus;
 use config::{BuyerAuthConfig, Config, Secret, env_var};
 use draw::LocalRelay;
 use futures_util::future::select_all;
@@ -15,7 +16,7 @@ use super::{
     ClusterDir, ClusterPorts, Error, LocalClusterOptions, PaymentSimulatorOptions, cluster_config,
     payment_simulator, randomness_beacon,
 };
-use crate::admin_client::{ApiClient, ApiRequest, ClusterStatus};
+use crate::admin_client::{ApiClient, ApiRequest};
 use crate::output;
 
 /// Startup timeout, which allows for crash recovery and replaying long logs.

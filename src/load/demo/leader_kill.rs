@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use cli::admin_client::{ApiClient, ApiRequest, ClusterStatus};
+use api_model::ClusterStatus;
+use cli::admin_client::{ApiClient, ApiRequest};
 use cli::up::LocalCluster;
 use engine::{ProductId, ShardId};
 use rustix::process::Signal;

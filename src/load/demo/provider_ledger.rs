@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cli::admin_client::{ApiClient, Order};
+use api_model::OrderJson;
+use cli::admin_client::ApiClient;
+use engine::view::CaptureStatus;
 use simulator::{AuditedIntent, RunningSimulator};
 
 use super::Error;
@@ -48,7 +50,7 @@ pub(super) async fn verify_ledger(
 /// Checks that each order has exactly one payment that is not fully refunded, and that its amount after
 /// refunds is right. Also checks that no reservation without an order was charged, and that no authorization
 /// is left open.
-fn compare_orders_with_payments(orders: &[Order], intents: &[AuditedIntent]) -> Vec<String> {
+fn compare_orders_with_payments(orders: &[OrderJson], intents: &[AuditedIntent]) -> Vec<String> {
     let mut violations = Vec::new();
     let mut payments_by_reservation: BTreeMap<&str, Vec<&AuditedIntent>> = BTreeMap::new();
     for intent in intents {
@@ -72,7 +74,7 @@ fn compare_orders_with_payments(orders: &[Order], intents: &[AuditedIntent]) -> 
             let charges = charges.join(", ");
             violations.push(format!("order {} of {price} was charged [{charges}]", order.id));
         }
-        if order.capture != "captured" {
+        if order.capture != CaptureStatus::Captured {
             violations.push(format!("the capture of order {} is {}", order.id, order.capture));
         }
     }

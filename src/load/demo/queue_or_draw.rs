@@ -6,7 +6,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use api_model::DrawJson;
 use cli::admin_client::{ApiClient, ApiRequest};
+use engine::access::DrawPhase;
 use jiff::Timestamp;
 use serde_json::json;
 use tokio::task::JoinSet;
@@ -102,7 +104,7 @@ async fn is_draw_done(api: &ApiClient, generator: &LoadGenerator) -> bool {
     let Ok(draw) = api
         .call(ApiRequest::get(product_group_path("/draw")))
         .await
-        .and_then(|reply| reply.json::<DrawResponse>())
+        .and_then(|reply| reply.json::<DrawJson>())
     else {
         return false;
     };
@@ -111,12 +113,5 @@ async fn is_draw_done(api: &ApiClient, generator: &LoadGenerator) -> bool {
     {
         generator.stats.borrow_mut().queue_or_draw_stats.entries_hash = draw.commitment;
     }
-    draw.status == "done"
-}
-
-#[derive(serde::Deserialize)]
-struct DrawResponse {
-    status: String,
-    commitment: Option<String>,
-    round_due_at: String,
+    draw.status == DrawPhase::Done
 }

@@ -9,8 +9,10 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use api_model::{QueuePlaceJson, SalePageStockJson};
 use cli::admin_client::NodeEndpoint;
 use cli::output;
+use engine::access::QueueState;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
@@ -62,32 +64,6 @@ struct RequestStats {
     failed: BTreeMap<String, u64>,
     #[serde(rename = "latency_ms", serialize_with = "serialize_percentiles")]
     latency_us: Histogram<u64>,
-}
-
-#[derive(Deserialize)]
-struct Stock {
-    products: Vec<ProductStock>,
-    queue: Option<QueueStatus>,
-    poll_after_seconds: Option<u64>,
-}
-
-#[derive(Deserialize)]
-struct ProductStock {
-    available: u64,
-}
-
-#[derive(Deserialize)]
-struct QueueStatus {
-    state: String,
-    departed: Option<u64>,
-}
-
-#[derive(Deserialize)]
-struct Place {
-    status: String,
-    ahead: Option<u64>,
-    poll_after_seconds: Option<u64>,
-    poll_at_departed: Option<u64>,
 }
 
 struct Crowd {
@@ -232,7 +208,7 @@ impl Browser {
         Some(can_buy)
     }
 
-    async fn load(&self) -> Option<Stock> {
+    async fn load(&self) -> Option<SalePageStockJson> {
         let group = self.group();
         let public = |kind, path| Fetch { kind, method: "GET", path, is_public: true };
         let mut fetches = vec![public("page", format!("/shop/{group}"))];
@@ -260,31 +236,31 @@ impl Browser {
         Fetch { kind, method, path: format!("/v1/groups/{}/queue", self.group()), is_public: false }
     }
 
-    async fn wait_for_opening(&self, mut stock: Stock) -> Option<bool> {
+    async fn wait_for_opening(&self, mut stock: SalePageStockJson) -> Option<bool> {
         loop {
-            let poll_at = Instant::now() + stock.poll_delay();
+            let poll_at = Instant::now() + poll_delay(&stock);
             sleep_until(poll_at.min(self.crowd.plan.opens_at).into()).await;
             if poll_at >= self.crowd.plan.opens_at {
-                return Some(stock.has_units());
+                return Some(has_units(&stock));
             }
             stock = self.read(&[self.stock_fetch()]).await?;
         }
     }
 
-    async fn wait_in_queue(&self, mut stock: Stock) -> Option<bool> {
+    async fn wait_in_queue(&self, mut stock: SalePageStockJson) -> Option<bool> {
         let join = [self.queue_fetch("place", "GET"), self.queue_fetch("join", "POST")];
-        let mut place: Place = self.read(&join).await?;
-        let mut stock_at = Instant::now() + stock.poll_delay();
-        let mut place_at = place.next_poll();
-        while place.status == "waiting" && stock.has_units() {
-            if stock_at <= place_at || place.can_follow(&stock) {
+        let mut place: QueuePlaceJson = self.read(&join).await?;
+        let mut stock_at = Instant::now() + poll_delay(&stock);
+        let mut place_at = next_poll(&place);
+        while place.status == "waiting" && has_units(&stock) {
+            if stock_at <= place_at || can_follow(&place, &stock) {
                 sleep_until(stock_at.into()).await;
                 stock = self.read(&[self.stock_fetch()]).await?;
-                stock_at = Instant::now() + stock.poll_delay();
+                stock_at = Instant::now() + poll_delay(&stock);
             } else {
                 sleep_until(place_at.into()).await;
                 place = self.read(&[self.queue_fetch("place", "GET")]).await?;
-                place_at = place.next_poll();
+                place_at = next_poll(&place);
             }
         }
         Some(place.status == "admitted")
@@ -381,28 +357,24 @@ impl Browser {
     }
 }
 
-impl Stock {
-    fn has_units(&self) -> bool {
-        self.products.iter().any(|product| product.available > 0)
-    }
-
-    fn poll_delay(&self) -> Duration {
-        Duration::from_secs(self.poll_after_seconds.unwrap_or(2).min(60))
-            .mul_f64(1.0 - rand::random::<f64>() / 4.0)
-    }
+fn has_units(stock: &SalePageStockJson) -> bool {
+    stock.products.iter().any(|product| product.available > 0)
 }
 
-impl Place {
-    fn next_poll(&self) -> Instant {
-        Instant::now() + Duration::from_secs(self.poll_after_seconds.unwrap_or(10).min(60))
-    }
+fn poll_delay(stock: &SalePageStockJson) -> Duration {
+    Duration::from_secs(stock.poll_after_seconds.unwrap_or(2).min(60))
+        .mul_f64(1.0 - rand::random::<f64>() / 4.0)
+}
 
-    fn can_follow(&self, stock: &Stock) -> bool {
-        stock.queue.as_ref().is_some_and(|queue| {
-            (self.ahead.is_some() || queue.state == "scheduled")
-                && queue.departed.zip(self.poll_at_departed).is_some_and(|(departed, limit)| departed < limit)
-        })
-    }
+fn next_poll(place: &QueuePlaceJson) -> Instant {
+    Instant::now() + Duration::from_secs(place.poll_after_seconds.unwrap_or(10).min(60))
+}
+
+fn can_follow(place: &QueuePlaceJson, stock: &SalePageStockJson) -> bool {
+    stock.queue.as_ref().is_some_and(|queue| {
+        (place.ahead.is_some() || queue.state == Some(QueueState::Scheduled.into()))
+            && queue.departed.zip(place.poll_at_departed).is_some_and(|(departed, limit)| departed < limit)
+    })
 }
 
 fn percentiles_ms(latency_us: &Histogram<u64>) -> [(&'static str, f64); 2] {

@@ -4,7 +4,8 @@
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use serde::Deserialize;
+use api_model::{PaymentJson, ReservationSummary};
+use engine::view::{PaymentStatus, ReservationStatus};
 use tokio::time::sleep;
 
 use super::buyer::{BuyerAttempt, CardSequence, HoldAction, TestCard};
@@ -108,15 +109,22 @@ impl ActiveHold<'_> {
         let mut authenticated_url = None;
         while started_at.elapsed() < PAYMENT_POLL_TIMEOUT {
             sleep(PAYMENT_POLL_INTERVAL).await;
-            let Some(PolledReservation { status, order_id, payment }) = self.poll().await else { continue };
-            match (status.as_str(), payment) {
-                ("paid", _) => return Some(HoldOutcome::Paid { order: order_id.unwrap_or_default() }),
-                ("held", _) => return None,
-                ("expired", _) => return Some(HoldOutcome::ExpiredBeforeBuyerActed),
-                ("paying", Some(Payment { status, next_action: Some(action) }))
-                    if status == "requires_action" =>
-                {
-                    let Some(Redirect { url }) = action.redirect_to_url else { continue };
+            let Some(ReservationSummary { status, order_id, payment, .. }) = self.poll().await else {
+                continue;
+            };
+            match (status.known(), payment) {
+                (Some(ReservationStatus::Paid), _) => {
+                    return Some(HoldOutcome::Paid { order: order_id.unwrap_or_default() });
+                }
+                (Some(ReservationStatus::Held), _) => return None,
+                (Some(ReservationStatus::Expired), _) => return Some(HoldOutcome::ExpiredBeforeBuyerActed),
+                (
+                    Some(ReservationStatus::Paying),
+                    Some(PaymentJson { status, next_action: Some(action), .. }),
+                ) if status == PaymentStatus::RequiresAction => {
+                    let Some(url) = action["redirect_to_url"]["url"].as_str().map(String::from) else {
+                        continue;
+                    };
                     if authenticated_url.as_ref() != Some(&url) {
                         sleep(auth_time).await;
                         self.authenticate(&url, card).await;
@@ -129,7 +137,7 @@ impl ActiveHold<'_> {
         Some(HoldOutcome::Unknown)
     }
 
-    async fn poll(&self) -> Option<PolledReservation> {
+    async fn poll(&self) -> Option<ReservationSummary> {
         let response = self
             .send(|request_factory| {
                 request_factory.get_reservation_request(self.buyer_id, self.reservation_id)
@@ -167,30 +175,6 @@ impl ActiveHold<'_> {
     async fn send(&self, build: impl FnOnce(&RequestFactory) -> RawRequest) -> Option<RawResponse> {
         self.generator.checkout_pool.send(|| build(&self.generator.request_factory), true).await.response.ok()
     }
-}
-
-/// The reservation fields that a buyer reads.
-#[derive(Debug, Deserialize)]
-struct PolledReservation {
-    status: String,
-    order_id: Option<String>,
-    payment: Option<Payment>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Payment {
-    status: String,
-    next_action: Option<NextAction>,
-}
-
-#[derive(Debug, Deserialize)]
-struct NextAction {
-    redirect_to_url: Option<Redirect>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Redirect {
-    url: String,
 }
 
 /// Returns a hold's outcome after a payment or cancellation request failed.

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli::admin_client::{self, ApiClient, ApiRequest, AuditReport, ListPage, Order, Stock};
-use serde::{Deserialize, Serialize};
+use api_model::{AuditReport, ListPageJson, OrderJson, ReservationSummary, StockJson};
+use cli::admin_client::{self, ApiClient, ApiRequest};
+use serde::Serialize;
 use tokio::task::JoinSet;
 
 use super::Error;
@@ -95,7 +96,7 @@ pub(crate) async fn verify_nodes(
     Ok(report)
 }
 
-pub(crate) async fn fetch_stock(api: &ApiClient, product: &str) -> Result<Stock, Error> {
+pub(crate) async fn fetch_stock(api: &ApiClient, product: &str) -> Result<StockJson, Error> {
     Ok(api.call(ApiRequest::get(format!("/v1/products/{product}/stock"))).await?.json()?)
 }
 
@@ -144,16 +145,10 @@ async fn check_holds(nodes: &[NodeToVerify], holds: &[HoldRecord]) -> Result<Vec
     Ok(violations)
 }
 
-#[derive(Debug, Deserialize)]
-struct ReservationResponse {
-    status: String,
-    order_id: Option<String>,
-}
-
 async fn check_hold(api: &ApiClient, hold: &HoldRecord) -> Result<Option<String>, Error> {
     let request =
         ApiRequest::get(format!("/v1/reservations/{}", hold.reservation)).header("Buyer-Id", &hold.buyer);
-    let actual: ReservationResponse = match api.call(request).await {
+    let actual: ReservationSummary = match api.call(request).await {
         Ok(reply) => reply.json()?,
         Err(admin_client::Error::Refused { status: 404, .. }) => {
             return Ok(Some(format!("acknowledged hold {} of {} is missing", hold.reservation, hold.buyer)));
@@ -171,7 +166,7 @@ async fn check_hold(api: &ApiClient, hold: &HoldRecord) -> Result<Option<String>
 /// With `expect_sold_out`, also requires as many orders as there were units in stock.
 fn check_orders(
     workload: &Workload,
-    orders: &[Order],
+    orders: &[OrderJson],
     holds: &[HoldRecord],
     expect_sold_out: bool,
 ) -> Vec<String> {
@@ -181,7 +176,7 @@ fn check_orders(
     }
     let mut units_by_buyer: BTreeMap<&str, u64> = BTreeMap::new();
     for order in orders {
-        *units_by_buyer.entry(&order.buyer_id).or_default() += order.quantity;
+        *units_by_buyer.entry(&order.buyer_id).or_default() += u64::from(order.quantity);
     }
     let over_limit = units_by_buyer.into_iter().filter(|(_, units)| *units > workload.max_per_buyer);
     violations.extend(over_limit.map(|(buyer, units)| format!("{buyer} bought {units} units")));
@@ -196,12 +191,12 @@ fn check_orders(
 }
 
 /// Fetches every page of a product's orders.
-pub(crate) async fn fetch_orders(api: &ApiClient, product: &str) -> Result<Vec<Order>, Error> {
+pub(crate) async fn fetch_orders(api: &ApiClient, product: &str) -> Result<Vec<OrderJson>, Error> {
     let mut orders = Vec::new();
     let mut page_cursor = None;
     loop {
         let request = ApiRequest::get(format!("/v1/products/{product}/orders")).query("limit", Some("100"));
-        let page: ListPage<Order> = api.call(request.query("after", page_cursor)).await?.json()?;
+        let page: ListPageJson<OrderJson> = api.call(request.query("after", page_cursor)).await?.json()?;
         orders.extend(page.data);
         match page.next_cursor.filter(|_| page.has_more) {
             Some(cursor) => page_cursor = Some(cursor),

@@ -5,8 +5,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use cli::admin_client::{self, ApiClient, ApiRequest, ConnectionArgs, Order, Product, SinkList};
+use api_model::{OrderJson, ProductJson, SinkList, SinkType};
+use cli::admin_client::{self, ApiClient, ApiRequest, ConnectionArgs};
 use cli::output;
+use engine::view::CaptureStatus;
+use engine::{PaymentMode, ProductStatus};
 use platform::signals::ShutdownSignals;
 use tokio_util::sync::CancellationToken;
 
@@ -161,7 +164,7 @@ async fn check_no_sinks(api: &ApiClient) -> Result<(), Error> {
     };
     let names: Vec<_> = sinks
         .into_iter()
-        .filter(|sink| !["webhook", "mail"].contains(&&*sink.kind))
+        .filter(|sink| sink.kind != SinkType::Webhook && sink.kind != SinkType::Mail)
         .map(|sink| sink.name)
         .collect();
     if names.is_empty() { Ok(()) } else { Err(Error::HasSinks { names: names.join(", ") }) }
@@ -255,14 +258,17 @@ async fn prepare_workload(
     api: &ApiClient,
     buyer_api: &ApiClient,
 ) -> Result<Workload, Error> {
-    let product: Product = api.call(ApiRequest::get(admin_client::product_path(id, ""))).await?.json()?;
-    if product.payment == "none" {
+    let product: ProductJson = api.call(ApiRequest::get(admin_client::product_path(id, ""))).await?.json()?;
+    if product.payment == PaymentMode::None {
         return Err(Error::NoPaymentStep { product: product.id });
     }
-    if args.pay && product.payment != "provider" {
-        return Err(Error::NotPayable { product: product.id, payment_mode: product.payment });
+    if args.pay && product.payment != PaymentMode::Provider {
+        return Err(Error::NotPayable { product: product.id, payment_mode: product.payment.to_string() });
     }
-    if matches!(product.status.as_str(), "scheduled" | "paused" | "closed") {
+    if matches!(
+        product.status.known(),
+        Some(ProductStatus::Scheduled | ProductStatus::Paused | ProductStatus::Closed)
+    ) {
         output::print_note(format_args!(
             "{id} is {}, so attempts will be refused; add --copy to test an open copy of it",
             product.status
@@ -315,7 +321,7 @@ async fn verify_and_report(
     }
 }
 
-fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
+fn build_workload(args: &Args, product: &ProductJson) -> Result<Workload, Error> {
     // Nine digits keep the buyer ids readable.
     let seed = RandomState::new().hash_one(&args.product) % 1_000_000_000;
     Ok(Workload {
@@ -323,7 +329,7 @@ fn build_workload(args: &Args, product: &Product) -> Result<Workload, Error> {
         initial_stock: product.current_stock.available,
         hold_duration: Duration::from_secs(product.hold_seconds),
         think_time_max: loadgen::DEFAULT_THINK_TIME_MAX,
-        max_per_buyer: product.max_per_buyer,
+        max_per_buyer: product.max_per_buyer.into(),
         behavior: if args.pay { BuyerBehavior::Pay } else { BuyerBehavior::HoldOnly },
         buyer_prefix: format!("rehearsal-{seed}"),
         bearer_token: ConnectionArgs::token_from_env()?,
@@ -367,11 +373,11 @@ async fn generate_load_with_progress(
 
 /// Waits for pending captures, then totals this run's orders.
 async fn fetch_sales_totals(workload: &Workload, api: &ApiClient) -> Result<SalesTotals, Error> {
-    let mut orders: Vec<Order> = Vec::new();
+    let mut orders: Vec<OrderJson> = Vec::new();
     let pending = loadgen::retry_until_no_violations(CAPTURE_TIMEOUT, async || {
         orders = loadgen::fetch_orders(api, &workload.product).await?;
         orders.retain(|order| workload.has_buyer(&order.buyer_id));
-        let pending = orders.iter().filter(|order| order.capture == "pending");
+        let pending = orders.iter().filter(|order| order.capture == CaptureStatus::Pending);
         Ok(pending.map(|order| order.id.clone()).collect())
     });
     let pending_count = pending.await?.len();
@@ -379,11 +385,11 @@ async fn fetch_sales_totals(workload: &Workload, api: &ApiClient) -> Result<Sale
         output::print_note(format_args!("{pending_count} orders are still awaiting capture"));
     }
     let stock = loadgen::fetch_stock(api, &workload.product).await?;
-    let count = |predicate: fn(&&Order) -> bool| orders.iter().filter(predicate).count() as u64;
+    let count = |predicate: fn(&&OrderJson) -> bool| orders.iter().filter(predicate).count() as u64;
     Ok(SalesTotals {
-        sold: orders.iter().map(|order| order.quantity).sum(),
+        sold: orders.iter().map(|order| u64::from(order.quantity)).sum(),
         oversold: (stock.held + stock.sold).saturating_sub(stock.total),
-        captured: count(|order| order.capture == "captured"),
+        captured: count(|order| order.capture == CaptureStatus::Captured),
         refunded: count(|order| order.refunded_amount > 0),
     })
 }

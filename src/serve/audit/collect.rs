@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use api_model::AuditReport;
 use engine::lane::LaneView;
 use engine::lanes::{InconsistentLanesError, check_lane_consistency, lane_shard};
 use engine::{CommandResult, ProductId, Query, Refusal, ShardId, ShardResponse};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
-use gateway::backend_api::AuditReport;
 use node::shard::request::ShardOp;
 use node::{Node, ReplicaReport};
 use tokio::time::{Instant, sleep};

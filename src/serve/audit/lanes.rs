@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
+use api_model::{PaymentCounts, ProductAudit};
 use engine::ProductId;
 use engine::lane::LaneView;
 use engine::snapshot::{PaymentStats, ProductAudit as EngineProductAudit};
-use gateway::backend_api::{PaymentCounts, ProductAudit};
 
 use super::ShardReports;
 

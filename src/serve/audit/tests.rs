@@ -1,10 +1,10 @@
 //! Tests how the audit, a recount of stock and payments on every replica, merges the replicas' results into
 //! one report.
 
+use api_model::AlarmKind;
 use engine::lane::{LaneTransferState, LaneView};
 use engine::snapshot::OpenAlarm;
 use engine::{OmittedIfDefault, OrderId, PaymentAudit, ReservationId};
-use gateway::backend_api::{self, AlarmKind};
 
 use super::*;
 
@@ -160,11 +160,10 @@ fn alarms_come_from_latest_replica_and_are_not_violations() {
     assert!(report.ok, "{:?}", report.violations);
     assert_eq!(report.payments.counts.alarms.unsettled, 1);
     let alarms: Vec<_> = report.payments.open_alarms.iter().collect();
-    let [backend_api::OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id }] = alarms[..]
-    else {
+    let [api_model::OpenAlarm { alarm, reservation_id, product_id, attempt, payment_id }] = alarms[..] else {
         panic!("{alarms:?}")
     };
-    assert_eq!((alarm, *attempt), (&AlarmKind::Unsettled, 2));
+    assert_eq!((alarm, *attempt), (&AlarmKind::Unsettled.into(), 2));
     assert_eq!(reservation_id, &ReservationId::new(ShardId(0), 0, 0).to_string());
     assert_eq!((product_id.as_str(), payment_id.as_deref()), ("shoe", Some("pi_1")));
 }

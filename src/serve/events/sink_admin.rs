@@ -4,9 +4,10 @@
 use std::sync::Weak;
 use std::time::Instant;
 
+use api_model::{SinkShardStatus, SinkStatus, SinkType};
 use engine::{ShardId, SubmitError};
 use futures_util::future::{BoxFuture, join_all};
-use gateway::backend_api::{ReplayError, ReplayFrom, SinkAdmin, SinkShardStatus, SinkStatus, SinkType};
+use gateway::backend_api::{ReplayError, ReplayFrom, SinkAdmin};
 use node::Node;
 use node::delivery::{self, Consumer, ConsumerKind, ConsumerStatus, ReplayStart};
 
@@ -76,7 +77,8 @@ fn summarize(consumer: &Consumer, statuses: Vec<&ConsumerStatus>) -> SinkStatus 
             ConsumerKind::Postgres => SinkType::Postgres,
             ConsumerKind::Kafka => SinkType::Kafka,
             ConsumerKind::Mail => SinkType::Mail,
-        },
+        }
+        .into(),
         lag_events: statuses.iter().map(|status| status.lag_events).sum(),
         lag_seconds: statuses.iter().map(|status| status.lag).max().unwrap_or_default().as_secs_f64(),
         missed_events: statuses.iter().map(|status| status.missed_events).sum(),

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use api_model::ApiEnum;
 use engine::view::{OrderStatus, ProductView, ReservationStatus};
 use engine::{ProductId, ProductStatus, Revenue, SalesStats, ShardId, Stock};
 use node::Node;
@@ -16,20 +17,6 @@ use super::writer::{MetricWriter, WriteResult};
 pub(super) const DISTINCT_LABELS_MAX: usize = 100;
 /// Products read from the cache at a time. Each read holds a lock that blocks writers.
 const PAGE_SIZE: usize = 1_000;
-
-const RESERVATION_STATUSES: [(&str, ReservationStatus); 5] = [
-    ("held", ReservationStatus::Held),
-    ("paying", ReservationStatus::Paying),
-    ("paid", ReservationStatus::Paid),
-    ("expired", ReservationStatus::Expired),
-    ("cancelled", ReservationStatus::Cancelled),
-];
-const ORDER_STATUSES: [(&str, OrderStatus); 4] = [
-    ("confirmed", OrderStatus::Confirmed),
-    ("partially_refunded", OrderStatus::PartiallyRefunded),
-    ("refunded", OrderStatus::Refunded),
-    ("cancelled", OrderStatus::Cancelled),
-];
 
 /// The values for one product, or the sum over all products that get no label of their own.
 #[derive(Debug, Default)]
@@ -63,13 +50,16 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
         units,
     )?;
     let reservations = rows.iter().flat_map(|row| {
-        RESERVATION_STATUSES
-            .map(|(name, status)| (label(row, "status", name), row.stats.reservation_count(status)))
+        ReservationStatus::ALL.iter().map(move |&status| {
+            (label(row, "status", status.api_name()), row.stats.reservation_count(status))
+        })
     });
     let help = "Reservations by status; finished ones are counted for one day";
     writer.write_labeled_gauge("flashsale_reservations", help, reservations)?;
     let orders = rows.iter().flat_map(|row| {
-        ORDER_STATUSES.map(|(name, status)| (label(row, "status", name), row.stats.order_count(status)))
+        OrderStatus::ALL
+            .iter()
+            .map(move |&status| (label(row, "status", status.api_name()), row.stats.order_count(status)))
     });
     writer.write_labeled_gauge("flashsale_orders", "Orders by status", orders)?;
     let revenue_series = |amount: fn(&Revenue) -> u64| {

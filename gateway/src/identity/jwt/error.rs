@@ -1,9 +1,8 @@
 //! JWT verification errors.
 
+use api_model::format_rfc3339;
 use engine::{BuyerId, UnixMillis};
 use jsonwebtoken::errors::{Error, ErrorKind};
-
-use crate::time;
 
 /// Reason for rejecting a JWT. The message is returned to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -39,9 +38,9 @@ pub enum JwtError {
     InvalidClientId,
     #[error("the JWT's `{0}` claim does not meet this shop's requirements")]
     UnmetClaimRequirement(String),
-    #[error("the JWT expired at {}; get a new one", time::format_rfc3339(*.0))]
+    #[error("the JWT expired at {}; get a new one", format_rfc3339(*.0))]
     Expired(UnixMillis),
-    #[error("the JWT is not valid before {} (`nbf`)", time::format_rfc3339(*.0))]
+    #[error("the JWT is not valid before {} (`nbf`)", format_rfc3339(*.0))]
     NotYetValid(UnixMillis),
 }
 

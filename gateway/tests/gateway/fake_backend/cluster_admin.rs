@@ -3,16 +3,18 @@
 use std::sync::LazyLock;
 use std::time::Instant;
 
+use api_model::{
+    AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, CutShardSnapshot,
+    MoveStage, NodeRole, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit, ReplacementStage,
+    ReplacementStatus, ShardMove, ShardReplacementStatus,
+};
 use async_trait::async_trait;
 use bytes::Bytes;
 use engine::ProductId;
 use engine::snapshot::{OpenAlarms, PaymentStats};
 use futures_util::StreamExt;
 use gateway::backend_api::{
-    AuditReport, ClusterAdmin, ClusterChange, ClusterChangeError, ClusterChangeStatus, ClusterStatus,
-    ConsistentCut, CutShardSnapshot, MoveStage, NodeReplacement, NodeRole, NodeStatus, PaymentAudit,
-    PaymentCounts, ProductAudit, ReplacementError, ReplacementStage, ReplacementStatus, ShardMove,
-    ShardReplacementStatus, ShardSnapshot, SnapshotExportError,
+    ClusterAdmin, ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError,
 };
 
 use super::{FakeBackend, Fault};
@@ -35,7 +37,7 @@ impl ClusterAdmin for FakeBackend {
             name: "test".to_owned(),
             answered_by: 1,
             scheduled_backups: false,
-            payment_provider: false,
+            payment_provider: Some(false),
             open_buyers_exposed: false,
             paused: false,
             paused_shards: Vec::new(),
@@ -47,7 +49,7 @@ impl ClusterAdmin for FakeBackend {
                 recorded_peer: None,
                 reachable: true,
                 pid: None,
-                role: NodeRole::Storage,
+                role: NodeRole::Storage.into(),
                 zone: None,
             }],
             shards: Vec::new(),
@@ -74,7 +76,7 @@ impl ClusterAdmin for FakeBackend {
                     shard: 0,
                     from: vec![1],
                     to: vec![4],
-                    stage,
+                    stage: stage.into(),
                     behind: None,
                     reason: None,
                 }];

@@ -3,8 +3,9 @@
 
 use std::time::Instant;
 
+use api_model::{SinkShardStatus, SinkStatus, SinkType};
 use futures_util::future::BoxFuture;
-use gateway::backend_api::{ReplayError, ReplayFrom, SinkAdmin, SinkShardStatus, SinkStatus, SinkType};
+use gateway::backend_api::{ReplayError, ReplayFrom, SinkAdmin};
 
 use super::FakeBackend;
 
@@ -24,7 +25,7 @@ impl SinkAdmin for FakeBackend {
         Box::pin(async move {
             vec![SinkStatus {
                 name,
-                kind,
+                kind: SinkType::into(kind),
                 lag_events,
                 lag_seconds,
                 missed_events: 0,

@@ -2,92 +2,33 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use api_model::{AccessModeJson, DrawJson, QueueJson, QueueStatusJson};
+use engine::access::QueueState;
 
 use crate::admin_client::table;
-
-#[derive(Deserialize)]
-pub(super) struct AccessModeResponse {
-    group: String,
-    mode: String,
-    queue: Option<QueueSettingsAndState>,
-    /// The latest draw. The server still reports it after the group has switched to another mode.
-    draw: Option<DrawDetails>,
-    waitlisted: u64,
-    mail_warning: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct QueueSettingsAndState {
-    state: String,
-    paused: bool,
-    waiting: u64,
-    max_waiting: u64,
-    active: u64,
-    max_active: u64,
-    admitted_total: u64,
-    no_show_total: u64,
-    admit_per_minute: Option<u64>,
-    admission_seconds: u64,
-    opens_at: Option<String>,
-    message: Option<String>,
-    seed: Option<String>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct QueuePublicStatus {
-    group: String,
-    mode: String,
-    state: Option<String>,
-    waiting: Option<u64>,
-    admitted_total: Option<u64>,
-    estimated_wait_seconds: Option<u64>,
-    stock_unlikely_to_last: Option<bool>,
-    opens_at: Option<String>,
-    message: Option<String>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct DrawDetails {
-    group: String,
-    status: String,
-    opens_at: Option<String>,
-    closes_at: String,
-    #[serde(default)]
-    earlier_closing_times: Vec<String>,
-    chain: String,
-    round: u64,
-    round_due_at: String,
-    draw_delay_seconds: u64,
-    entries: u64,
-    commitment: Option<String>,
-    committed_at: Option<String>,
-    late: bool,
-    signature: Option<String>,
-    winners: u64,
-    offer_seconds: Option<u64>,
-    message: Option<String>,
-}
 
 /// The label and value of one output line. The line is omitted if the value is `None`.
 type LabeledLine = (&'static str, Option<String>);
 
 pub(super) fn format_access_mode(
-    AccessModeResponse { group, mode, queue, draw, waitlisted, mail_warning }: AccessModeResponse,
+    AccessModeJson { group, mode, queue, draw, waitlisted, mail_warning }: AccessModeJson,
 ) -> String {
-    let mut lines =
-        vec![("group", Some(group)), ("mode", Some(mode)), ("waitlisted", Some(waitlisted.to_string()))];
+    let mut lines = vec![
+        ("group", Some(group)),
+        ("mode", Some(mode.to_string())),
+        ("waitlisted", Some(waitlisted.to_string())),
+    ];
     lines.extend(queue.into_iter().flat_map(queue_lines));
     lines.extend(draw.into_iter().flat_map(draw_lines));
     lines.push(("warning", mail_warning));
     render_lines(lines)
 }
 
-pub(super) fn format_queue_status(status: QueuePublicStatus) -> String {
+pub(super) fn format_queue_status(status: QueueStatusJson) -> String {
     render_lines([
         ("group", Some(status.group)),
-        ("mode", Some(status.mode)),
-        ("queue", status.state),
+        ("mode", Some(status.mode.to_string())),
+        ("queue", status.state.map(|state| state.to_string())),
         ("waiting", status.waiting.map(|count| count.to_string())),
         ("admitted", status.admitted_total.map(|count| format!("{count} so far"))),
         (
@@ -108,23 +49,19 @@ pub(super) fn format_queue_status(status: QueuePublicStatus) -> String {
     ])
 }
 
-pub(super) fn format_draw(draw: DrawDetails) -> String {
+pub(super) fn format_draw(draw: DrawJson) -> String {
     render_lines([("group", Some(draw.group.clone()))].into_iter().chain(draw_lines(draw)))
 }
 
-fn queue_lines(queue: QueueSettingsAndState) -> [LabeledLine; 9] {
-    let QueueSettingsAndState {
-        state,
-        waiting,
-        max_waiting,
-        active,
-        max_active,
-        admitted_total,
-        no_show_total,
-        ..
-    } = queue;
+fn queue_lines(queue: QueueJson) -> [LabeledLine; 9] {
+    let QueueJson { state, waiting, max_waiting, active, max_active, admitted_total, no_show_total, .. } =
+        queue;
     // Another state, such as `sold_out`, can take precedence over `paused` in `state`. Then show both.
-    let state = if queue.paused && state != "paused" { format!("{state}, paused") } else { state };
+    let state = if queue.paused && state != QueueState::Paused {
+        format!("{state}, paused")
+    } else {
+        state.to_string()
+    };
     let rate = queue.admit_per_minute.map_or("unlimited".to_owned(), |rate| format!("{rate} per minute"));
     [
         ("queue", Some(state)),
@@ -139,10 +76,10 @@ fn queue_lines(queue: QueueSettingsAndState) -> [LabeledLine; 9] {
     ]
 }
 
-fn draw_lines(draw: DrawDetails) -> [LabeledLine; 14] {
+fn draw_lines(draw: DrawJson) -> [LabeledLine; 14] {
     let late_note = if draw.late { ", after the round was due: the draw is unproven" } else { "" };
     [
-        ("draw", Some(draw.status)),
+        ("draw", Some(draw.status.to_string())),
         ("entries", Some(draw.entries.to_string())),
         ("winners", draw.signature.as_ref().map(|_| draw.winners.to_string())),
         ("opens", draw.opens_at),

@@ -2,11 +2,11 @@
 
 use std::io::{self, IsTerminal};
 
+use api_model::{ListPageJson, ListedEntryJson};
 use export::{CsvOptions, Format};
-use serde::Deserialize;
 
 use crate::admin_client::table::{self, Table};
-use crate::admin_client::{ApiRequest, ConnectionArgs, Error, ListPage};
+use crate::admin_client::{ApiRequest, ConnectionArgs, Error};
 
 #[derive(Debug, clap::Args)]
 pub struct ListArgs {
@@ -18,16 +18,6 @@ pub struct ListArgs {
     after: Option<String>,
 }
 
-#[derive(Deserialize)]
-struct Entry {
-    buyer_id: String,
-    status: String,
-    position: Option<u32>,
-    product_id: Option<String>,
-    quantity: Option<u32>,
-    expires_at: Option<String>,
-}
-
 impl ListArgs {
     pub(super) async fn run(self, path: String, connection: &ConnectionArgs) -> Result<(), Error> {
         let request = ApiRequest::get(path).query("limit", self.limit.map(|limit| limit.to_string()));
@@ -35,9 +25,9 @@ impl ListArgs {
     }
 }
 
-fn format_list(page: ListPage<Entry>) -> String {
+fn format_list(page: ListPageJson<ListedEntryJson>) -> String {
     let mut table = Table::new(["buyer", "status", "position", "product", "units", "expires"]);
-    for Entry { buyer_id, status, position, product_id, quantity, expires_at } in page.data {
+    for ListedEntryJson { buyer_id, status, position, product_id, quantity, expires_at, .. } in page.data {
         let [position, units] =
             [position, quantity].map(|it| it.map(|it| it.to_string()).unwrap_or_default());
         let [product, expires] = [product_id, expires_at].map(Option::unwrap_or_default);

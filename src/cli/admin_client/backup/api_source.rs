@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use api_model::ConsistentCut;
 use backups::download::Source;
 use engine::ShardId;
 use engine::archive::ArchiveFileId;
 use node::restore::{self, VerifiedSnapshot};
-use serde::Deserialize;
 use tokio::runtime::Handle;
 
 use crate::admin_client::{ApiClient, ApiRequest, Error as ApiError};
@@ -15,18 +15,6 @@ use crate::output;
 
 /// The temporary file that a response is downloaded to before it is read into memory.
 const DOWNLOAD_FILE: &str = "download.unfinished";
-
-#[derive(Deserialize)]
-struct ConsistentCut {
-    shards: Vec<CutShard>,
-}
-
-#[derive(Deserialize)]
-struct CutShard {
-    id: u16,
-    /// The name of the shard's snapshot in the cut.
-    capture: String,
-}
 
 /// Must be used on one of the runtime's blocking threads.
 pub(super) struct ApiSource<'a> {

@@ -2,14 +2,14 @@
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 
-use export::order::OrderDetails;
+use api_model::{OrderJson, ProductJson};
 use export::{Cell, ColumnOptions, CsvOptions, CsvWriter, Format, Layout, MetadataKeyCounts, XlsxWriter};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 
 use super::query::{OrderFilter, Paginator};
-use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, Product, cluster};
+use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster};
 use crate::output;
 
 /// Writes orders to stdout as CSV, an Excel workbook or JSON Lines, newest first.
@@ -175,7 +175,7 @@ impl OrderExport {
         if layout.needs_product_names() {
             let request = ApiRequest::get("/v1/products").query("group", self.filter.group.as_ref());
             let mut paginator = Paginator::new(&self.api, request);
-            while let Some(page) = paginator.next_page::<Product>().await? {
+            while let Some(page) = paginator.next_page::<ProductJson>().await? {
                 layout.product_names.extend(page.into_iter().map(|(product, _)| (product.id, product.name)));
             }
         }
@@ -201,7 +201,7 @@ impl OrderExport {
     /// Visits each selected order with its JSON. Returns the number of orders.
     async fn for_each_order(
         &self,
-        mut visit: impl FnMut(OrderDetails, Value) -> io::Result<()>,
+        mut visit: impl FnMut(OrderJson, Value) -> io::Result<()>,
     ) -> Result<u64, Error> {
         // Request a consistent read for every page, because the export may switch to a lagging node if its
         // current node fails.
@@ -209,13 +209,13 @@ impl OrderExport {
         let mut paginator =
             Paginator::new(&self.api, request.query("skip_shards", self.skipped_shards.as_ref()));
         let mut count = 0;
-        while let Some(page) = paginator.next_page::<OrderDetails>().await? {
+        while let Some(page) = paginator.next_page::<OrderJson>().await? {
             for (details, json) in page {
                 let invalid_time_error = |error| Error::InvalidResponse {
                     url: "a node".to_owned(),
                     reason: format!("created_at: {error}"),
                 };
-                let created_at: Timestamp = details.order.created_at.parse().map_err(invalid_time_error)?;
+                let created_at: Timestamp = details.created_at.parse().map_err(invalid_time_error)?;
                 // The list is sorted newest first, so all remaining orders are older.
                 if self.created_since.is_some_and(|since| created_at < since) {
                     return Ok(count);

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use api_model::{ApiEnum, ListPageJson};
+use engine::view::OrderStatus;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::admin_client::api_response::ApiResponse;
-use crate::admin_client::{ApiClient, ApiRequest, Error, ListPage, url_path};
+use crate::admin_client::{ApiClient, ApiRequest, Error, url_path};
 
 const RATE_LIMIT_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum retries after status 429, enough to outlast a per-minute rate limit.
@@ -21,7 +23,7 @@ pub struct OrderFilter {
     #[arg(long, value_name = "GROUP")]
     pub(super) group: Option<String>,
     /// Only orders with this status.
-    #[arg(long, value_parser = ["confirmed", "partially_refunded", "refunded", "cancelled"])]
+    #[arg(long, value_parser = Vec::from_iter(OrderStatus::ALL.iter().map(|it| it.api_name())))]
     status: Option<String>,
     /// Only this buyer's orders.
     #[arg(long, value_name = "ID")]
@@ -73,7 +75,7 @@ impl Paginator<'_> {
         let response = self.fetch(request).await?;
         let url = response.url.clone();
         let invalid_response = |reason: String| Error::InvalidResponse { url: url.clone(), reason };
-        let page: ListPage<Value> = response.json()?;
+        let page: ListPageJson<Value> = response.json()?;
         if page.has_more {
             let cursor =
                 page.next_cursor.ok_or_else(|| invalid_response("a page has no cursor".to_owned()))?;

@@ -1,17 +1,19 @@
 //! Formats products as text.
 
-use crate::admin_client::table::{self, Table};
-use crate::admin_client::{ListPage, Product, Stock};
+use api_model::{ListPageJson, ProductJson, StockJson};
+use catalog::product::format_price;
 
-pub(super) fn format_list(products: ListPage<Product>) -> String {
+use crate::admin_client::table::{self, Table};
+
+pub(super) fn format_list(products: ListPageJson<ProductJson>) -> String {
     let mut table =
         Table::new(["product", "status", "price", "total", "available", "held", "sold", "name", "sku"]);
-    for Product { id, status, price, current_stock, name, sku, .. } in products.data {
-        let Stock { total, available, held, sold, .. } = current_stock;
+    for ProductJson { id, status, price, current_stock, name, sku, .. } in products.data {
+        let StockJson { total, available, held, sold, .. } = current_stock;
         table.push_row([
             &id,
             &status,
-            &price,
+            &format_price(&price),
             &total,
             &available,
             &held,
@@ -23,15 +25,15 @@ pub(super) fn format_list(products: ListPage<Product>) -> String {
     table::with_next_page_hint(table.render(), products.next_cursor.filter(|_| products.has_more))
 }
 
-pub(super) fn format_product(product: Product) -> String {
-    let Stock { total, available, held, sold, .. } = product.current_stock;
+pub(super) fn format_product(product: ProductJson) -> String {
+    let StockJson { total, available, held, sold, .. } = product.current_stock;
     let rows = [
         ("product", product.id),
         ("name", product.name),
-        ("status", product.status),
+        ("status", product.status.to_string()),
         ("stock", format!("{total} = {available} available + {held} held + {sold} sold")),
-        ("price", product.price.to_string()),
-        ("payment", product.payment),
+        ("price", format_price(&product.price)),
+        ("payment", product.payment.to_string()),
         ("per buyer", product.max_per_buyer.to_string()),
         ("hold", format!("{} s", product.hold_seconds)),
         ("opens", product.opens_at.unwrap_or_else(|| "immediately".to_owned())),

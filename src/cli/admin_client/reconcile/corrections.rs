@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine::ProductId;
+use api_model::{ProductJson, QuotaJson, QuotaListJson};
+use engine::{ProductId, ProductStatus};
 use payment::reconcile::ReconciliationReport;
 
 use super::order_source::get_optional;
-use crate::admin_client::quota::{Quota, Quotas};
 use crate::admin_client::url_path::product_path;
-use crate::admin_client::{ApiClient, Error, Product};
+use crate::admin_client::{ApiClient, Error};
 
 const THEN: &str = "then run `reconcile` again before any of its commands";
 
@@ -23,7 +23,7 @@ pub(super) struct Corrections {
 
 /// A quota counts orders and not stock, so adjusting a product would leave the quota's room to its other products.
 pub(super) async fn plan(api: &ApiClient, report: &ReconciliationReport) -> Result<Corrections, Error> {
-    let read_product = async |id: &str| get_optional::<Product>(api, product_path(id, "")).await;
+    let read_product = async |id: &str| get_optional::<ProductJson>(api, product_path(id, "")).await;
     let mut commands = Vec::new();
     let mut notes = Vec::new();
     // The backup's holds or orders have units of these products that were sold later.
@@ -41,7 +41,7 @@ pub(super) async fn plan(api: &ApiClient, report: &ReconciliationReport) -> Resu
         };
         let units = payments.units;
         units_by_group.entry(valid_id.group().to_owned()).or_default().insert(id, units);
-        if product.status == "archived" {
+        if product.status == ProductStatus::Archived {
             continue;
         }
         let stock = product.current_stock;
@@ -59,8 +59,9 @@ pub(super) async fn plan(api: &ApiClient, report: &ReconciliationReport) -> Resu
         notes.extend(shortfall_note(&format!("product {id}"), stock.available + stock.held, units));
     }
     for (group, units_by_product) in units_by_group {
-        let quotas = get_optional::<Quotas>(api, format!("/v1/groups/{group}/quotas")).await?;
-        for Quota { name, capacity, products, usage } in quotas.into_iter().flat_map(|quotas| quotas.data) {
+        let quotas = get_optional::<QuotaListJson>(api, format!("/v1/groups/{group}/quotas")).await?;
+        for QuotaJson { name, capacity, products, usage } in quotas.into_iter().flat_map(|quotas| quotas.data)
+        {
             let units: u64 = products.iter().filter_map(|id| units_by_product.get(&**id)).sum();
             let reduction = command(
                 "quota set",
@@ -81,9 +82,11 @@ pub(super) async fn plan(api: &ApiClient, report: &ReconciliationReport) -> Resu
         }
     }
     for id in &blocked_products {
-        let Some(product) = read_product(id).await?.filter(|it| it.status != "archived") else { continue };
+        let Some(product) = read_product(id).await?.filter(|it| it.status != ProductStatus::Archived) else {
+            continue;
+        };
         commands.push(command("product pause", &[id], "--cancel-holds"));
-        if product.status != "paused" {
+        if product.status != ProductStatus::Paused {
             blocked_commands.push(command("product resume", &[id], ""));
         }
     }

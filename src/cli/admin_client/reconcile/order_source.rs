@@ -3,42 +3,25 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use api_model::{ListPageJson, OrderJson, PaymentJson, RefundJson, ReservationSummary};
+use engine::view::{CaptureStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{Money, OrderId, RefundId, ReservationId};
 use payment::reconcile::{CaptureState, OrderSource, PaidOrder, ReservationProgress};
-use serde::Deserialize;
 
-use crate::admin_client::{ApiClient, ApiRequest, Error, ListPage, Order, Refund};
+use crate::admin_client::{ApiClient, ApiRequest, Error};
 
 /// How long after its deadline an open payment still counts as in progress rather than stuck. The cluster
 /// cancels an overdue payment and retries a failed call at least once a minute, so this allows several tries.
 const CANCEL_GRACE_PERIOD: Duration = Duration::from_secs(15 * 60);
 
-/// The payment-related fields of a reservation.
-#[derive(Debug, Deserialize)]
-struct ReservationResponse {
-    status: String,
-    order_id: Option<String>,
-    payment: Option<ReservationPayment>,
+fn is_open(payment: &PaymentJson) -> bool {
+    !matches!(payment.status.known(), Some(PaymentStatus::Authorized | PaymentStatus::Declined))
 }
 
-#[derive(Debug, Deserialize)]
-struct ReservationPayment {
-    status: String,
-    #[serde(rename = "try")]
-    attempt: u8,
-    pay_by: String,
-}
-
-impl ReservationPayment {
-    fn is_open(&self) -> bool {
-        !matches!(self.status.as_str(), "authorized" | "declined")
-    }
-
-    /// Returns whether the payment is still being processed or cancelled.
-    fn is_in_progress(&self, now: SystemTime) -> bool {
-        let pay_by = humantime::parse_rfc3339(&self.pay_by).unwrap_or(UNIX_EPOCH);
-        self.is_open() && now < pay_by + CANCEL_GRACE_PERIOD
-    }
+/// Returns whether the payment is still being processed or cancelled.
+fn is_in_progress(payment: &PaymentJson, now: SystemTime) -> bool {
+    let pay_by = humantime::parse_rfc3339(&payment.pay_by).unwrap_or(UNIX_EPOCH);
+    is_open(payment) && now < pay_by + CANCEL_GRACE_PERIOD
 }
 
 pub(super) struct ClusterOrders {
@@ -59,14 +42,14 @@ impl OrderSource for ClusterOrders {
     async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, Error> {
         let Ok(id) = reservation.parse::<ReservationId>() else { return Ok(ReservationProgress::Closed) };
         let Some(fetched) =
-            get_optional::<ReservationResponse>(&self.api, format!("/v1/reservations/{id}")).await?
+            get_optional::<ReservationSummary>(&self.api, format!("/v1/reservations/{id}")).await?
         else {
             return Ok(ReservationProgress::Closed);
         };
         // After a restore, a reservation stays `paying` past its deadline until the provider has answered.
-        let may_be_overdue = self.is_paused || fetched.status == "paying";
+        let may_be_overdue = self.is_paused || fetched.status == ReservationStatus::Paying;
         if let Some(payment) = fetched.payment
-            && (payment.is_in_progress(SystemTime::now()) || (may_be_overdue && payment.is_open()))
+            && (is_in_progress(&payment, SystemTime::now()) || (may_be_overdue && is_open(&payment)))
         {
             return Ok(ReservationProgress::InProgress { attempt: payment.attempt });
         }
@@ -77,14 +60,14 @@ impl OrderSource for ClusterOrders {
     }
 
     async fn paid_order(&self, order: OrderId) -> Result<Option<PaidOrder>, Error> {
-        let order = get_optional::<Order>(&self.api, format!("/v1/orders/{order}")).await?;
+        let order = get_optional::<OrderJson>(&self.api, format!("/v1/orders/{order}")).await?;
         Ok(order.and_then(|order| to_paid_order(&order, 0)))
     }
 
     async fn is_refund_pending(&self, refund: &str) -> Result<bool, Error> {
         let Ok(id) = refund.parse::<RefundId>() else { return Ok(false) };
-        let refund = get_optional::<Refund>(&self.api, format!("/v1/refunds/{id}")).await?;
-        Ok(refund.is_some_and(|refund| refund.status == "pending"))
+        let refund = get_optional::<RefundJson>(&self.api, format!("/v1/refunds/{id}")).await?;
+        Ok(refund.is_some_and(|refund| refund.status == RefundStatus::Pending))
     }
 }
 
@@ -114,7 +97,7 @@ pub(super) async fn list_paid_orders(
     let mut page_cursor = None;
     loop {
         let request = ApiRequest::get("/v1/orders").query("limit", Some("100")).query("after", page_cursor);
-        let page: ListPage<Order> = api.call(request).await?.json()?;
+        let page: ListPageJson<OrderJson> = api.call(request).await?.json()?;
         for order in &page.data {
             if created_at_secs(order) < fetch_since_secs {
                 return Ok(paid_orders);
@@ -130,11 +113,11 @@ pub(super) async fn list_paid_orders(
 
 /// Returns `None` if the order was not paid through the provider. Sets `is_in_period` if the order was
 /// created at or after `period_start_secs`.
-fn to_paid_order(order: &Order, period_start_secs: u64) -> Option<PaidOrder> {
-    let capture = match order.capture.as_str() {
-        "pending" => CaptureState::Pending,
-        "captured" => CaptureState::Captured,
-        "failed" => CaptureState::Failed,
+fn to_paid_order(order: &OrderJson, period_start_secs: u64) -> Option<PaidOrder> {
+    let capture = match order.capture.known() {
+        Some(CaptureStatus::Pending) => CaptureState::Pending,
+        Some(CaptureStatus::Captured) => CaptureState::Captured,
+        Some(CaptureStatus::Failed) => CaptureState::Failed,
         _ => return None,
     };
     Some(PaidOrder {
@@ -155,34 +138,27 @@ pub(super) fn unix_secs(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |elapsed| elapsed.as_secs())
 }
 
-fn created_at_secs(order: &Order) -> u64 {
+fn created_at_secs(order: &OrderJson) -> u64 {
     humantime::parse_rfc3339(&order.created_at).map_or(0, unix_secs)
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     /// 2026-11-27T18:00:00Z
     const CREATED_AT_SECS: u64 = 1_795_802_400;
 
-    fn order(capture_status: &str, payment_id: Option<&str>) -> Order {
-        Order {
-            id: "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f".to_owned(),
-            reservation_id: "0193a0c0-7001-7a3b-8000-3f0c5a1d2e40".to_owned(),
-            payment_id: payment_id.map(str::to_owned),
-            withdrawal_requested_at: None,
-            sale_cancelled: false,
-            buyer_id: "b-1".to_owned(),
-            quantity: 1,
-            amount: 9_900,
-            currency: "usd".to_owned(),
-            status: "confirmed".to_owned(),
-            capture: capture_status.to_owned(),
-            captured_amount: None,
-            refunded_amount: 100,
-            created_at: "2026-11-27T18:00:00.250Z".to_owned(),
-        }
+    fn order(capture_status: &str, payment_id: Option<&str>) -> OrderJson {
+        let order = json!({
+            "id": "0193a0c0-7001-7a3b-8000-3f0c5a1d2e4f", "reservation_id": "0193a0c0-7001-7a3b-8000-3f0c5a1d2e40",
+            "payment_id": payment_id, "product_id": "phone", "buyer_id": "b-1", "quantity": 1, "amount": 9_900,
+            "currency": "usd", "status": "confirmed", "capture": capture_status, "refunded_amount": 100,
+            "created_at": "2026-11-27T18:00:00.250Z",
+        });
+        serde_json::from_value(order).expect("an order")
     }
 
     #[test]
@@ -205,17 +181,16 @@ mod tests {
     #[test]
     fn open_payment_is_in_progress_until_grace_ends() {
         let time = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
-        let payment = |status: &str| ReservationPayment {
-            status: status.to_owned(),
-            attempt: 1,
-            pay_by: "2026-11-27T18:00:00.000Z".to_owned(),
+        let payment = |status: &str| {
+            let payment = json!({ "status": status, "try": 1, "pay_by": "2026-11-27T18:00:00.000Z" });
+            serde_json::from_value(payment).expect("a payment")
         };
-        for status in ["queued", "processing", "requires_action", "cancelling", "unsettled"] {
-            assert!(payment(status).is_in_progress(time(CREATED_AT_SECS + 899)), "{status}");
-            assert!(!payment(status).is_in_progress(time(CREATED_AT_SECS + 900)), "{status}");
+        for status in ["queued", "processing", "requires_action", "cancelling", "unsettled", "newer"] {
+            assert!(is_in_progress(&payment(status), time(CREATED_AT_SECS + 899)), "{status}");
+            assert!(!is_in_progress(&payment(status), time(CREATED_AT_SECS + 900)), "{status}");
         }
         for status in ["authorized", "declined"] {
-            assert!(!payment(status).is_in_progress(time(CREATED_AT_SECS)), "{status}");
+            assert!(!is_in_progress(&payment(status), time(CREATED_AT_SECS)), "{status}");
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use api_model::{AttentionJson, CancellationJson, CancellationStatus};
 use catalog::money::format_with_currency;
-use export::order::OrderDetails;
-use serde::Deserialize;
+use engine::cancellation::AttentionReason;
 use serde_json::Value;
 
 use super::group_path;
@@ -36,49 +36,24 @@ pub struct Args {
     connection: ConnectionArgs,
 }
 
-#[derive(Deserialize)]
-struct Cancellation {
-    status: String,
-    holds: u64,
-    orders: u64,
-    orders_remaining: u64,
-    orders_refunded: u64,
-    needs_attention: usize,
-    amounts: Vec<Amounts>,
-}
-
-#[derive(Deserialize)]
-struct Amounts {
-    currency: String,
-    remaining_amount: u64,
-}
-
-#[derive(Deserialize)]
-struct ListedOrder {
-    reason: String,
-    order: OrderDetails,
-}
-
-impl Cancellation {
-    fn describe(&self) -> String {
-        let Cancellation {
-            status, holds, orders, orders_remaining, orders_refunded, needs_attention, ..
-        } = self;
-        let amounts = self.amounts.iter().map(|it| format_with_currency(it.remaining_amount, &it.currency));
-        let total =
-            amounts.reduce(|sum, amount| format!("{sum} and {amount}")).unwrap_or("no money".to_owned());
-        if status == "not_cancelled" {
-            format!(
-                "to cancel: {holds} holds and {orders_remaining} orders, with {total} to refund\n\
+fn describe(cancellation: &CancellationJson) -> String {
+    let CancellationJson {
+        status, holds, orders, orders_remaining, orders_refunded, needs_attention, ..
+    } = cancellation;
+    let amounts =
+        cancellation.amounts.iter().map(|it| format_with_currency(it.remaining_amount, &it.currency));
+    let total = amounts.reduce(|sum, amount| format!("{sum} and {amount}")).unwrap_or("no money".to_owned());
+    if *status == CancellationStatus::NotCancelled {
+        format!(
+            "to cancel: {holds} holds and {orders_remaining} orders, with {total} to refund\n\
                  a queue, waitlists and draw entries are dropped, and only buyers who signed in by email are told; `queue export`, \
                  `waitlist export` and `draw export` save the entries"
-            )
-        } else {
-            format!(
-                "{status}: {orders_refunded} of {orders} orders refunded, {needs_attention} need attention, \
+        )
+    } else {
+        format!(
+            "{status}: {orders_refunded} of {orders} orders refunded, {needs_attention} need attention, \
                  {holds} holds open, {total} left to refund"
-            )
-        }
+        )
     }
 }
 
@@ -89,8 +64,8 @@ pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: 
     let mut call = async |request| {
         let response = api.call_with_backoff(request).await?;
         let json = response.body.clone();
-        let cancellation = response.json::<Cancellation>()?;
-        let line = cancellation.describe();
+        let cancellation = response.json::<CancellationJson>()?;
+        let line = describe(&cancellation);
         if !connection.json && line != shown {
             output::print_line(&line);
             shown = line;
@@ -104,10 +79,12 @@ pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: 
     }
     let (listed, listed_json) = loop {
         let waits = yes && !no_wait;
-        if !waits || cancellation.status != "running" {
+        if !waits || cancellation.status != CancellationStatus::Running {
             let list = list_orders(&api, &path).await?;
             // An order that changed while the pages were read could be missing.
-            if cancellation.status == "running" || list.0.len() == cancellation.needs_attention {
+            if cancellation.status == CancellationStatus::Running
+                || list.0.len() as u64 == cancellation.needs_attention
+            {
                 break list;
             }
         }
@@ -121,7 +98,7 @@ pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: 
         output::print_line(format_args!("\n{}", format_orders(listed)));
     }
     match cancellation.needs_attention {
-        _ if cancellation.status == "not_cancelled" => Err(Error::Usage(
+        _ if cancellation.status == CancellationStatus::NotCancelled => Err(Error::Usage(
             "nothing was changed; add --yes to cancel the sale, which cannot be undone".to_owned(),
         )),
         0 => Ok(()),
@@ -129,7 +106,7 @@ pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: 
     }
 }
 
-async fn list_orders(api: &ApiClient, path: &str) -> Result<(Vec<ListedOrder>, Vec<Value>), Error> {
+async fn list_orders(api: &ApiClient, path: &str) -> Result<(Vec<AttentionJson>, Vec<Value>), Error> {
     let mut pages = Paginator::new(api, ApiRequest::get(format!("{path}/orders")));
     let mut orders = Vec::new();
     while let Some(page) = pages.next_page().await? {
@@ -138,19 +115,26 @@ async fn list_orders(api: &ApiClient, path: &str) -> Result<(Vec<ListedOrder>, V
     Ok(orders.into_iter().unzip())
 }
 
-fn format_orders(orders: Vec<ListedOrder>) -> String {
+fn format_orders(orders: Vec<AttentionJson>) -> String {
     let mut table = Table::new(["order", "not refunded", "payment", "reason", "what to do"]);
-    for ListedOrder { reason, order: OrderDetails { order, dispute, .. } } in orders {
+    for AttentionJson { reason, order } in orders {
         let remaining = order.captured_amount.unwrap_or(order.amount).saturating_sub(order.refunded_amount);
-        let owed = dispute.filter(|it| it.status == "lost").map(|it| remaining.saturating_sub(it.amount));
-        let remedy = match (reason.as_str(), owed) {
-            ("disputed", Some(0)) => "nothing: the dispute is lost, so the bank has refunded the buyer",
-            ("disputed", Some(owed)) => &format!(
+        let owed =
+            order.dispute.filter(|it| it.status == "lost").map(|it| remaining.saturating_sub(it.amount));
+        let remedy = match (reason.known(), owed) {
+            (Some(AttentionReason::Disputed), Some(0)) => {
+                "nothing: the dispute is lost, so the bank has refunded the buyer"
+            }
+            (Some(AttentionReason::Disputed), Some(owed)) => &format!(
                 "the bank has refunded a part; pay the other {} yourself",
                 format_with_currency(owed, &order.currency)
             ),
-            ("disputed", None) => "wait for the dispute's outcome, then check this list again",
-            ("paid_externally", _) => "refund it yourself, then record that with `flashsale order refund`",
+            (Some(AttentionReason::Disputed), None) => {
+                "wait for the dispute's outcome, then check this list again"
+            }
+            (Some(AttentionReason::PaidExternally), _) => {
+                "refund it yourself, then record that with `flashsale order refund`"
+            }
             _ => "see the cause with `flashsale order show`, then try `flashsale order refund`",
         };
         let remaining = format_with_currency(remaining, &order.currency);
@@ -175,7 +159,8 @@ mod tests {
             let order = json!({
                 "id": "o", "reservation_id": "r", "buyer_id": "ann", "product_id": "a", "quantity": 1, "amount": 1_999,
                 "currency": "eur", "status": "confirmed", "capture": "captured", "refunded_amount": 0, "created_at": "",
-                "dispute": { "id": "d", "status": status, "open": status != "lost", "reason": "fraudulent", "amount": amount },
+                "dispute": { "id": "d", "status": status, "open": status != "lost", "reason": "fraudulent", "amount": amount,
+                    "order_id": "o", "currency": "eur", "created_at": "" },
             });
             let listed =
                 serde_json::from_value(json!([{ "reason": "disputed", "order": order }])).expect("a list");

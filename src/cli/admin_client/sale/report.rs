@@ -2,71 +2,16 @@
 
 use std::time::Duration;
 
+use api_model::{FunnelJson, ProductReportJson, ReportJson, RevenueJson, TimelinePointJson};
 use catalog::money::format_with_currency;
-use serde::Deserialize;
 
 use crate::admin_client::table::{Table, render_labeled_values};
 
 /// The most rows of the timeline. `--json` has all of it.
 const TIMELINE_ROWS_MAX: usize = 12;
 
-#[derive(Deserialize)]
-pub(super) struct Report {
-    group: String,
-    since: Option<String>,
-    is_complete: bool,
-    opened_at: Option<String>,
-    sold_out_at: Option<String>,
-    seconds_to_sell_out: Option<f64>,
-    funnel: Funnel,
-    units_sold: u64,
-    revenue: Vec<Revenue>,
-    products: Vec<Product>,
-    timeline: Vec<Point>,
-}
-
-#[derive(Deserialize)]
-struct Funnel {
-    refused: u64,
-    held: u64,
-    checkouts: u64,
-    ordered: u64,
-    expired: u64,
-    cancelled: u64,
-    open: u64,
-}
-
-#[derive(Deserialize)]
-struct Revenue {
-    currency: String,
-    amount: u64,
-    refunded_amount: u64,
-    tax_amount: u64,
-    refunded_tax_amount: u64,
-}
-
-#[derive(Deserialize)]
-struct Product {
-    product_id: String,
-    name: String,
-    units_sold: u64,
-    units_available: u64,
-    sold_out_at: Option<String>,
-    refused: u64,
-    waitlisted: u64,
-}
-
-#[derive(Deserialize)]
-struct Point {
-    at: String,
-    refused: u64,
-    held: u64,
-    ordered: u64,
-    expired: u64,
-}
-
-pub(super) fn format_report(report: Report) -> String {
-    let Funnel { refused, held, checkouts, ordered, expired, cancelled, open } = report.funnel;
+pub(super) fn format_report(report: ReportJson) -> String {
+    let FunnelJson { refused, held, checkouts, ordered, expired, cancelled, open } = report.funnel;
     let share = |count: u64| format!("{count} ({:.1}% of holds)", 100.0 * count as f64 / held.max(1) as f64);
     let duration = report.seconds_to_sell_out.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let after = duration.map(|time| match time.as_secs() {
@@ -97,7 +42,8 @@ pub(super) fn format_report(report: Report) -> String {
     let fields = render_labeled_values(fields.into_iter().filter_map(|(label, value)| Some((label, value?))));
 
     let mut revenue = Table::new(["revenue", "refunded", "after refunds", "tax", "refunded tax"]);
-    for Revenue { currency, amount, refunded_amount, tax_amount, refunded_tax_amount } in &report.revenue {
+    for RevenueJson { currency, amount, refunded_amount, tax_amount, refunded_tax_amount } in &report.revenue
+    {
         let net = amount.saturating_sub(*refunded_amount);
         let [amount, refunded, net, tax, refunded_tax] =
             [*amount, *refunded_amount, net, *tax_amount, *refunded_tax_amount]
@@ -105,8 +51,15 @@ pub(super) fn format_report(report: Report) -> String {
         revenue.push_row([&amount, &refunded, &net, &tax, &refunded_tax]);
     }
     let mut products = Table::new(["product", "name", "sold", "left", "refused", "waitlisted", "sold out"]);
-    for Product { product_id, name, units_sold, units_available, sold_out_at, refused, waitlisted } in
-        report.products
+    for ProductReportJson {
+        product_id,
+        name,
+        units_sold,
+        units_available,
+        sold_out_at,
+        refused,
+        waitlisted,
+    } in report.products
     {
         let sold_out_at = sold_out_at.unwrap_or_default();
         products.push_row([
@@ -121,7 +74,9 @@ pub(super) fn format_report(report: Report) -> String {
     }
     let mut timeline = Table::new(["totals at", "refused", "holds", "ordered", "expired"]);
     let step = report.timeline.len().div_ceil(TIMELINE_ROWS_MAX).max(1);
-    for Point { at, refused, held, ordered, expired } in report.timeline.iter().rev().step_by(step).rev() {
+    for TimelinePointJson { at, refused, held, ordered, expired, .. } in
+        report.timeline.iter().rev().step_by(step).rev()
+    {
         timeline.push_row([at, refused, held, ordered, expired]);
     }
     [fields, revenue.render(), products.render(), timeline.render()].join("\n\n")

@@ -6,15 +6,14 @@ mod summary;
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 
+use api_model::{ClusterStatus, ListPageJson, ProductJson};
 use catalog::{Catalog, ClusterState, ParseOptions, SizeLimits, StockMeaning};
 use config::product_input::{
     now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
 };
 use jiff::tz::TimeZone;
 
-use crate::admin_client::{
-    ApiClient, ApiRequest, ClusterStatus, ConnectionArgs, Error, ListPage, Product, input_file,
-};
+use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, input_file};
 use crate::output;
 
 /// Arguments of `product import`.
@@ -159,14 +158,14 @@ async fn older_server_has_provider(api: &ApiClient) -> Result<bool, Error> {
 
 /// Lists all products with consistent reads. The import matches rows to existing products by SKU, so it would
 /// create a duplicate of any product that a stale list omits.
-async fn list_products(api: &ApiClient) -> Result<Vec<Product>, Error> {
+async fn list_products(api: &ApiClient) -> Result<Vec<ProductJson>, Error> {
     let list_request =
         ApiRequest::get("/v1/products").query("limit", Some("100")).query("consistent", Some("true"));
     let mut products = Vec::new();
     let mut after = None::<String>;
     let mut progress = execute::ImportProgress::new("existing products read", None);
     loop {
-        let page: ListPage<Product> =
+        let page: ListPageJson<ProductJson> =
             api.call_with_backoff(list_request.clone().query("after", after)).await?.json()?;
         progress.advance(page.data.len());
         products.extend(page.data);

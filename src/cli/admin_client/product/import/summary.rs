@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use catalog::product::Price;
+use api_model::PriceJson;
+use catalog::product::format_price;
 use catalog::{ImportAction, ImportPlan, ImportReport, PlannedProduct};
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +45,7 @@ fn describe_planned_product(PlannedProduct { id, action, .. }: &PlannedProduct) 
     match action {
         ImportAction::Unchanged => None,
         ImportAction::Create { product } => {
-            let price = Price::deserialize(&product["price"]).ok()?;
+            let price = format_price(&PriceJson::deserialize(&product["price"]).ok()?);
             let details = ["sku", "stock", "opens_at", "closes_at", "paused"].iter();
             let details: String =
                 details.filter_map(|field| Some(format!(", {field} {}", product.get(field)?))).collect();

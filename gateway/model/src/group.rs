@@ -3,85 +3,87 @@
 use std::collections::BTreeMap;
 
 use engine::sale::{SaleView, percent};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::schemas;
 
 /// The settings of a group's sale.
-#[derive(Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = Group)]
-pub(crate) struct SaleJson<'a> {
+pub struct SaleJson {
     #[schema(schema_with = schemas::product_group_id)]
-    group: &'a str,
+    pub group: String,
     /// The number of changes so far.
-    revision: u64,
+    pub revision: u64,
     #[schema(required)]
-    title: Option<&'a str>,
+    pub title: Option<String>,
     #[schema(required)]
-    description: Option<&'a str>,
+    pub description: Option<String>,
     #[schema(required)]
-    image_url: Option<&'a str>,
+    pub image_url: Option<String>,
     /// Whether `/shop` shows the sale.
-    listed: bool,
+    pub listed: bool,
     /// Null for `shop.language`.
     #[schema(required)]
-    language: Option<&'a str>,
+    pub language: Option<String>,
     /// The currency of the amounts. Null without shipping, pickup or tax.
     #[schema(required)]
-    currency: Option<String>,
+    pub currency: Option<String>,
     /// The countries served, and the price of shipping an order there. `*` stands for all others.
-    shipping: BTreeMap<&'a str, u64>,
+    pub shipping: BTreeMap<String, u64>,
     /// The price of the units from which shipping is free.
     #[schema(required)]
-    free_shipping_from: Option<u64>,
+    pub free_shipping_from: Option<u64>,
     #[schema(required)]
-    pickup: Option<PickupJson<'a>>,
+    pub pickup: Option<PickupJson>,
     /// Percentages by country. `*` stands for all others.
-    tax_rates: BTreeMap<&'a str, f64>,
+    pub tax_rates: BTreeMap<String, f64>,
     /// Whether prices and shipping include the tax. Null without `tax_rates`.
     #[schema(required)]
-    tax_included: Option<bool>,
+    pub tax_included: Option<bool>,
     #[schema(required, format = Int64)]
-    max_orders_per_card: Option<u32>,
+    pub max_orders_per_card: Option<u32>,
     /// Whether a reservation can have several `lines`.
-    carts: bool,
-    buyers_cancel_free_orders: bool,
+    pub carts: bool,
+    pub buyers_cancel_free_orders: bool,
 }
 
 /// Where buyers can collect an order.
-#[derive(Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = Pickup)]
-struct PickupJson<'a> {
-    country: &'a str,
-    instructions: &'a str,
+pub struct PickupJson {
+    pub country: String,
+    pub instructions: String,
 }
 
-impl<'a> From<&'a SaleView> for SaleJson<'a> {
-    fn from(SaleView { group, revision, settings }: &'a SaleView) -> SaleJson<'a> {
+impl From<&SaleView> for SaleJson {
+    fn from(SaleView { group, revision, settings }: &SaleView) -> SaleJson {
         let rates = settings.rates.as_ref();
         let pickup = rates.and_then(|rates| rates.pickup.as_ref());
         SaleJson {
-            group,
+            group: group.to_string(),
             revision: *revision,
-            title: settings.title.as_deref(),
-            description: settings.description.as_deref(),
-            image_url: settings.image_url.as_deref(),
+            title: settings.title.as_deref().map(String::from),
+            description: settings.description.as_deref().map(String::from),
+            image_url: settings.image_url.as_deref().map(String::from),
             listed: settings.is_listed,
-            language: settings.language.as_deref(),
+            language: settings.language.as_deref().map(String::from),
             currency: rates.map(|rates| rates.currency.to_string()),
             shipping: rates
                 .into_iter()
                 .flat_map(|rates| &rates.shipping)
-                .map(|(key, &amount)| (&**key, amount))
+                .map(|(key, &amount)| (key.to_string(), amount))
                 .collect(),
             free_shipping_from: rates.and_then(|rates| rates.free_shipping_from),
-            pickup: pickup
-                .map(|pickup| PickupJson { country: &pickup.country, instructions: &pickup.instructions }),
+            pickup: pickup.map(|pickup| PickupJson {
+                country: pickup.country.to_string(),
+                instructions: pickup.instructions.to_string(),
+            }),
             tax_rates: rates
                 .into_iter()
                 .flat_map(|rates| &rates.tax)
-                .map(|(key, &rate)| (&**key, percent(rate)))
+                .map(|(key, &rate)| (key.to_string(), percent(rate)))
                 .collect(),
             tax_included: rates.filter(|rates| !rates.tax.is_empty()).map(|rates| rates.is_tax_included),
             max_orders_per_card: settings.max_orders_per_card,

@@ -1,12 +1,12 @@
 //! The response of `GET /v1/audit`.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::payment_audit::{PaymentAudit, PaymentCounts};
+use crate::{PaymentAudit, PaymentCounts};
 
 /// The result of a consistency audit.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct AuditReport {
     /// Whether a quorum of replicas was reached and all reached replicas are consistent.
     pub ok: bool,
@@ -19,19 +19,23 @@ pub struct AuditReport {
     /// The counts for each product on each replica.
     pub products: Vec<ProductAudit>,
     /// The comparison of each shard's replicas.
+    #[serde(default)]
+    #[schema(required)]
     pub shards: Vec<ShardAudit>,
     /// Totals of the payments made through the payment provider, for all audited products.
     pub payments: PaymentAudit,
 }
 
 /// A product's stock counters on one replica, and the result of recounting its reservations and orders.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ProductAudit {
     /// The ID of the product.
     pub product_id: String,
     /// The ID of the replica's node.
     pub node: u64,
     /// The log index at which the counts were taken.
+    #[serde(default)]
+    #[schema(required)]
     pub index: u64,
     /// The stored total number of units.
     pub total: u64,
@@ -42,19 +46,25 @@ pub struct ProductAudit {
     /// The stored number of sold units.
     pub sold: u64,
     /// The number of held units, recounted from reservations.
+    #[serde(default)]
+    #[schema(required)]
     pub counted_held: u64,
     /// The number of sold units, recounted from orders.
+    #[serde(default)]
+    #[schema(required)]
     pub counted_sold: u64,
     /// The number of orders.
     pub orders: u64,
     /// Whether the product was taken off sale because of an inconsistency.
+    #[serde(default)]
+    #[schema(required)]
     pub frozen: bool,
     /// Totals of the product's payments made through the payment provider.
     pub payments: PaymentCounts,
 }
 
 /// The state hashes of a shard's replicas at one log index.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ShardAudit {
     /// The shard number.
     pub shard: u16,
@@ -65,7 +75,7 @@ pub struct ShardAudit {
 }
 
 /// The state hash of one replica.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReplicaHash {
     /// The ID of the replica's node.
     pub node: u64,

@@ -5,103 +5,97 @@ use std::collections::BTreeMap;
 use engine::report::{Funnel, ProductReport, ReportView, TaxTotal};
 use engine::view::OrderStatus;
 use engine::{GroupId, SalesStats, UnixMillis};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::api_enum::ApiEnum;
-use crate::json::Timestamp;
-use crate::schemas;
+use crate::{ApiEnum, schemas, time_text};
 
 /// The results of a group's sale.
-#[derive(Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = Report)]
-pub(crate) struct ReportJson<'a> {
+pub struct ReportJson {
     #[schema(schema_with = schemas::product_group_id)]
-    group: &'a str,
+    pub group: String,
     #[schema(schema_with = schemas::time_or_null, required)]
-    since: Option<Timestamp>,
+    pub since: Option<String>,
     /// False if the group has orders from a release without reports. The funnel, the timeline and the tax lack them.
-    is_complete: bool,
+    pub is_complete: bool,
     #[schema(schema_with = schemas::time_or_null, required)]
-    opened_at: Option<Timestamp>,
+    pub opened_at: Option<String>,
     #[schema(schema_with = schemas::time_or_null, required)]
-    sold_out_at: Option<Timestamp>,
+    pub sold_out_at: Option<String>,
     #[schema(required)]
-    seconds_to_sell_out: Option<f64>,
-    funnel: FunnelJson,
-    units_sold: u64,
-    revenue: Vec<RevenueJson>,
-    products: Vec<ProductReportJson>,
+    pub seconds_to_sell_out: Option<f64>,
+    pub funnel: FunnelJson,
+    pub units_sold: u64,
+    pub revenue: Vec<RevenueJson>,
+    pub products: Vec<ProductReportJson>,
     /// Totals over time, oldest first and unevenly spaced.
-    timeline: Vec<TimelinePointJson>,
+    pub timeline: Vec<TimelinePointJson>,
 }
 
 /// The attempts and reservations since the report's `since`.
-#[derive(Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = ReportFunnel)]
-struct FunnelJson {
+pub struct FunnelJson {
     /// Attempts that were refused as sold out. A buyer who retries counts each time.
-    refused: u64,
+    pub refused: u64,
     /// Reservations. Each is one of `ordered`, `expired`, `cancelled` and `open`.
-    held: u64,
+    pub held: u64,
     /// Payment attempts.
-    checkouts: u64,
-    ordered: u64,
-    expired: u64,
-    cancelled: u64,
-    open: u64,
+    pub checkouts: u64,
+    pub ordered: u64,
+    pub expired: u64,
+    pub cancelled: u64,
+    pub open: u64,
 }
 
 /// A sale's money in one currency, in its smallest unit.
-#[derive(Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = ReportRevenue)]
-struct RevenueJson {
+pub struct RevenueJson {
     #[schema(schema_with = schemas::currency)]
-    currency: String,
+    pub currency: String,
     /// What buyers paid, including shipping and tax.
-    amount: u64,
-    refunded_amount: u64,
-    tax_amount: u64,
+    pub amount: u64,
+    pub refunded_amount: u64,
+    pub tax_amount: u64,
     /// Each refund counts in proportion to its order's tax.
-    refunded_tax_amount: u64,
+    pub refunded_tax_amount: u64,
 }
 
 /// The results of one product.
-#[derive(Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = ReportProduct)]
-struct ProductReportJson {
-    product_id: String,
-    name: String,
-    units_sold: u64,
+pub struct ProductReportJson {
+    pub product_id: String,
+    pub name: String,
+    pub units_sold: u64,
     /// The units that are not sold, including held ones.
-    units_available: u64,
+    pub units_available: u64,
     #[schema(schema_with = schemas::time_or_null, required)]
-    sold_out_at: Option<Timestamp>,
-    refused: u64,
+    pub sold_out_at: Option<String>,
+    pub refused: u64,
     /// The buyers on the waitlist now.
-    waitlisted: u64,
+    pub waitlisted: u64,
 }
 
 /// The funnel's totals at one time.
-#[derive(Serialize, ToSchema)]
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = ReportPoint)]
-struct TimelinePointJson {
+pub struct TimelinePointJson {
     #[schema(schema_with = schemas::time)]
-    at: Timestamp,
-    refused: u64,
-    held: u64,
-    ordered: u64,
-    expired: u64,
-    cancelled: u64,
+    pub at: String,
+    pub refused: u64,
+    pub held: u64,
+    pub ordered: u64,
+    pub expired: u64,
+    pub cancelled: u64,
 }
 
-impl<'a> ReportJson<'a> {
+impl ReportJson {
     /// `lane_products` has each product once for each of its lanes.
-    pub(crate) fn new(
-        group: &'a GroupId,
-        lanes: &[ReportView],
-        mut lane_products: Vec<ProductReport>,
-    ) -> ReportJson<'a> {
+    pub fn new(group: &GroupId, lanes: &[ReportView], mut lane_products: Vec<ProductReport>) -> ReportJson {
         lane_products.sort_by(|a, b| a.id.cmp(&b.id));
         let products = Vec::from_iter(lane_products.chunk_by(|a, b| a.id == b.id).map(merge_product));
         let mut stats = SalesStats::default();
@@ -139,7 +133,7 @@ impl<'a> ReportJson<'a> {
             }
         });
         let point = |(at, Funnel { refused, held, ordered, expired, cancelled, .. })| TimelinePointJson {
-            at: Timestamp(at),
+            at: time_text(at),
             refused,
             held,
             ordered,
@@ -148,11 +142,11 @@ impl<'a> ReportJson<'a> {
         };
         let open = held.saturating_sub(ordered + expired + cancelled);
         ReportJson {
-            group,
-            since: since.map(Timestamp),
+            group: group.to_string(),
+            since: since.map(time_text),
             is_complete,
-            opened_at: opened_at.map(Timestamp),
-            sold_out_at: sold_out_at.map(Timestamp),
+            opened_at: opened_at.map(time_text),
+            sold_out_at: sold_out_at.map(time_text),
             seconds_to_sell_out: sold_out_at
                 .zip(opened_at)
                 .map(|(end, start)| end.since(start).0 as f64 / 1e3),
@@ -172,7 +166,7 @@ impl From<ProductReport> for ProductReportJson {
             name: product.name.to_string(),
             units_sold: product.sold_units,
             units_available: product.unsold_units,
-            sold_out_at: product.sold_out_at.map(Timestamp),
+            sold_out_at: product.sold_out_at.map(time_text),
             refused: product.refused,
             waitlisted: product.waitlisted,
         }

@@ -7,9 +7,7 @@ use utoipa::openapi::schema::{
 };
 use utoipa::openapi::{KnownFormat, Object};
 
-use crate::api_enum::ApiEnum;
-use crate::problem::ErrorCode;
-use crate::view::EventType;
+use crate::ApiEnum;
 
 /// Text without control characters, as defined by [`char::is_control`].
 const SINGLE_LINE_PATTERN: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
@@ -17,91 +15,91 @@ const SINGLE_LINE_PATTERN: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
 const MULTILINE_PATTERN: &str = r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$";
 const VISIBLE_ASCII_PATTERN: &str = r"^[!-~]*$";
 
-fn string() -> ObjectBuilder {
+pub fn string() -> ObjectBuilder {
     ObjectBuilder::new().schema_type(Type::String)
 }
 
-fn bounded_string(pattern: &str, length_max: usize) -> ObjectBuilder {
+pub fn bounded_string(pattern: &str, length_max: usize) -> ObjectBuilder {
     string().pattern(Some(pattern)).min_length(Some(1)).max_length(Some(length_max))
 }
 
-fn or_null(object: Object) -> Object {
+pub fn or_null(object: Object) -> Object {
     let types = SchemaType::from_iter([Type::String, Type::Null]);
     ObjectBuilder::from(object).schema_type(types).build()
 }
 
 /// The id of a reservation, an order, a refund, a return or a stock adjustment.
-pub(crate) fn uuid() -> Object {
+pub fn uuid() -> Object {
     string().format(Some(SchemaFormat::Custom("uuid".to_owned()))).build()
 }
 
-pub(crate) fn uuid_or_null() -> Object {
+pub fn uuid_or_null() -> Object {
     or_null(uuid())
 }
 
 /// An RFC 3339 timestamp.
-pub(crate) fn time() -> Object {
+pub fn time() -> Object {
     string().format(Some(SchemaFormat::KnownFormat(KnownFormat::DateTime))).build()
 }
 
-pub(crate) fn time_or_null() -> Object {
+pub fn time_or_null() -> Object {
     or_null(time())
 }
 
-pub(crate) fn opens_at() -> Object {
+pub fn opens_at() -> Object {
     time_input("2026-11-27T18:00:00Z")
 }
 
-pub(crate) fn closes_at() -> Object {
+pub fn closes_at() -> Object {
     time_input("2026-11-29T18:00:00Z")
 }
 
 /// An RFC 3339 time with any offset, or null.
-fn time_input(example: &str) -> Object {
+pub fn time_input(example: &str) -> Object {
     let pattern = r"^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])T([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,9})?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$";
     or_null(string().pattern(Some(pattern)).examples([example]).build())
 }
 
 /// A product id. `.` and `..` are excluded because clients remove them from URL paths.
-pub(crate) fn product_id() -> Object {
+pub fn product_id() -> Object {
     bounded_string(r"^(?!\.{1,2}$)[A-Za-z0-9_.-]*$", 64).examples(["sneaker.42"]).build()
 }
 
-pub(crate) fn buyer_id() -> Object {
+pub fn buyer_id() -> Object {
     bounded_string(VISIBLE_ASCII_PATTERN, 255).examples(["alice"]).build()
 }
 
-pub(crate) fn buyer_ids() -> Array {
+pub fn buyer_ids() -> Array {
     ArrayBuilder::new().items(buyer_id()).min_items(Some(1)).max_items(Some(limits::ADMIT_BUYERS_MAX)).build()
 }
 
 /// A buyer id in a URL path. Excludes `.` and `..`, as [`product_id`] does.
-pub(crate) fn buyer_id_in_path() -> Object {
+pub fn buyer_id_in_path() -> Object {
     bounded_string(r"^(?!\.{1,2}$)[!-~]*$", 255).examples(["alice"]).build()
 }
 
 /// The name of an event destination: a webhook, a PostgreSQL database or a Kafka cluster.
-pub(crate) fn sink_name() -> Object {
+pub fn sink_name() -> Object {
     bounded_string("^[a-z0-9_-]*$", 48).examples(["reports"]).build()
 }
 
-pub(crate) fn currency() -> Object {
+pub fn currency() -> Object {
     string().pattern(Some("^[a-z]{3}$")).examples(["usd"]).build()
 }
 
-pub(crate) fn currency_input() -> Object {
+pub fn currency_input() -> Object {
     string().pattern(Some("^[A-Za-z]{3}$")).examples(["usd"]).build()
 }
 
-pub(crate) fn product_group_id() -> Object {
+pub fn product_group_id() -> Object {
     bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["sneaker"]).build()
 }
 
-pub(crate) fn name_in_group() -> Object {
+pub fn name_in_group() -> Object {
     bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["early"]).build()
 }
 
-pub(crate) fn product_ids() -> Array {
+pub fn product_ids() -> Array {
     ArrayBuilder::new()
         .items(product_id())
         .max_items(Some(limits::LISTED_PRODUCTS_PER_GROUP))
@@ -109,15 +107,15 @@ pub(crate) fn product_ids() -> Array {
         .build()
 }
 
-pub(crate) fn product_id_or_null() -> Object {
+pub fn product_id_or_null() -> Object {
     or_null(product_id())
 }
 
-pub(crate) fn access_code() -> Object {
+pub fn access_code() -> Object {
     string().min_length(Some(1)).examples(["K7QM-2XWD-9HTB"]).build()
 }
 
-pub(crate) fn access_codes() -> Array {
+pub fn access_codes() -> Array {
     ArrayBuilder::new()
         .items(access_code())
         .min_items(Some(1))
@@ -125,23 +123,23 @@ pub(crate) fn access_codes() -> Array {
         .build()
 }
 
-pub(crate) fn product_group_id_or_null() -> Object {
+pub fn product_group_id_or_null() -> Object {
     or_null(product_group_id())
 }
 
-pub(crate) fn title_or_null() -> Object {
+pub fn title_or_null() -> Object {
     clearable_string(SINGLE_LINE_PATTERN, 200)
 }
 
-pub(crate) fn shipping_input() -> Object {
+pub fn shipping_input() -> Object {
     by_country([Type::Integer, Type::Null])
 }
 
-pub(crate) fn tax_rates_input() -> Object {
+pub fn tax_rates_input() -> Object {
     by_country([Type::Number, Type::String, Type::Null])
 }
 
-fn by_country(value_types: impl IntoIterator<Item = Type>) -> Object {
+pub fn by_country(value_types: impl IntoIterator<Item = Type>) -> Object {
     ObjectBuilder::new()
         .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
         .additional_properties(Some(ObjectBuilder::new().schema_type(SchemaType::from_iter(value_types))))
@@ -149,41 +147,41 @@ fn by_country(value_types: impl IntoIterator<Item = Type>) -> Object {
 }
 
 /// An id from the merchant's own systems: a SKU or a reservation's `reference`.
-pub(crate) fn external_id() -> Object {
+pub fn external_id() -> Object {
     bounded_string(SINGLE_LINE_PATTERN, 255).build()
 }
 
 /// A text field that a client clears by sending `null` or an empty string.
-fn clearable_string(pattern: &str, length_max: usize) -> Object {
+pub fn clearable_string(pattern: &str, length_max: usize) -> Object {
     or_null(string().pattern(Some(pattern)).max_length(Some(length_max)).build())
 }
 
-pub(crate) fn sku_or_null() -> Object {
+pub fn sku_or_null() -> Object {
     clearable_string(SINGLE_LINE_PATTERN, 255)
 }
 
-pub(crate) fn contact_field_or_null() -> Object {
+pub fn contact_field_or_null() -> Object {
     clearable_string(SINGLE_LINE_PATTERN, 255)
 }
 
-pub(crate) fn long_text_or_null() -> Object {
+pub fn long_text_or_null() -> Object {
     clearable_string(MULTILINE_PATTERN, 20_000)
 }
 
 /// An operator's message to waiting buyers.
-pub(crate) fn message_or_null() -> Object {
+pub fn message_or_null() -> Object {
     clearable_string(MULTILINE_PATTERN, 1_000)
 }
 
-pub(crate) fn image_url_or_null() -> Object {
+pub fn image_url_or_null() -> Object {
     clearable_string("^(https?://.+)?$", 2_048)
 }
 
-pub(crate) fn metadata() -> Object {
+pub fn metadata() -> Object {
     ObjectBuilder::new().additional_properties(Some(string())).build()
 }
 
-pub(crate) fn metadata_input() -> Object {
+pub fn metadata_input() -> Object {
     let value = clearable_string(r"^[^\x00]*$", limits::METADATA_VALUE_CHARS_MAX);
     ObjectBuilder::new()
         .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
@@ -193,21 +191,21 @@ pub(crate) fn metadata_input() -> Object {
 }
 
 /// One line of text, such as a product name or the reason for a stock adjustment.
-pub(crate) fn activity_text() -> Object {
+pub fn activity_text() -> Object {
     bounded_string(SINGLE_LINE_PATTERN, 100).build()
 }
 
-pub(crate) fn single_line_text() -> Object {
+pub fn single_line_text() -> Object {
     bounded_string(SINGLE_LINE_PATTERN, 200).build()
 }
 
 /// The merchant's own id for a reservation.
-pub(crate) fn reference_or_null() -> Object {
+pub fn reference_or_null() -> Object {
     or_null(bounded_string(SINGLE_LINE_PATTERN, 255).examples(["cart-77"]).build())
 }
 
 /// A non-zero stock change, or null.
-pub(crate) fn stock_delta() -> Schema {
+pub fn stock_delta() -> Schema {
     let integer = |min: i64, max: i64| {
         let integer = ObjectBuilder::new().schema_type(Type::Integer);
         integer.minimum(Some(min)).maximum(Some(max))
@@ -221,21 +219,21 @@ pub(crate) fn stock_delta() -> Schema {
 }
 
 /// The id of a payment in an external system.
-pub(crate) fn payment_reference() -> Object {
+pub fn payment_reference() -> Object {
     bounded_string(VISIBLE_ASCII_PATTERN, 255).build()
 }
 
-pub(crate) fn payment_method_or_null() -> Object {
+pub fn payment_method_or_null() -> Object {
     or_null(bounded_string(VISIBLE_ASCII_PATTERN, 255).examples(["pm_card_visa"]).build())
 }
 
 /// The payment provider's id of an object.
-pub(crate) fn provider_object_id_or_null() -> Object {
+pub fn provider_object_id_or_null() -> Object {
     or_null(bounded_string(VISIBLE_ASCII_PATTERN, 255).build())
 }
 
 /// The payment provider's `next_action` object. Lists only the fields that clients need, and allows others.
-pub(crate) fn next_action_or_null() -> Object {
+pub fn next_action_or_null() -> Object {
     let description = "The action that the buyer must take to continue, in the payment provider's format. Callers \
          that are not acting for the buyer see only its `type`.";
     let open_object =
@@ -253,22 +251,22 @@ pub(crate) fn next_action_or_null() -> Object {
         .build()
 }
 
-pub(crate) fn return_url_or_null() -> Object {
+pub fn return_url_or_null() -> Object {
     let pattern = r"^[A-Za-z][A-Za-z0-9+.-]*:/[!-~]*$";
     or_null(bounded_string(pattern, 2_048).examples(["https://shop.example/back"]).build())
 }
 
-pub(crate) fn email_or_null() -> Object {
+pub fn email_or_null() -> Object {
     or_null(string().max_length(Some(254)).examples(["alice@shop.example"]).build())
 }
 
 /// A `host:port` address.
-pub(crate) fn host_and_port() -> Object {
+pub fn host_and_port() -> Object {
     let pattern = r"^[!-~]+:[1-9]\d{0,4}$";
     string().pattern(Some(pattern)).max_length(Some(300)).examples(["10.0.0.4:9080"]).build()
 }
 
-pub(crate) fn stream_url() -> Object {
+pub fn stream_url() -> Object {
     let description = "URL of a server-sent event stream of changes to this object, for use with `new \
          EventSource(stream_url)`. Open it within one minute. Null in events, or if the node cannot sign \
          the URL yet.";
@@ -276,96 +274,86 @@ pub(crate) fn stream_url() -> Object {
 }
 
 /// An idempotency key, without surrounding quotes.
-pub(crate) fn idempotency_key() -> Object {
+pub fn idempotency_key() -> Object {
     bounded_string(r"^([ !#-~][ -~]*)?$", 255).examples(["6f1c9f0e-0c1b-4d6f-9d0f-6a2d0b9c7a11"]).build()
 }
 
-pub(crate) fn problem_code() -> Object {
-    string().enum_values(Some(ErrorCode::ALL.iter().map(|code| code.as_str()))).build()
-}
-
-pub(crate) fn error_response_style() -> Object {
+pub fn error_response_style() -> Object {
     string().enum_values(Some(["compact", "full"])).build()
 }
 
-pub(crate) fn integer(min: u64, max: u64) -> Object {
+pub fn integer(min: u64, max: u64) -> Object {
     let integer = ObjectBuilder::new().schema_type(Type::Integer);
     integer.minimum(Some(min)).maximum(Some(max)).build()
 }
 
-pub(crate) fn event_cursor() -> Object {
+pub fn event_cursor() -> Object {
     string().pattern(Some("^[A-Za-z0-9_-]+$")).examples(["now"]).build()
 }
 
 /// The name of a shard snapshot that was taken for a backup.
-pub(crate) fn backup_snapshot_name() -> Object {
+pub fn backup_snapshot_name() -> Object {
     string().pattern(Some("^[0-9]{1,10}-[0-9a-f]{16}$")).build()
 }
 
-pub(crate) fn archive_file_name() -> Object {
+pub fn archive_file_name() -> Object {
     string().pattern(Some(r"^(0|[1-9][0-9]{0,17})-(0|[1-9][0-9]{0,17})-[0-9a-f]{32}\.orders$")).build()
 }
 
-/// A comma-separated list of event types.
-pub(crate) fn event_types() -> Object {
-    let names = EventType::ALL.map(EventType::as_str).join("|");
-    string().pattern(Some(format!("^({names})(,({names}))*$"))).examples(["order,dispute"]).build()
-}
-
 /// The signed `ticket` query parameter that authorizes a client to open an event stream.
-pub(crate) fn stream_ticket() -> Object {
+pub fn stream_ticket() -> Object {
     string().build()
 }
 
 /// The encoded solution of an anti-bot challenge.
-pub(crate) fn challenge_solution() -> Object {
+pub fn challenge_solution() -> Object {
     string().build()
 }
 
 /// The value of `If-Match`.
-pub(crate) fn etags() -> Object {
+pub fn etags() -> Object {
     string().pattern(Some(r#"^(\*|"[!#-~]*"( *, *"[!#-~]*")*)$"#)).examples(["\"3\""]).build()
 }
 
 /// The content of a file.
-pub(crate) fn file_content() -> Object {
+pub fn file_content() -> Object {
     string().format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary))).build()
 }
 
 /// The literal `*`.
-pub(crate) fn etag_wildcard() -> Object {
+pub fn etag_wildcard() -> Object {
     string().enum_values(Some(["*"])).build()
 }
 
-pub(crate) fn refund_source() -> Object {
+pub fn refund_source() -> Object {
     let description = "`provider` if the refund was made at the payment provider, such as in its dashboard.";
     string().enum_values(Some(["api", "provider"])).description(Some(description)).build()
 }
 
 /// The status of a buyer's place in a queue.
-pub(crate) fn queue_entry_status() -> Object {
+pub fn queue_entry_status() -> Object {
     string().enum_values(Some(["waiting", "admitted", "expired", "done"])).build()
 }
 
-pub(crate) fn waitlist_status() -> Object {
+pub fn waitlist_status() -> Object {
     let names = ["waiting", "offered", "purchased", "declined", "expired", "limit_reached", "sale_ended"];
     string().enum_values(Some(names)).build()
 }
 
-pub(crate) fn draw_entry_status() -> Object {
+pub fn draw_entry_status() -> Object {
     string().enum_values(Some(["entered", "won", "lost"])).build()
 }
 
-pub(crate) fn stripe_signature() -> Object {
+pub fn stripe_signature() -> Object {
     string().examples(["t=1764262800,v1=5257a869..."]).build()
 }
 
 /// The API names of all variants of `T`.
-pub(crate) fn enum_of<T: ApiEnum>() -> Object {
+pub fn enum_of<T: ApiEnum>() -> Object {
     string().enum_values(Some(T::ALL.iter().map(|variant| variant.api_name()))).build()
 }
 
-pub(crate) fn enum_or_null<T: ApiEnum>() -> Object {
+pub fn enum_or_null<T: ApiEnum>() -> Object {
     let names = T::ALL.iter().map(|variant| serde_json::Value::from(variant.api_name()));
     or_null(string().enum_values(Some(names.chain([serde_json::Value::Null]))).build())
 }

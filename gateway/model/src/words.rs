@@ -1,15 +1,19 @@
-//! The strings that represent enum variants in the HTTP API.
+//! The words by which the API names statuses and other variants.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::Deref;
 
 use engine::access::{AccessModeKind, DrawPhase, QueueState};
 use engine::access_code::CodeProblem;
 use engine::cancellation::AttentionReason;
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{ExtraChargeKind, PaymentMode, ProductStatus};
-
-use crate::sale_page::PaymentFormKind;
+use serde::{Deserialize, Serialize};
 
 /// An enum whose variants appear as strings in the API.
-pub(crate) trait ApiEnum: Copy + 'static {
+pub trait ApiEnum: Copy + 'static {
     /// All variants.
     const ALL: &'static [Self];
 
@@ -29,10 +33,54 @@ pub(crate) trait ApiEnum: Copy + 'static {
     }
 }
 
+/// The name of a variant of `T`. A newer server may send one that this release does not know.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Word<T>(Cow<'static, str>, PhantomData<T>);
+
+impl<T: ApiEnum> Word<T> {
+    pub fn known(&self) -> Option<T> {
+        T::from_api_name(&self.0)
+    }
+}
+
+impl<T: ApiEnum> From<T> for Word<T> {
+    fn from(variant: T) -> Word<T> {
+        Word(variant.api_name().into(), PhantomData)
+    }
+}
+
+impl<T: ApiEnum> PartialEq<T> for Word<T> {
+    fn eq(&self, variant: &T) -> bool {
+        self.0 == variant.api_name()
+    }
+}
+
+impl<T> Default for Word<T> {
+    fn default() -> Word<T> {
+        Word(Cow::default(), PhantomData)
+    }
+}
+
+impl<T> Deref for Word<T> {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
+impl<T> fmt::Display for Word<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
 /// Implements [`ApiEnum`] from a list of variants and their names.
+#[macro_export]
 macro_rules! api_enum {
     ($type:ident { $($variant:ident => $name:literal),+ $(,)? }) => {
-        impl ApiEnum for $type {
+        impl $crate::ApiEnum for $type {
             const ALL: &'static [$type] = &[$($type::$variant),+];
 
             fn api_name(self) -> &'static str {
@@ -54,8 +102,8 @@ api_enum!(ProductStatus {
     Archived => "archived",
 });
 
-#[derive(Clone, Copy)]
-pub(crate) enum CancellationStatus {
+#[derive(Clone, Copy, Debug)]
+pub enum CancellationStatus {
     NotCancelled,
     Running,
     Finished,
@@ -115,11 +163,6 @@ api_enum!(PaymentMode {
     Provider => "provider",
     External => "external",
     None => "none",
-});
-
-api_enum!(PaymentFormKind {
-    Stripe => "stripe",
-    TestCards => "test_cards",
 });
 
 api_enum!(ExtraChargeKind {

@@ -1,13 +1,15 @@
 //! The payment section of the report that `GET /v1/audit` returns. The section covers only payments made
 //! through the payment provider.
 
-use engine::snapshot::{CappedList, OpenAlarms, PaymentStats};
-use engine::{snapshot, view};
-use serde::Serialize;
+use engine::snapshot::{self, CappedList, OpenAlarms, PaymentStats};
+use engine::view;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Word;
+
 /// Provider payment totals for all products, taken from the most advanced replica of each shard.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct PaymentAudit {
     /// Payment counts by status.
     #[serde(flatten)]
@@ -17,7 +19,7 @@ pub struct PaymentAudit {
 }
 
 /// Counts of provider payments by status.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct PaymentCounts {
     /// Orders paid through the provider.
     pub orders: CaptureStatusCounts,
@@ -32,7 +34,7 @@ pub struct PaymentCounts {
 }
 
 /// Order counts by capture status.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[schema(as = ChargedOrders)]
 pub struct CaptureStatusCounts {
     /// Orders that are authorized and awaiting capture.
@@ -44,7 +46,7 @@ pub struct CaptureStatusCounts {
 }
 
 /// Counts of refunds that have not succeeded.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct OpenRefunds {
     /// Refunds in progress.
     pub pending: u64,
@@ -53,7 +55,7 @@ pub struct OpenRefunds {
 }
 
 /// Payment totals in one currency. Amounts are in the smallest currency unit.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = Takings)]
 pub struct CurrencyTotals {
     /// Three-letter ISO currency code.
@@ -69,7 +71,7 @@ pub struct CurrencyTotals {
 }
 
 /// Counts of open payment alarms: known issues that are being resolved.
-#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[schema(as = Alarms)]
 pub struct AlarmCounts {
     /// Payments whose units were released but whose cancellation the provider has not confirmed.
@@ -81,12 +83,14 @@ pub struct AlarmCounts {
     /// Orders that were restocked by a refund that the bank later returned.
     pub refund_returned: u64,
     /// Orders with an open dispute.
+    #[serde(default)]
+    #[schema(required)]
     pub disputed: u64,
 }
 
 /// The kind of a payment alarm. Each kind is described by the field of the same name in `Alarms`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
+#[schema(rename_all = "snake_case")]
 pub enum AlarmKind {
     /// See [`AlarmCounts::unsettled`].
     Unsettled,
@@ -100,11 +104,20 @@ pub enum AlarmKind {
     Disputed,
 }
 
+crate::api_enum!(AlarmKind {
+    Unsettled => "unsettled",
+    Compensating => "compensating",
+    CaptureFailed => "capture_failed",
+    RefundReturned => "refund_returned",
+    Disputed => "disputed",
+});
+
 /// A payment that needs an operator's attention.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct OpenAlarm {
     /// The kind of alarm.
-    pub alarm: AlarmKind,
+    #[schema(value_type = AlarmKind)]
+    pub alarm: Word<AlarmKind>,
     /// The ID of the reservation.
     pub reservation_id: String,
     /// The ID of the product.
@@ -178,7 +191,7 @@ impl OpenAlarm {
         alarms: CappedList<snapshot::OpenAlarm>,
     ) -> impl Iterator<Item = OpenAlarm> {
         alarms.items.into_iter().map(move |open| OpenAlarm {
-            alarm,
+            alarm: alarm.into(),
             reservation_id: open.reservation.to_string(),
             product_id: open.product.to_string(),
             attempt: open.attempt,

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::Word;
+
 /// A change to the nodes of the cluster or to the placement of its replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterChange {
@@ -14,11 +16,13 @@ pub enum ClusterChange {
 }
 
 /// A node that a change adds, or whose address it sets.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NewNode {
     /// The ID of the node.
     pub id: u64,
     /// The address that other nodes connect to.
+    #[serde(default)]
+    #[schema(required)]
     pub peer: String,
 }
 
@@ -33,12 +37,21 @@ pub enum ClusterChangeType {
     SetAddress,
 }
 
+crate::api_enum!(ClusterChangeType {
+    AddNodes => "add_nodes",
+    RemoveNode => "remove_node",
+    Rebalance => "rebalance",
+    Abort => "abort",
+    SetAddress => "set_address",
+});
+
 /// A cluster change and its progress.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ClusterChangeStatus {
     /// The kind of change.
-    #[serde(rename = "type")]
-    pub kind: ClusterChangeType,
+    #[schema(value_type = ClusterChangeType, required)]
+    #[serde(rename = "type", default)]
+    pub kind: Word<ClusterChangeType>,
     /// The nodes of `add_nodes` or `set_address`. Empty otherwise.
     pub nodes: Vec<NewNode>,
     /// The ID of the node being removed. Null unless `type` is `remove_node`.
@@ -52,9 +65,11 @@ pub struct ClusterChangeStatus {
     /// The condition that the change as a whole is waiting for, if any.
     pub waiting: Option<String>,
     /// False if this is only the plan of a dry run.
-    pub started: bool,
+    #[schema(value_type = bool)]
+    pub started: Option<bool>,
     /// How the change lowers fault tolerance, or makes a quorum depend on new nodes.
-    pub warnings: Vec<String>,
+    #[schema(value_type = Vec<String>)]
+    pub warnings: Option<Vec<String>>,
 }
 
 impl ClusterChangeStatus {
@@ -78,21 +93,21 @@ impl ClusterChangeStatus {
             }
         };
         ClusterChangeStatus {
-            kind,
+            kind: kind.into(),
             nodes,
             node,
             replicas,
             done,
             moves,
             waiting: waiting_reason,
-            started: true,
-            warnings: Vec::new(),
+            started: Some(true),
+            warnings: Some(Vec::new()),
         }
     }
 }
 
 /// The move of one shard's replicas.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ShardMove {
     /// The shard number.
     pub shard: u16,
@@ -101,7 +116,8 @@ pub struct ShardMove {
     /// The IDs of the voters after the move.
     pub to: Vec<u64>,
     /// The current stage.
-    pub stage: MoveStage,
+    #[schema(value_type = MoveStage)]
+    pub stage: Word<MoveStage>,
     /// The number of log entries that a new replica is missing, if the stage is `catching_up` and it is known.
     pub behind: Option<u64>,
     /// The condition that the move is waiting for, if the stage is `waiting`.
@@ -109,8 +125,8 @@ pub struct ShardMove {
 }
 
 /// The stage of a shard's move.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
+#[schema(rename_all = "snake_case")]
 pub enum MoveStage {
     /// The move has not started, or is blocked until a condition is met.
     Waiting,
@@ -126,10 +142,71 @@ pub enum MoveStage {
     Done,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ClusterChangeError {
-    /// The change is not allowed, and nothing has changed. The text says why, and what the operator can do.
-    Refused(String),
-    /// The change may or may not have been recorded. Contains the reason.
-    Unavailable(String),
+crate::api_enum!(MoveStage {
+    Waiting => "waiting",
+    Adding => "adding",
+    CatchingUp => "catching_up",
+    HandingOver => "handing_over",
+    Swapping => "swapping",
+    Done => "done",
+});
+
+/// The progress of a node replacement.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReplacementStatus {
+    /// The ID of the node being removed.
+    #[serde(default)]
+    #[schema(required)]
+    pub old: u64,
+    /// The ID of the node being added.
+    #[serde(default)]
+    #[schema(required)]
+    pub new: u64,
+    /// Whether the replacement is complete.
+    pub done: bool,
+    /// The progress of each shard.
+    pub shards: Vec<ShardReplacementStatus>,
+    /// The condition that the replacement is still waiting for after all shards are done, if any.
+    pub waiting: Option<String>,
+    /// The warnings of the cluster change that this replacement continues. Omitted if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub warnings: Vec<String>,
+}
+
+/// The progress of a node replacement on one shard.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = ReplacementShard)]
+pub struct ShardReplacementStatus {
+    /// The shard number.
+    pub id: u16,
+    /// The current stage.
+    #[serde(flatten)]
+    pub stage: ReplacementStage,
+}
+
+/// The stage of a node replacement on one shard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "stage", rename_all = "snake_case")]
+pub enum ReplacementStage {
+    /// The new node has replaced the old one.
+    Done,
+    /// The new node is being added to the shard.
+    Adding,
+    /// The new node is catching up with the log.
+    CatchingUp {
+        /// The number of entries that the new node is missing. Null until it has received any.
+        behind: Option<u64>,
+    },
+    /// The old node is transferring leadership.
+    HandingOver,
+    /// The new node is replacing the old one as a voter.
+    Swapping,
+    /// The replacement is blocked until a condition is met.
+    Waiting {
+        /// A human-readable description of the condition.
+        reason: String,
+    },
+    /// A stage of a newer server.
+    #[serde(untagged, skip_serializing)]
+    Other { stage: String },
 }

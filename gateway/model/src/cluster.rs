@@ -1,0 +1,187 @@
+//! The status of the cluster, and the results of its maintenance.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{ClusterChangeStatus, Word};
+
+/// The status of the cluster as seen by the responding node.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ClusterStatus {
+    /// The name of the cluster.
+    pub name: String,
+    /// The ID of the responding node.
+    pub answered_by: u64,
+    /// Whether the responding node's configuration has a `[backup]` section.
+    #[serde(default)]
+    #[schema(required)]
+    pub scheduled_backups: bool,
+    /// Whether it has a `[payment]` section.
+    #[schema(value_type = bool)]
+    pub payment_provider: Option<bool>,
+    /// Whether anyone on another machine can act as any buyer, because `auth.buyers` is `open`.
+    #[serde(default)]
+    #[schema(required)]
+    pub open_buyers_exposed: bool,
+    /// Whether any shard that responded is paused after a restore.
+    #[serde(default)]
+    #[schema(required)]
+    pub paused: bool,
+    /// The IDs of those shards.
+    #[serde(default)]
+    #[schema(required)]
+    pub paused_shards: Vec<u16>,
+    /// The IDs of the old and the new node of a replacement that has started and not finished, if any.
+    pub unfinished_replacement: Option<Vec<u64>>,
+    /// The nodes of the cluster.
+    pub nodes: Vec<NodeStatus>,
+    /// The shards of the cluster.
+    pub shards: Vec<ShardStatus>,
+    /// The number of replicas per shard.
+    #[serde(default)]
+    #[schema(required)]
+    pub replicas: u16,
+    /// The cluster change in progress, such as adding a node, if any.
+    pub change: Option<ClusterChangeStatus>,
+}
+
+/// The status of a node.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct NodeStatus {
+    /// The ID of the node.
+    pub id: u64,
+    /// The address of the node's HTTP API.
+    pub http: String,
+    /// The address that other nodes connect to.
+    pub peer: String,
+    /// The peer address that the cluster has recorded for this node. Set only if it differs from the address
+    /// in the responding node's configuration.
+    pub recorded_peer: Option<String>,
+    /// Whether the responding node could reach this node.
+    pub reachable: bool,
+    /// The node's process ID, if known.
+    pub pid: Option<u32>,
+    /// Whether the node can hold replicas.
+    #[serde(default)]
+    #[schema(value_type = NodeRole, required)]
+    pub role: Word<NodeRole>,
+    /// The node's zone, if it has one.
+    pub zone: Option<String>,
+}
+
+/// The role of a node in the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
+#[schema(rename_all = "snake_case")]
+pub enum NodeRole {
+    /// A node that holds replicas and serves requests.
+    Storage,
+    /// A node that only serves requests.
+    Gateway,
+}
+
+crate::api_enum!(NodeRole {
+    Storage => "storage",
+    Gateway => "gateway",
+});
+
+/// The status of a shard.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ShardStatus {
+    /// The shard number.
+    pub id: u16,
+    /// The ID of the leader's node. Null if the leader or a quorum of replicas is unreachable, because the
+    /// leader cannot be confirmed then.
+    pub leader: Option<u64>,
+    /// The leader's Raft term.
+    pub term: u64,
+    /// The members of the shard's Raft group, according to its log.
+    pub members: Vec<MemberStatus>,
+    /// The reachable replicas.
+    pub replicas: Vec<ReplicaStatus>,
+}
+
+/// A member of a shard's Raft group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MemberStatus {
+    /// The ID of the member's node.
+    pub node: u64,
+    /// The member's role in the group.
+    #[schema(value_type = MemberRole)]
+    pub role: Word<MemberRole>,
+}
+
+/// The role of a member in a shard's Raft group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
+#[schema(rename_all = "snake_case")]
+pub enum MemberRole {
+    /// A voting member.
+    Voter,
+    /// A member that replicates the log but does not vote.
+    Learner,
+    /// A voter that the current membership change is adding.
+    Joining,
+    /// A voter that the current membership change is removing.
+    Leaving,
+}
+
+crate::api_enum!(MemberRole {
+    Voter => "voter",
+    Learner => "learner",
+    Joining => "joining",
+    Leaving => "leaving",
+});
+
+/// The status of a shard replica.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReplicaStatus {
+    /// The ID of the replica's node.
+    pub node: u64,
+    /// The index of the replica's last log entry.
+    #[serde(default)]
+    #[schema(required)]
+    pub last_log_index: u64,
+    /// The index of the last applied log entry.
+    pub applied_index: u64,
+    /// The number of entries by which this replica trails the most advanced one.
+    pub lag: u64,
+    /// The last log index included in the replica's snapshot.
+    #[serde(default)]
+    #[schema(required)]
+    pub snapshot_index: u64,
+}
+
+/// A set of shard snapshots for a backup, taken while no stock moved between the shards.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Cut)]
+pub struct ConsistentCut {
+    /// The shards that hold a lane of a product that is split across shards.
+    pub shards: Vec<CutShardSnapshot>,
+}
+
+/// One shard's snapshot in a set that was taken together for a backup.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = CutShard)]
+pub struct CutShardSnapshot {
+    /// The shard number.
+    pub id: u16,
+    /// The name under which the shard's snapshot can be downloaded.
+    pub capture: String,
+}
+
+/// The result of compacting the logs.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct Compaction {
+    /// Whether every node has compacted its log. If not, remove the cause and repeat the request.
+    pub done: bool,
+    /// The result of each node.
+    pub nodes: Vec<NodeCompaction>,
+}
+
+/// The result of compacting one node's log.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct NodeCompaction {
+    /// The ID of the node.
+    pub id: u64,
+    /// Why the node did not finish. Null if it did.
+    pub error: Option<String>,
+}

@@ -1,0 +1,188 @@
+//! A buyer's entry in a queue, waitlist or draw, as the buyer and as an operator see it.
+
+use engine::access::{AccessListName, EntryStatus, EntryView, ListedEntry, QueueState};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{Word, schemas, time_text};
+
+/// A buyer's entry in a queue, waitlist or draw.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = ListedEntry)]
+pub struct ListedEntryJson {
+    pub buyer_id: String,
+    /// The `status` that the buyer sees in the `Place`, `WaitlistEntry` or `DrawEntry`.
+    pub status: String,
+    /// Null unless the entry is waiting in a waitlist or a shuffled queue.
+    #[schema(required)]
+    pub position: Option<u32>,
+    /// Null in a queue.
+    #[schema(required)]
+    pub product_id: Option<String>,
+    #[schema(required)]
+    pub quantity: Option<u32>,
+    #[schema(schema_with = schemas::uuid_or_null, required)]
+    pub reservation_id: Option<String>,
+    /// When the admission or the offered hold ends.
+    #[schema(schema_with = schemas::time_or_null, required)]
+    pub expires_at: Option<String>,
+    /// The entry's identifier in the proof of a draw.
+    #[schema(required)]
+    pub ticket: Option<String>,
+}
+
+impl ListedEntryJson {
+    pub fn new(list: &AccessListName, ListedEntry { buyer, entry, .. }: &ListedEntry) -> Self {
+        let status = match (entry.status, list) {
+            (EntryStatus::Waiting, AccessListName::Draw(_)) => "entered",
+            (EntryStatus::Waiting, _) => "waiting",
+            (EntryStatus::Done, AccessListName::Waitlist(_)) => "purchased",
+            (EntryStatus::Done, _) => "done",
+            (EntryStatus::Admitted, _) => "admitted",
+            (EntryStatus::Expired, _) => "expired",
+            (EntryStatus::Offered, _) => "offered",
+            (EntryStatus::Declined, _) => "declined",
+            (EntryStatus::LimitReached, _) => "limit_reached",
+            (EntryStatus::SaleEnded, _) => "sale_ended",
+            (EntryStatus::Won, _) => "won",
+            (EntryStatus::Lost, _) => "lost",
+        };
+        ListedEntryJson {
+            buyer_id: buyer.to_string(),
+            status: status.to_string(),
+            position: entry.entries_ahead.map(|ahead| ahead + 1),
+            product_id: entry.product_and_quantity.as_ref().map(|(product, _)| product.to_string()),
+            quantity: entry.product_and_quantity.as_ref().map(|&(_, quantity)| quantity),
+            reservation_id: entry.reservation.as_ref().map(ToString::to_string),
+            expires_at: entry.expires_at.map(time_text),
+            ticket: entry.ticket.map(hex::encode),
+        }
+    }
+}
+
+/// A buyer's place in a queue.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Place)]
+pub struct QueuePlaceJson {
+    #[serde(default)]
+    #[schema(schema_with = schemas::product_group_id, required)]
+    pub group: String,
+    #[schema(schema_with = schemas::queue_entry_status)]
+    pub status: String,
+    /// `ahead` plus one.
+    #[schema(required)]
+    pub position: Option<u32>,
+    /// The number of waiting buyers in front. Null unless the buyer is waiting and the shuffle is complete.
+    #[schema(required)]
+    pub ahead: Option<u32>,
+    /// Null unless `ahead` is known and `state` is `admitting`.
+    #[schema(required)]
+    pub estimated_wait_seconds: Option<u64>,
+    /// Whether the buyers ahead will probably take every unit. False unless `ahead` is known.
+    #[serde(default)]
+    #[schema(required)]
+    pub stock_unlikely_to_last: bool,
+    /// The time to wait before retrieving the place again. Null if the place will not change.
+    #[schema(required)]
+    pub poll_after_seconds: Option<u64>,
+    /// Set if the buyer's turn is far off. The place then need not be retrieved while the `departed` of the queue's
+    /// status is lower.
+    pub poll_at_departed: Option<u32>,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    pub expires_at: Option<String>,
+    #[serde(default)]
+    #[schema(schema_with = schemas::enum_of::<QueueState>, required)]
+    pub state: Word<QueueState>,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    pub opens_at: Option<String>,
+    /// The operator's message to buyers, as plain text.
+    #[schema(required)]
+    pub message: Option<String>,
+}
+
+/// A buyer's entry in a product's waitlist.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = WaitlistEntry)]
+pub struct WaitlistEntryJson {
+    pub product_id: String,
+    pub quantity: u32,
+    #[schema(schema_with = schemas::waitlist_status)]
+    pub status: String,
+    /// `ahead` plus one.
+    #[schema(required)]
+    pub position: Option<u32>,
+    /// The number of waiting entries in front. Null unless `status` is `waiting`.
+    #[schema(required)]
+    pub ahead: Option<u32>,
+    #[schema(schema_with = schemas::uuid_or_null, required)]
+    pub reservation_id: Option<String>,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    pub expires_at: Option<String>,
+}
+
+impl WaitlistEntryJson {
+    /// Returns `None` if `entry` is not a waitlist entry.
+    pub fn new(entry: &EntryView) -> Option<WaitlistEntryJson> {
+        let (product, quantity) = entry.product_and_quantity.as_ref()?;
+        let status = match entry.status {
+            EntryStatus::Waiting => "waiting",
+            EntryStatus::Offered => "offered",
+            EntryStatus::Done => "purchased",
+            EntryStatus::Declined => "declined",
+            EntryStatus::Expired => "expired",
+            EntryStatus::LimitReached => "limit_reached",
+            EntryStatus::SaleEnded => "sale_ended",
+            EntryStatus::Admitted | EntryStatus::Won | EntryStatus::Lost => return None,
+        };
+        Some(WaitlistEntryJson {
+            product_id: product.to_string(),
+            quantity: *quantity,
+            status: status.to_string(),
+            position: entry.entries_ahead.map(|ahead| ahead + 1),
+            ahead: entry.entries_ahead,
+            reservation_id: entry.reservation.as_ref().map(ToString::to_string),
+            expires_at: entry.expires_at.map(time_text),
+        })
+    }
+}
+
+/// A buyer's entry in a draw.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = DrawEntry)]
+pub struct DrawEntryJson {
+    #[schema(schema_with = schemas::product_group_id)]
+    pub group: String,
+    /// The entry's identifier in the document that lets anyone verify the draw: 32 random bytes in
+    /// hexadecimal.
+    pub ticket: String,
+    pub product_id: String,
+    pub quantity: u32,
+    #[schema(schema_with = schemas::draw_entry_status)]
+    pub status: String,
+    #[schema(schema_with = schemas::uuid_or_null, required)]
+    pub reservation_id: Option<String>,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    pub expires_at: Option<String>,
+}
+
+impl DrawEntryJson {
+    /// Returns `None` if `entry` is not a draw entry.
+    pub fn new(entry: &EntryView) -> Option<DrawEntryJson> {
+        let (product, quantity) = entry.product_and_quantity.as_ref()?;
+        let status = match entry.status {
+            EntryStatus::Waiting => "entered",
+            EntryStatus::Won => "won",
+            EntryStatus::Lost => "lost",
+            _ => return None,
+        };
+        Some(DrawEntryJson {
+            group: product.group().to_string(),
+            ticket: hex::encode(entry.ticket?),
+            product_id: product.to_string(),
+            quantity: *quantity,
+            status: status.to_string(),
+            reservation_id: entry.reservation.as_ref().map(ToString::to_string),
+            expires_at: entry.expires_at.map(time_text),
+        })
+    }
+}

@@ -1,0 +1,128 @@
+//! Operators' tokens and changes.
+
+use engine::UnixMillis;
+use engine::operator::Activity;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use utoipa::openapi::{Object, ObjectBuilder, Type};
+
+use crate::{schemas, time_text};
+
+/// A change by an operator.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Activity)]
+pub struct ActivityJson {
+    #[schema(schema_with = schemas::uuid)]
+    pub id: String,
+    #[schema(schema_with = schemas::time)]
+    pub created_at: String,
+    /// The name of the operator's token.
+    pub operator: String,
+    /// The `operationId` of the route, such as `refund_order`.
+    pub action: String,
+    /// The action in English.
+    pub summary: String,
+    /// The first ID in the route's path, unless that is a buyer's.
+    #[schema(required)]
+    pub object: Option<String>,
+    /// English text, such as the corrected metadata keys.
+    #[schema(required)]
+    pub detail: Option<String>,
+    /// The amount of a refund, in the smallest currency unit.
+    #[schema(required)]
+    pub amount: Option<u64>,
+    #[schema(required)]
+    pub currency: Option<String>,
+}
+
+/// The changes to an order.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = OrderActivity)]
+pub struct OrderActivityJson {
+    pub data: Vec<ActivityJson>,
+}
+
+impl From<&Activity> for ActivityJson {
+    fn from(activity: &Activity) -> ActivityJson {
+        ActivityJson {
+            id: activity.id.to_string(),
+            created_at: time_text(UnixMillis(activity.id.timestamp_ms())),
+            operator: activity.operator.to_string(),
+            action: activity.action.to_string(),
+            summary: activity.summary.to_string(),
+            object: activity.object.as_deref().map(String::from),
+            detail: activity.detail.as_deref().map(String::from),
+            amount: activity.amount.map(|money| money.amount),
+            currency: activity.amount.map(|money| money.currency.to_string()),
+        }
+    }
+}
+
+/// An API token, without its secret.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Token)]
+pub struct TokenJson {
+    pub name: String,
+    #[schema(schema_with = role_schema)]
+    pub role: String,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    pub revoked_at: Option<String>,
+}
+
+/// The API tokens of a node.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = TokenList)]
+pub struct TokenListJson {
+    pub data: Vec<TokenJson>,
+}
+
+/// Permission level of an API token. Each role includes those before it, except that `Service` lacks `Support`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Role {
+    /// Read access, including metrics.
+    Viewer,
+    /// Corrects and refunds orders.
+    Support,
+    /// Acts on behalf of buyers and confirms external payments.
+    Service,
+    /// Full access.
+    Admin,
+}
+
+impl Role {
+    pub const ALL: [Role; 4] = [Role::Viewer, Role::Support, Role::Service, Role::Admin];
+
+    pub fn includes(self, other: Role) -> bool {
+        self >= other && (self, other) != (Role::Service, Role::Support)
+    }
+
+    /// Returns the role's name in the configuration.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Role::Viewer => "viewer",
+            Role::Support => "support",
+            Role::Service => "service",
+            Role::Admin => "admin",
+        }
+    }
+
+    /// Returns the caller name under which this role's idempotency keys are stored. A buyer's keys are stored
+    /// under the buyer's id instead. The two cannot collide, because this name contains a space and a buyer
+    /// id never does.
+    pub fn idempotency_namespace(self) -> &'static str {
+        match self {
+            Role::Viewer => "role viewer",
+            Role::Support => "role support",
+            Role::Service => "role service",
+            Role::Admin => "role admin",
+        }
+    }
+}
+
+pub fn role_schema() -> Object {
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .enum_values(Some(Role::ALL.map(Role::as_str)))
+        .description(Some("The role of the token."))
+        .build()
+}

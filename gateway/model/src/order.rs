@@ -1,0 +1,274 @@
+//! The JSON representations of orders and of their refunds, returns and disputes.
+
+use std::collections::BTreeMap;
+
+use engine::cart::Line;
+use engine::sale::{Tax, percent};
+use engine::view::{CaptureStatus, Dispute, OrderStatus, OrderView, RefundStatus, RefundView, ReturnView};
+use engine::{ExtraChargeKind, ExtraChargeLine};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{Word, metadata_map, schemas, time_text};
+
+/// A completed purchase.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Order)]
+pub struct OrderJson {
+    #[schema(schema_with = schemas::uuid)]
+    pub id: String,
+    #[schema(schema_with = schemas::uuid)]
+    pub reservation_id: String,
+    /// The product of the first line. `quantity`, `sku` and `returned_quantity` describe that line too.
+    pub product_id: String,
+    pub buyer_id: String,
+    pub quantity: u32,
+    /// The total including `charges`, in the smallest currency unit.
+    pub amount: u64,
+    #[schema(schema_with = schemas::currency)]
+    pub currency: String,
+    pub reference: Option<String>,
+    /// The ID of the payment at the payment provider, or your reference for an external payment.
+    pub payment_id: Option<String>,
+    #[schema(schema_with = schemas::enum_of::<OrderStatus>)]
+    pub status: Word<OrderStatus>,
+    /// The capture status of the payment.
+    #[schema(schema_with = schemas::enum_of::<CaptureStatus>)]
+    pub capture: Word<CaptureStatus>,
+    pub refunded_amount: u64,
+    #[schema(schema_with = schemas::time)]
+    pub created_at: String,
+    /// The SKU that the product was sold under.
+    pub sku: Option<String>,
+    #[serde(default)]
+    #[schema(schema_with = schemas::metadata, required)]
+    pub metadata: BTreeMap<String, String>,
+    /// Amounts added to the price of the units, copied from the reservation.
+    pub charges: Option<Vec<ChargeJson>>,
+    /// The units that are back on sale after returns, a refund with `restock` or a failed capture.
+    #[schema(value_type = u32)]
+    pub returned_quantity: Option<u32>,
+    /// The amount that the payment provider collected, which is less than `amount` after a partial capture.
+    /// Null unless `capture` is `captured`.
+    pub captured_amount: Option<u64>,
+    pub dispute: Option<DisputeJson>,
+    /// Present if the buyer has asked to withdraw from the order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = schemas::time)]
+    pub withdrawal_requested_at: Option<String>,
+    /// Present if the order's sale was cancelled. Do not deliver the order.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sale_cancelled: bool,
+    /// The products to deliver. Only an order from a cart has several.
+    #[serde(default)]
+    #[schema(required)]
+    pub lines: Vec<OrderLineJson>,
+    /// The short number that the buyer sees: the last eight digits of `id`. It is not unique.
+    #[schema(value_type = String)]
+    pub number: Option<String>,
+    /// The metadata's `name`, or else its `first_name` and `last_name`.
+    pub buyer_name: Option<String>,
+}
+
+impl OrderJson {
+    /// Returns the units to ship of one of the order's lines. PostgreSQL's view `packing_list` has the same rule.
+    pub fn quantity_to_ship(&self, quantity: u32, returned_quantity: u32) -> u32 {
+        let is_void = self.sale_cancelled
+            || matches!(self.status.known(), Some(OrderStatus::Refunded | OrderStatus::Cancelled));
+        if is_void { 0 } else { quantity.saturating_sub(returned_quantity) }
+    }
+}
+
+/// The units of one product in an order.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = OrderLine)]
+pub struct OrderLineJson {
+    pub product_id: String,
+    #[schema(required)]
+    pub sku: Option<String>,
+    pub quantity: u32,
+    /// The price of one unit when it was reserved, in the smallest currency unit.
+    pub unit_amount: u64,
+    /// The units that are back on sale.
+    pub returned_quantity: u32,
+}
+
+impl From<Line> for OrderLineJson {
+    fn from(Line { product, sku, quantity, unit_amount, returned_units }: Line) -> OrderLineJson {
+        let product_id = product.to_string();
+        let sku = sku.map(|sku| sku.to_string());
+        OrderLineJson { product_id, sku, quantity, unit_amount, returned_quantity: returned_units }
+    }
+}
+
+impl From<&OrderView> for OrderJson {
+    fn from(order: &OrderView) -> OrderJson {
+        OrderJson {
+            id: order.id.to_string(),
+            reservation_id: order.reservation.to_string(),
+            product_id: order.product.to_string(),
+            buyer_id: order.buyer.to_string(),
+            quantity: order.quantity,
+            amount: order.price.amount,
+            currency: order.price.currency.to_string(),
+            reference: order.reference.as_deref().map(String::from),
+            payment_id: order.payment.as_deref().map(String::from),
+            status: order.status.into(),
+            capture: order.capture.into(),
+            refunded_amount: order.refunded_amount,
+            created_at: time_text(order.created_at),
+            sku: order.sku.as_deref().map(String::from),
+            metadata: metadata_map(&order.metadata),
+            charges: order.charges.as_deref().map(|lines| ChargeJson::from_lines(lines, *order.tax)),
+            returned_quantity: Some(*order.returned_units),
+            captured_amount: (order.capture == CaptureStatus::Captured)
+                .then(|| order.price.amount.saturating_sub(*order.uncaptured_amount)),
+            dispute: order.dispute.as_deref().map(|dispute| DisputeJson::new(dispute, order)),
+            withdrawal_requested_at: order.withdrawal_requested_at.map(time_text),
+            sale_cancelled: *order.is_sale_cancelled,
+            lines: order.lines().into_iter().map(Into::into).collect(),
+            number: Some(order.id.number()),
+            buyer_name: order.metadata.buyer_name(),
+        }
+    }
+}
+
+/// A full or partial refund of an order.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Refund)]
+pub struct RefundJson {
+    #[schema(schema_with = schemas::uuid)]
+    pub id: String,
+    #[schema(schema_with = schemas::uuid)]
+    pub order_id: String,
+    pub amount: u64,
+    #[schema(schema_with = schemas::currency)]
+    pub currency: String,
+    /// Whether the refund returns the order's units to stock.
+    pub restock: bool,
+    #[schema(schema_with = schemas::enum_of::<RefundStatus>)]
+    pub status: Word<RefundStatus>,
+    pub failure_reason: Option<String>,
+    #[schema(schema_with = schemas::time)]
+    pub created_at: String,
+    #[serde(default)]
+    #[schema(schema_with = schemas::refund_source, required)]
+    pub source: String,
+}
+
+impl From<&RefundView> for RefundJson {
+    fn from(refund: &RefundView) -> RefundJson {
+        RefundJson {
+            id: refund.id.to_string(),
+            order_id: refund.order.to_string(),
+            amount: refund.price.amount,
+            currency: refund.price.currency.to_string(),
+            restock: refund.restock,
+            status: refund.status.into(),
+            failure_reason: refund.error.as_deref().map(String::from),
+            created_at: time_text(refund.created_at),
+            source: if *refund.is_made_at_provider { "provider" } else { "api" }.to_string(),
+        }
+    }
+}
+
+/// Units of an order that were put back on sale.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Return)]
+pub struct ReturnJson {
+    #[schema(schema_with = schemas::uuid)]
+    pub id: String,
+    #[schema(schema_with = schemas::uuid)]
+    pub order_id: String,
+    pub product_id: String,
+    /// The units in this return.
+    pub quantity: u32,
+    /// The `returned_quantity` of the order's line after this return.
+    pub returned_quantity: u32,
+    #[schema(schema_with = schemas::time)]
+    pub created_at: String,
+}
+
+impl From<&ReturnView> for ReturnJson {
+    fn from(unit_return: &ReturnView) -> ReturnJson {
+        let line = unit_return.order.lines().into_iter().find(|line| line.product == *unit_return.product());
+        ReturnJson {
+            id: unit_return.id.to_string(),
+            order_id: unit_return.order.id.to_string(),
+            product_id: unit_return.product().to_string(),
+            quantity: unit_return.quantity,
+            returned_quantity: line.map_or(0, |line| line.returned_units),
+            created_at: time_text(unit_return.created_at),
+        }
+    }
+}
+
+/// A buyer's claim, through their bank, against the payment of an order.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Dispute)]
+pub struct DisputeJson {
+    /// The payment provider's ID for the dispute.
+    pub id: String,
+    #[schema(schema_with = schemas::uuid)]
+    pub order_id: String,
+    /// The provider's status, such as `needs_response`, `won` or `lost`.
+    pub status: String,
+    /// Whether the outcome is still undecided.
+    pub open: bool,
+    /// The provider's reason, such as `fraudulent`.
+    pub reason: String,
+    /// The disputed amount, in the smallest currency unit.
+    pub amount: u64,
+    #[schema(schema_with = schemas::currency)]
+    pub currency: String,
+    #[schema(schema_with = schemas::time_or_null)]
+    pub evidence_due_by: Option<String>,
+    #[schema(schema_with = schemas::time)]
+    pub created_at: String,
+}
+
+impl DisputeJson {
+    pub fn new(dispute: &Dispute, order: &OrderView) -> DisputeJson {
+        DisputeJson {
+            id: dispute.id.to_string(),
+            order_id: order.id.to_string(),
+            status: dispute.status.to_string(),
+            open: dispute.is_open(),
+            reason: dispute.reason.to_string(),
+            amount: dispute.amount,
+            currency: order.price.currency.to_string(),
+            evidence_due_by: dispute.evidence_due_by.map(time_text),
+            created_at: time_text(dispute.created_at),
+        }
+    }
+}
+
+/// An amount added to the price of the units, such as shipping.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = Charge)]
+pub struct ChargeJson {
+    #[serde(rename = "type")]
+    #[schema(schema_with = schemas::enum_of::<ExtraChargeKind>)]
+    pub kind: Word<ExtraChargeKind>,
+    /// The amount in the smallest currency unit. Negative for a discount.
+    pub amount: i64,
+    /// The percentage of a tax that the group's `tax_rates` determined.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub rate: Option<f64>,
+    /// With `rate`: the tax that the prices and shipping already contain. It is not added to the total.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub included_amount: Option<u64>,
+}
+
+impl ChargeJson {
+    pub fn from_lines(charges: &[ExtraChargeLine], tax: Option<Tax>) -> Vec<ChargeJson> {
+        let to_json = |&ExtraChargeLine { kind, amount }| {
+            let tax = tax.filter(|_| kind == ExtraChargeKind::Tax);
+            let (rate, included_amount) = tax.map(|tax| (percent(tax.rate), tax.included_amount)).unzip();
+            ChargeJson { kind: kind.into(), amount, rate, included_amount }
+        };
+        charges.iter().map(to_json).collect()
+    }
+}

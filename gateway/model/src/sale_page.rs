@@ -1,0 +1,116 @@
+//! The products of a sale page, and their stock.
+
+use engine::access::AccessModeKind;
+use engine::quota::QuotaRoom;
+use engine::view::ProductView;
+use engine::{PaymentMode, ProductStatus};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{DrawJson, PriceJson, QueueStatusJson, Word, optional_opens_at, schemas, time_text};
+
+/// The public fields of a product.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = SalePageProduct)]
+pub struct SalePageProductJson {
+    pub id: String,
+    pub name: String,
+    #[schema(required)]
+    pub article: Option<String>,
+    #[schema(required)]
+    pub description: Option<String>,
+    #[schema(required)]
+    pub image_url: Option<String>,
+    pub price: PriceJson,
+    pub max_per_buyer: u32,
+    #[schema(required)]
+    pub max_per_buyer_in_group: Option<u32>,
+    pub hold_seconds: u64,
+    #[schema(schema_with = schemas::enum_of::<PaymentMode>)]
+    pub payment: Word<PaymentMode>,
+    pub waitlist: bool,
+    pub require_charges: bool,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    pub opens_at: Option<String>,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    pub closes_at: Option<String>,
+    pub revision: u64,
+}
+
+impl SalePageProductJson {
+    pub fn new(product: &ProductView) -> SalePageProductJson {
+        let terms = &product.terms;
+        let details = &product.details;
+        SalePageProductJson {
+            id: product.id.to_string(),
+            name: terms.name.to_string(),
+            article: details.article.as_deref().map(String::from),
+            description: details.description.as_deref().map(String::from),
+            image_url: details.image_url.as_deref().map(String::from),
+            price: PriceJson { amount: terms.price.amount, currency: terms.price.currency.to_string() },
+            max_per_buyer: terms.max_per_buyer,
+            max_per_buyer_in_group: terms.max_per_buyer_in_group,
+            hold_seconds: terms.hold_duration.0 / 1_000,
+            payment: terms.payment_mode.into(),
+            waitlist: details.has_waitlist,
+            require_charges: details.require_charges,
+            opens_at: optional_opens_at(terms.opens_at),
+            closes_at: terms.closes_at.map(time_text),
+            revision: product.revision,
+        }
+    }
+}
+
+/// A product's status and stock.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = SalePageProductStock)]
+pub struct ProductStockJson {
+    pub id: String,
+    #[schema(schema_with = schemas::enum_of::<ProductStatus>)]
+    pub status: Word<ProductStatus>,
+    /// The units for which both the stock and all quotas have room.
+    pub available: u64,
+    /// The further units that become available if every hold ends unpaid.
+    pub held: u64,
+    pub revision: u64,
+}
+
+impl ProductStockJson {
+    pub fn new(product: &ProductView) -> ProductStockJson {
+        let QuotaRoom { available, unsold } = product.room();
+        let status = product.status.into();
+        let revision = product.revision;
+        ProductStockJson { id: product.id.to_string(), status, available, held: unsold - available, revision }
+    }
+}
+
+/// The parts of a sale page that change during the sale.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = SalePageStock)]
+pub struct SalePageStockJson {
+    /// The server's time. Add the `Age` header if a cache served the response.
+    #[schema(schema_with = schemas::time)]
+    pub now: String,
+    #[schema(schema_with = schemas::enum_of::<AccessModeKind>)]
+    pub mode: Word<AccessModeKind>,
+    pub products: Vec<ProductStockJson>,
+    /// The `revision` of the group's settings.
+    #[serde(default)]
+    #[schema(required)]
+    pub sale_revision: u64,
+    /// Present if the group has access codes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub has_codes: Option<bool>,
+    /// The queue's status, if `mode` is `queue`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub queue: Option<QueueStatusJson>,
+    /// The draw, if `mode` is `draw`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub draw: Option<DrawJson>,
+    /// The longest time to wait before the next request. It depends on the state of the sale and on the load.
+    #[schema(required = false, value_type = u64)]
+    pub poll_after_seconds: Option<u64>,
+}
