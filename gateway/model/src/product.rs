@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine::view::{Adjustment, ProductView};
-use engine::{PaymentMode, ProductStatus, Stock, UnixMillis};
+use engine::{PaymentMode, ProductDetails, ProductStatus, SaleTerms, Stock, UnixMillis};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -103,34 +103,69 @@ pub struct PriceJson {
 
 impl ProductJson {
     pub fn new(product: &ProductView, stream_url: Option<String>) -> ProductJson {
-        let terms = &product.terms;
+        let &ProductView {
+            ref id,
+            ref terms,
+            ref details,
+            revision,
+            lane: _,
+            status,
+            quota_room: _,
+            stock: _,
+            created_at,
+        } = product;
+        let &SaleTerms {
+            ref name,
+            price,
+            stock,
+            max_per_buyer,
+            max_per_buyer_in_group,
+            hold_duration,
+            opens_at,
+            closes_at,
+            payment_mode,
+            lane_count,
+        } = terms;
+        let ProductDetails {
+            ref sku,
+            ref description,
+            ref article,
+            ref image_url,
+            ref metadata,
+            requires_code,
+            buyer_can_edit,
+            require_charges,
+            has_waitlist,
+            offer_duration,
+        } = **details;
+
         ProductJson {
-            id: product.id.to_string(),
-            name: terms.name.to_string(),
-            price: PriceJson { amount: terms.price.amount, currency: terms.price.currency.to_string() },
-            stock: terms.stock,
-            max_per_buyer: terms.max_per_buyer,
-            max_per_buyer_in_group: terms.max_per_buyer_in_group,
-            hold_seconds: terms.hold_duration.0 / 1_000,
-            opens_at: optional_opens_at(terms.opens_at),
-            closes_at: terms.closes_at.map(time_text),
-            payment: terms.payment_mode.into(),
-            lanes: terms.lane_count,
-            status: product.status.into(),
+            id: id.to_string(),
+            name: name.to_string(),
+            price: PriceJson { amount: price.amount, currency: price.currency.to_string() },
+            stock,
+            max_per_buyer,
+            max_per_buyer_in_group,
+            hold_seconds: hold_duration.0 / 1_000,
+            opens_at: optional_opens_at(opens_at),
+            closes_at: closes_at.map(time_text),
+            payment: payment_mode.into(),
+            lanes: lane_count,
+            status: status.into(),
             current_stock: product.into(),
             stream_url,
-            revision: product.revision,
-            created_at: time_text(product.created_at),
-            sku: product.details.sku.as_deref().map(String::from),
-            description: product.details.description.as_deref().map(String::from),
-            image_url: product.details.image_url.as_deref().map(String::from),
-            metadata: metadata_map(&product.details.metadata),
-            buyer_can_edit: product.details.buyer_can_edit,
-            require_charges: product.details.require_charges,
-            waitlist: product.details.has_waitlist,
-            offer_seconds: product.details.offer_duration.map(|offer| offer.0 / 1_000),
-            article: product.details.article.as_deref().map(String::from),
-            requires_code: *product.details.requires_code,
+            revision,
+            created_at: time_text(created_at),
+            sku: sku.as_deref().map(String::from),
+            description: description.as_deref().map(String::from),
+            image_url: image_url.as_deref().map(String::from),
+            metadata: metadata_map(metadata),
+            buyer_can_edit,
+            require_charges,
+            waitlist: has_waitlist,
+            offer_seconds: offer_duration.map(|offer| offer.0 / 1_000),
+            article: article.as_deref().map(String::from),
+            requires_code: *requires_code,
         }
     }
 }

@@ -64,7 +64,7 @@ struct ReservationLineJson {
 }
 
 impl From<Line> for ReservationLineJson {
-    fn from(Line { product, quantity, unit_amount, .. }: Line) -> ReservationLineJson {
+    fn from(Line { product, quantity, unit_amount, sku: _, returned_units: _ }: Line) -> ReservationLineJson {
         ReservationLineJson { product_id: product, quantity, unit_amount }
     }
 }
@@ -76,25 +76,40 @@ impl<'a> ReservationJson<'a> {
         audience: ResponseAudience,
         signer: &StreamUrlSigner<'_>,
     ) -> ReservationJson<'a> {
+        let &ReservationView {
+            ref id,
+            ref product,
+            more_lines: _,
+            ref buyer,
+            ref charges,
+            quantity,
+            tax,
+            ref price,
+            ref metadata,
+            ref reference,
+            status,
+            created_at,
+            expires_at,
+            ref order,
+            pay_by: _,
+            payment: _,
+        } = reservation;
         ReservationJson {
-            id: SerializeAsString(&reservation.id),
-            product_id: &reservation.product,
-            buyer_id: &reservation.buyer,
-            quantity: reservation.quantity,
-            amount: reservation.price.amount,
-            currency: SerializeAsString(&reservation.price.currency),
-            reference: reservation.reference.as_deref(),
-            status: reservation.status.api_name(),
-            created_at: Timestamp(reservation.created_at),
-            expires_at: Timestamp(reservation.expires_at),
-            order_id: reservation.order.as_ref().map(SerializeAsString),
+            id: SerializeAsString(id),
+            product_id: product,
+            buyer_id: buyer,
+            quantity,
+            amount: price.amount,
+            currency: SerializeAsString(&price.currency),
+            reference: reference.as_deref(),
+            status: status.api_name(),
+            created_at: Timestamp(created_at),
+            expires_at: Timestamp(expires_at),
+            order_id: order.as_ref().map(SerializeAsString),
             stream_url: signer.reservation_url(reservation, audience),
             payment: payment_json(reservation, audience),
-            metadata: MetadataJson(&reservation.metadata),
-            charges: reservation
-                .charges
-                .as_deref()
-                .map(|lines| ChargeJson::from_lines(lines, *reservation.tax)),
+            metadata: MetadataJson(metadata),
+            charges: charges.as_deref().map(|lines| ChargeJson::from_lines(lines, *tax)),
             lines: reservation.lines().into_iter().map(Into::into).collect(),
         }
     }
