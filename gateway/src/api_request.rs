@@ -1,11 +1,13 @@
-//! The request type that handlers work with.
+//! The request type that handlers work with. A handler gets its [`HandlerContext`], and so the backend, only by passing
+//! the check that its route declares. It chooses the moment, because a malformed request is reported first.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::time::Instant;
 
 use axum::body::Body;
-use axum::extract::{FromRequest, Request};
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri};
 use bytes::Bytes;
 use engine::UnixMillis;
@@ -14,9 +16,43 @@ use serde::de::DeserializeOwned;
 
 use crate::body::{self, BodyLimits, EmptyBody, JsonBody};
 use crate::context::HandlerContext;
+use crate::identity::{ApiTokenCaller, Role};
 use crate::limits::ClientAddr;
 use crate::list_query::QueryParams;
+use crate::openapi::AuthRequirement;
 use crate::problem::Problem;
+
+/// The state that the route table gives a handler.
+#[derive(Clone)]
+pub(crate) struct Gate {
+    context: HandlerContext,
+    requirement: AuthRequirement,
+}
+
+impl Gate {
+    pub(crate) fn new(context: HandlerContext, requirement: AuthRequirement) -> Gate {
+        Gate { context, requirement }
+    }
+
+    /// Also returns the caller, if the route requires a role.
+    fn open(&self, headers: &HeaderMap) -> Result<(HandlerContext, Option<ApiTokenCaller>), Problem> {
+        let auth = &self.context.authenticator;
+        let with_role = |role| auth.authorize_role(headers, role).map(Some);
+        let caller = match self.requirement {
+            AuthRequirement::Public => Ok(None),
+            AuthRequirement::CatalogReader => auth.authorize_catalog_read(headers).map(|_| None),
+            AuthRequirement::Buyer => auth.authorize_buyer(headers).map(|_| None),
+            AuthRequirement::BuyerOrApiToken => auth.authorize_read(headers).map(|_| None),
+            AuthRequirement::BuyerOrService => auth.authorize_buyer_or_service(headers).map(|_| None),
+            AuthRequirement::ShopBackend => auth.authorize_batch(headers).map(|_| None),
+            AuthRequirement::Role(role) => with_role(role),
+            AuthRequirement::SupportOrService => {
+                with_role(Role::Support).or_else(|problem| with_role(Role::Service).or(Err(problem)))
+            }
+        }?;
+        Ok((self.context.clone(), caller))
+    }
+}
 
 /// An API request and its deadline.
 pub(crate) struct ApiRequest {
@@ -29,16 +65,18 @@ pub(crate) struct ApiRequest {
     uri: Uri,
     pub(crate) body: Body,
     body_bytes_max: usize,
+    gate: Gate,
 }
 
 impl ApiRequest {
     pub(crate) fn new(
-        context: &HandlerContext,
+        gate: Gate,
         client_ip: Option<IpAddr>,
         request: Request,
         arrived_at: Instant,
     ) -> ApiRequest {
         let (head, body) = request.into_parts();
+        let context = &gate.context;
         let deadline = arrived_at + context.request_timeout;
         ApiRequest {
             headers: head.headers,
@@ -48,12 +86,32 @@ impl ApiRequest {
             uri: head.uri,
             body,
             body_bytes_max: context.body_bytes_max,
+            gate,
         }
     }
 
-    /// Raises the body limit of this request to at least `bytes`.
+    /// Checks the route's requirement.
+    pub(crate) fn authorize(&self) -> Result<HandlerContext, Problem> {
+        Ok(self.gate.open(&self.headers)?.0)
+    }
+
+    /// Like [`ApiRequest::authorize`], on a route that requires a role.
+    pub(crate) fn authorize_operator(&self) -> Result<(HandlerContext, ApiTokenCaller), Problem> {
+        let (context, caller) = self.gate.open(&self.headers)?;
+        Ok((context, caller.ok_or_else(Problem::internal)?))
+    }
+
+    /// For what precedes or replaces the route's check: validation against the configuration, a buyer's rate limits, a
+    /// stream's ticket. The handler must still authorize the caller.
+    pub(crate) fn unchecked_context(&self) -> HandlerContext {
+        self.gate.context.clone()
+    }
+
+    /// Raises the body limit of an authorized request to at least `bytes`.
     pub(crate) fn raise_body_limit(&mut self, bytes: usize) {
-        self.body_bytes_max = self.body_bytes_max.max(bytes);
+        if self.authorize().is_ok() {
+            self.body_bytes_max = self.body_bytes_max.max(bytes);
+        }
     }
 
     /// Returns the length of the unread body, if the client declared it.
@@ -114,11 +172,20 @@ impl ApiRequest {
     }
 }
 
-impl FromRequest<HandlerContext> for ApiRequest {
+impl FromRequest<Gate> for ApiRequest {
     type Rejection = Infallible;
 
-    async fn from_request(request: Request, context: &HandlerContext) -> Result<ApiRequest, Infallible> {
+    async fn from_request(request: Request, gate: &Gate) -> Result<ApiRequest, Infallible> {
         let client_ip = request.extensions().get().map(|&ClientAddr(client)| client);
-        Ok(ApiRequest::new(context, client_ip, request, Instant::now()))
+        Ok(ApiRequest::new(gate.clone(), client_ip, request, Instant::now()))
+    }
+}
+
+/// Checks the route's requirement at once, for a handler that has nothing to validate first.
+impl FromRequestParts<Gate> for HandlerContext {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, gate: &Gate) -> Result<HandlerContext, Problem> {
+        Ok(gate.open(&head.headers)?.0)
     }
 }

@@ -30,6 +30,8 @@ pub(crate) enum AuthRequirement {
     ShopBackend,
     /// A token with at least this role.
     Role(Role),
+    /// A `support` token, or a `service` token within limits that the handler checks.
+    SupportOrService,
 }
 
 impl AuthRequirement {
@@ -53,7 +55,7 @@ impl AuthRequirement {
                 "Requires a token with the `service` role or higher, unless `auth.buyers` is `open`."
                     .to_owned()
             }
-            AuthRequirement::Role(Role::Support) => {
+            AuthRequirement::Role(Role::Support) | AuthRequirement::SupportOrService => {
                 "Requires a token with the `support` or `admin` role.".to_owned()
             }
             AuthRequirement::Role(role) => {
@@ -71,7 +73,8 @@ impl AuthRequirement {
         let scheme = |name| SecurityRequirement::new::<_, [&str; 0], &str>(name, []);
         let mut requirements = match (self, buyer_auth) {
             (AuthRequirement::Public, _) => return Vec::new(),
-            (AuthRequirement::Role(_), _) | (_, BuyerAuth::Service | BuyerAuth::Jwt(_)) => {
+            (AuthRequirement::Role(_) | AuthRequirement::SupportOrService, _)
+            | (_, BuyerAuth::Service | BuyerAuth::Jwt(_)) => {
                 vec![scheme(TOKEN_SCHEME)]
             }
             (_, BuyerAuth::Open) => vec![SecurityRequirement::default(), scheme(TOKEN_SCHEME)],
@@ -93,7 +96,8 @@ impl AuthRequirement {
             AuthRequirement::Public
             | AuthRequirement::CatalogReader
             | AuthRequirement::ShopBackend
-            | AuthRequirement::Role(_) => None,
+            | AuthRequirement::Role(_)
+            | AuthRequirement::SupportOrService => None,
         }
     }
 
@@ -106,7 +110,8 @@ impl AuthRequirement {
             | AuthRequirement::BuyerOrApiToken
             | AuthRequirement::BuyerOrService
             | AuthRequirement::ShopBackend
-            | AuthRequirement::Role(_) => &[ErrorCode::Unauthenticated, ErrorCode::Forbidden],
+            | AuthRequirement::Role(_)
+            | AuthRequirement::SupportOrService => &[ErrorCode::Unauthenticated, ErrorCode::Forbidden],
         }
     }
 }

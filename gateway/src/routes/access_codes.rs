@@ -1,7 +1,6 @@
 //! Routes that manage and check a group's access codes. Codes travel only in bodies, which proxies do not log.
 
 use api_model::{CodeChangeJson, CodeJson, CodeSetJson, CodeSetListJson};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::access_code::{CodeAction, CodeChange, CodeCommand, CodeHash, CodeProblem};
@@ -73,12 +72,8 @@ impl ResponseObject for CodeSetListJson {}
 impl ResponseObject for CodeChangeJson {}
 impl ResponseObject for CodeJson {}
 
-async fn list_sets(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+async fn list_sets(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let shard = context.shard_of(&ProductId::from(&group));
     match context
         .query(shard, Query::CodeSets(group), request.deadline)
@@ -94,46 +89,39 @@ async fn list_sets(
 }
 
 async fn put_set(
-    State(context): State<HandlerContext>,
     PathIds(group, name): PathIds<GroupId, CodeSetName>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    raise_limit_for_admin(&context, &mut request);
+    request.raise_body_limit(LIST_BODY_BYTES_MAX);
     let terms = request.parse_body::<CodeSetBody>().await?.validate(&group)?;
     let listed = terms.unlocks.clone();
-    submit(&context, group, CodeAction::PutSet(name, terms), request)
+    submit(group, CodeAction::PutSet(name, terms), request)
         .await
         .map_err(|it| name_missing_product(&listed, it))
 }
 
 async fn delete_set(
-    State(context): State<HandlerContext>,
     PathIds(group, name): PathIds<GroupId, CodeSetName>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    submit(&context, group, CodeAction::DeleteSet(name), request).await
+    submit(group, CodeAction::DeleteSet(name), request).await
 }
 
 async fn add_codes(
-    State(context): State<HandlerContext>,
     PathIds(group, name): PathIds<GroupId, CodeSetName>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let hashes = read_hashes(&context, &group, &mut request).await?;
-    submit(&context, group, CodeAction::Add(name, hashes), request).await
+    let hashes = read_hashes(&group, &mut request).await?;
+    submit(group, CodeAction::Add(name, hashes), request).await
 }
 
-async fn revoke_codes(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
-    let hashes = read_hashes(&context, &group, &mut request).await?;
-    submit(&context, group, CodeAction::Revoke(hashes), request).await
+async fn revoke_codes(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    let hashes = read_hashes(&group, &mut request).await?;
+    submit(group, CodeAction::Revoke(hashes), request).await
 }
 
 async fn check_code(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -161,29 +149,14 @@ async fn check_code(
     Ok(json_response(StatusCode::OK, &CodeJson::new(&code, &products, has_api_token)))
 }
 
-fn raise_limit_for_admin(context: &HandlerContext, request: &mut ApiRequest) {
-    if context.authenticator.authorize_role(&request.headers, Role::Admin).is_ok() {
-        request.raise_body_limit(LIST_BODY_BYTES_MAX);
-    }
-}
-
-async fn read_hashes(
-    context: &HandlerContext,
-    group: &GroupId,
-    request: &mut ApiRequest,
-) -> Result<Vec<CodeHash>, Problem> {
-    raise_limit_for_admin(context, request);
+async fn read_hashes(group: &GroupId, request: &mut ApiRequest) -> Result<Vec<CodeHash>, Problem> {
+    request.raise_body_limit(LIST_BODY_BYTES_MAX);
     let codes = request.parse_body::<CodeListBody>().await?.validate()?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     Ok(codes.iter().map(context.code_hasher(&ProductId::from(group))?).collect())
 }
 
-async fn submit(
-    context: &HandlerContext,
-    group: GroupId,
-    action: CodeAction,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn submit(group: GroupId, action: CodeAction, request: ApiRequest) -> Result<Response, Problem> {
     let (scope, needs_set, returns_set) = match &action {
         CodeAction::PutSet(name, _) => (format!("put code set {name}"), false, true),
         CodeAction::DeleteSet(name) => (format!("delete code set {name}"), true, true),
@@ -191,14 +164,15 @@ async fn submit(
         CodeAction::Revoke(_) => ("revoke codes".to_owned(), false, false),
     };
     let command = Command::Code(Box::new(CodeCommand { group: group.clone(), action }));
-    let output = submit_group_command(context, &group, request, &scope, command).await.map_err(
-        |problem| match problem.code() {
-            ErrorCode::NotFound if needs_set => {
-                problem.with_detail("the group has no set of codes with this name")
+    let output =
+        submit_group_command(&group, request, &scope, command).await.map_err(|problem| {
+            match problem.code() {
+                ErrorCode::NotFound if needs_set => {
+                    problem.with_detail("the group has no set of codes with this name")
+                }
+                _ => explain_group_not_found(problem),
             }
-            _ => explain_group_not_found(problem),
-        },
-    )?;
+        })?;
     let ShardResponse::CodeChange(change) = output.response else {
         return Err(Problem::unexpected_response(&output.response));
     };

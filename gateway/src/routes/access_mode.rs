@@ -2,7 +2,6 @@
 //! how buyers get units: `open`, `queue` or `draw`.
 
 use api_model::AccessModeJson;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::access::{AccessCommand, AccessListName, AccessModeKind, AccessView, QueueView};
@@ -73,24 +72,21 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 }
 
 /// Returns a product group's access mode. The read is linearizable.
-async fn get_access_mode(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+async fn get_access_mode(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let shard = context.shard_of(&ProductId::from(&group));
     access_mode_response(&context, context.query(shard, Query::Access(group), request.deadline).await)
 }
 
 async fn set_access_mode(
-    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (mode, force) = request.parse_body::<AccessModeBody>().await?.validate(&*context.backend.access)?;
+    let (mode, force) = request
+        .parse_body::<AccessModeBody>()
+        .await?
+        .validate(&*request.unchecked_context().backend.access)?;
     submit_access_command(
-        &context,
         &group,
         request,
         "set mode",
@@ -99,37 +95,19 @@ async fn set_access_mode(
     .await
 }
 
-async fn update_queue(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn update_queue(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
     let patch = request.parse_body::<QueuePatchBody>().await?.validate()?;
-    submit_access_command(
-        &context,
-        &group,
-        request,
-        "change queue",
-        AccessCommand::ChangeQueue(group.clone(), patch),
-    )
-    .await
+    submit_access_command(&group, request, "change queue", AccessCommand::ChangeQueue(group.clone(), patch))
+        .await
 }
 
-async fn admit_buyers(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin);
-    if operator.is_ok() {
-        request.raise_body_limit(ADMISSIONS_BODY_BYTES_MAX);
-    }
+async fn admit_buyers(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    request.raise_body_limit(ADMISSIONS_BODY_BYTES_MAX);
     let (buyers, expires_at) =
-        request.parse_body::<AdmissionBody>().await?.validate(&context.authenticator)?;
-    operator?;
+        request.parse_body::<AdmissionBody>().await?.validate(&request.unchecked_context().authenticator)?;
+    let context = request.authorize()?;
     let buyers = context.resolve_buyers(buyers, request.deadline).await?;
     submit_access_command(
-        &context,
         &group,
         request,
         "admit",
@@ -139,11 +117,10 @@ async fn admit_buyers(
 }
 
 async fn remove_buyer(
-    State(context): State<HandlerContext>,
     PathIds(group, buyer): PathIds<GroupId, BuyerId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let buyer = context.authenticator.named_buyer(&buyer).ok_or_else(Problem::not_found)?;
     let buyer = context.resolve_buyer(buyer, request.deadline).await?;
     access_entries::remove_entry(
@@ -157,14 +134,14 @@ async fn remove_buyer(
 }
 
 async fn submit_access_command(
-    context: &HandlerContext,
     group: &GroupId,
     request: ApiRequest,
     action: &str,
     command: AccessCommand,
 ) -> Result<Response, Problem> {
-    let result =
-        submit_group_command(context, group, request, action, Command::Access(Box::new(command))).await;
+    // Only for the response. The submission authorizes.
+    let context = &request.unchecked_context();
+    let result = submit_group_command(group, request, action, Command::Access(Box::new(command))).await;
     let is_replayed = result.as_ref().is_ok_and(|output| output.replayed);
     Ok(responses::with_replayed_header(
         access_mode_response(context, result.map(|output| output.response))?,

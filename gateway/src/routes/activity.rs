@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 
 use api_model::{ActivityJson, ListPageJson, OrderActivityJson, schemas};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::operator::{Activity, ActivityQuery};
@@ -12,7 +11,6 @@ use futures_util::future::try_join_all;
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::context::HandlerContext;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, get, parameters};
 use crate::path_id::PathId;
@@ -46,10 +44,7 @@ fn expect_activity(response: ShardResponse) -> Result<Vec<Activity>, Problem> {
     }
 }
 
-async fn list_activity(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn list_activity(request: ApiRequest) -> Result<Response, Problem> {
     let params = request.parse_query(&["operator", "object", "limit", "after"])?;
     let limit = params.limit()?;
     let query = Query::Activity(Box::new(ActivityQuery {
@@ -59,7 +54,7 @@ async fn list_activity(
         // One more than the limit shows whether there is another page.
         limit: u8::try_from(limit + 1).unwrap_or(u8::MAX),
     }));
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let context = request.authorize()?;
     let context = &context;
     let query = &query;
     let deadline = request.deadline;
@@ -75,12 +70,8 @@ async fn list_activity(
     Ok(json_response(StatusCode::OK, &page))
 }
 
-async fn list_order_activity(
-    State(context): State<HandlerContext>,
-    PathId(id): PathId<OrderId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+async fn list_order_activity(PathId(id): PathId<OrderId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let shard = context.check_shard_exists(id.shard())?;
     let entries = match context.query_or_refusal(shard, Query::OrderActivity(id), request.deadline).await? {
         // Nothing is recorded until every node is upgraded.

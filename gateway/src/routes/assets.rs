@@ -1,7 +1,7 @@
 //! Serves the operators' web console, and the scripts, stylesheets and images of all web pages.
 
 use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, RawQuery, State};
+use axum::extract::{Path, RawQuery};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use utoipa::openapi::{self, Content, Object, ResponseBuilder, Type};
@@ -42,7 +42,7 @@ pub(super) fn is_sale_page_asset(path: &str) -> bool {
     matches!(path, "/assets/shop.js" | "/assets/shop.css" | "/assets/icon.svg")
 }
 
-async fn get_console_page(State(context): State<HandlerContext>) -> HtmlPage {
+async fn get_console_page(context: HandlerContext) -> HtmlPage {
     html::render_app_shell(
         &context.assets,
         "Console · flashsale",
@@ -52,7 +52,7 @@ async fn get_console_page(State(context): State<HandlerContext>) -> HtmlPage {
 }
 
 async fn get_asset(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     name: Result<Path<String>, PathRejection>,
     RawQuery(query): RawQuery,
     headers: HeaderMap,

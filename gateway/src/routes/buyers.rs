@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::BuyerId;
@@ -14,7 +13,7 @@ use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend_api::SubmitError;
 use crate::body::ErasureBody;
-use crate::context::{HandlerContext, with_deadline};
+use crate::context::with_deadline;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, parameters, post};
 use crate::operator_change;
@@ -63,32 +62,20 @@ struct ErasureJson<'a> {
 
 impl ResponseObject for ErasureJson<'_> {}
 
-async fn erase_by_path(
-    State(context): State<HandlerContext>,
-    PathId(buyer): PathId<BuyerId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn erase_by_path(PathId(buyer): PathId<BuyerId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
     let force = request.query_param("force").map(|text| text.parse()).transpose();
     let force = force.map_err(|_| Problem::invalid_field("force", "true or false"))?.unwrap_or(false);
-    erase(&context, &buyer, force, request).await
+    erase(&buyer, force, request).await
 }
 
-async fn erase_by_body(
-    State(context): State<HandlerContext>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn erase_by_body(mut request: ApiRequest) -> Result<Response, Problem> {
     let (buyer, force) = request.parse_body::<ErasureBody>().await?.validate()?;
-    erase(&context, &buyer, force, request).await
+    erase(&buyer, force, request).await
 }
 
-async fn erase(
-    context: &HandlerContext,
-    buyer: &BuyerId,
-    force: bool,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+async fn erase(buyer: &BuyerId, force: bool, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let incomplete_erasure_problem = |error| {
         Problem::from(error).with_detail("the erasure has not finished on every shard; repeat the request")
     };

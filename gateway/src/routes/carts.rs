@@ -1,6 +1,5 @@
 //! The route that reserves several products of a group, all or none.
 
-use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use engine::{BuyerId, GroupId, InvalidField, PaymentMode, ProductId, Refusal};
 
@@ -33,11 +32,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Shop, reserve_cart);
 }
 
-async fn reserve_cart(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    mut request: ApiRequest,
-) -> Response {
+async fn reserve_cart(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Response {
+    let context = request.unchecked_context();
     let buyer = context.authenticator.authorize_buyer(&request.headers);
     let shard = context.shard_of(&ProductId::from(&group));
     match AdmittedBuyerRequest::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {

@@ -7,7 +7,6 @@ use api_model::{
     AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, ReplacementStatus, schemas,
 };
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -22,7 +21,7 @@ use crate::backend_api::{
     ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError, SubmitError,
 };
 use crate::body::{ClusterChangeBody, NodeReplacementBody};
-use crate::context::{HandlerContext, with_deadline};
+use crate::context::with_deadline;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, get, parameters, post, put};
 use crate::path_id::{NodeId, PathId, ShardNumber};
@@ -164,10 +163,10 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
     }
 }
 
-async fn run_audit(State(context): State<HandlerContext>, request: ApiRequest) -> Result<Response, Problem> {
+async fn run_audit(request: ApiRequest) -> Result<Response, Problem> {
     let product =
         request.parse_query(&["product_id"])?.parse_param::<ProductId>("product_id", ProductId::EXPECTED)?;
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let context = request.authorize()?;
     if let Some(product) = &product {
         products::check_product_exists(&context, product, request.deadline).await?;
     }
@@ -176,24 +175,18 @@ async fn run_audit(State(context): State<HandlerContext>, request: ApiRequest) -
     Ok(json_response(StatusCode::OK, &report.ok_or(SubmitError::Unavailable)?))
 }
 
-async fn get_cluster_status(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+async fn get_cluster_status(request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let status = with_deadline(request.deadline, context.backend.cluster_admin.cluster_status()).await;
     Ok(json_response(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
 }
 
-async fn change_cluster(
-    State(context): State<HandlerContext>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn change_cluster(mut request: ApiRequest) -> Result<Response, Problem> {
     let (change, is_dry_run) = request.parse_body::<ClusterChangeBody>().await?.validate()?;
     if is_dry_run {
         crate::operator_change::skip_record();
     }
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let unavailable = |reason: String| Problem::new(ErrorCode::Unavailable, reason).with_retry_after(1);
     let cluster_admin = &*context.backend.cluster_admin;
     // Refuse if this node has not joined yet, because its view of the cluster is then incomplete.
@@ -211,12 +204,11 @@ async fn change_cluster(
 
 /// Advances a node replacement. The client repeats the request until it is done.
 async fn replace_node(
-    State(context): State<HandlerContext>,
     PathId(old_node_id): PathId<NodeId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let (new_node, peer_address) = request.parse_body::<NodeReplacementBody>().await?.validate()?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     if context.backend.cluster_admin.check_ready().is_err() {
         return Err(SubmitError::Unavailable.into());
     }
@@ -237,22 +229,18 @@ async fn replace_node(
 
 /// Streams a snapshot that includes every write acknowledged before the request.
 async fn download_snapshot(
-    State(context): State<HandlerContext>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
     stream_snapshot(context.backend.cluster_admin.export_snapshot(shard, deadline), deadline).await
 }
 
 /// Takes a consistent cut (a set of mutually consistent snapshots) for a backup. A product's stock can be
 /// split across shards, so those shards are snapshotted while no units move between them.
-async fn create_consistent_cut(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+async fn create_consistent_cut(request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let cut = with_deadline(
         Instant::now() + EXPORT_READ_TIMEOUT,
         context.backend.cluster_admin.take_consistent_cut(),
@@ -263,13 +251,12 @@ async fn create_consistent_cut(
 
 /// Streams one of the shard snapshots that [`create_consistent_cut`] took.
 async fn download_cut_snapshot(
-    State(context): State<HandlerContext>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let query = request.parse_query(&["name"])?;
     let name = query.get("name").ok_or_else(|| Problem::invalid_field("name", CUT_SNAPSHOT_NAME_EXPECTED))?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
     stream_snapshot(context.backend.cluster_admin.export_cut_snapshot(shard, name, deadline), deadline).await
 }
@@ -291,7 +278,6 @@ async fn stream_snapshot(
 
 /// Returns a page of a shard's events, for a backup.
 async fn download_journal_page(
-    State(context): State<HandlerContext>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -300,7 +286,7 @@ async fn download_journal_page(
     let after = after.ok_or_else(|| Problem::invalid_field("after", POSITION_EXPECTED))?;
     let through: Option<u64> = query.parse_param("through", POSITION_EXPECTED)?;
     let through = through.ok_or_else(|| Problem::invalid_field("through", POSITION_EXPECTED))?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     if through <= after {
         return Err(Problem::invalid_field("through", "an integer above `after`"));
     }
@@ -308,7 +294,6 @@ async fn download_journal_page(
 }
 
 async fn download_archive_file(
-    State(context): State<HandlerContext>,
     PathId(shard): PathId<ShardNumber>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -316,7 +301,7 @@ async fn download_archive_file(
     let name = query.get("file").ok_or_else(|| Problem::invalid_field("file", FILE_NAME_EXPECTED))?;
     let log_index = query.parse_param("log_index", POSITION_EXPECTED)?;
     let log_index = log_index.ok_or_else(|| Problem::invalid_field("log_index", POSITION_EXPECTED))?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     binary_response(context.backend.cluster_admin.read_archive_file(shard, name, log_index)).await
 }
 
@@ -345,16 +330,14 @@ fn export_problem(error: SnapshotExportError) -> Problem {
 }
 
 /// Returns the metrics to a caller with any API token.
-async fn get_metrics(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn get_metrics(request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.unchecked_context();
     context.authenticator.require_api_token(&request.headers)?;
     render_metrics(&context.metrics_registry)
 }
 
-async fn get_metrics_without_token(State(context): State<HandlerContext>) -> Result<Response, Problem> {
-    render_metrics(&context.metrics_registry)
+async fn get_metrics_without_token(request: ApiRequest) -> Result<Response, Problem> {
+    render_metrics(&request.unchecked_context().metrics_registry)
 }
 
 fn render_metrics(registry: &Mutex<Registry>) -> Result<Response, Problem> {
@@ -368,11 +351,8 @@ fn render_metrics(registry: &Mutex<Registry>) -> Result<Response, Problem> {
     Ok(([(header::CONTENT_TYPE, OPENMETRICS_MEDIA_TYPE)], text).into_response())
 }
 
-async fn resume_cluster(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+async fn resume_cluster(request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let resumes: Vec<_> = (0..context.backend.shard_client.shard_count())
         .map(|shard| context.submit(ShardId(shard), Command::ResumeShard, None, request.deadline))
         .collect();
@@ -382,6 +362,6 @@ async fn resume_cluster(
         Some(_) if has_effect => Err(Problem::from(SubmitError::OutcomeUnknown)
             .with_detail("only some shards have resumed; check that every shard has a leader, and retry")),
         Some(problem) => Err(problem),
-        None => get_cluster_status(State(context), request).await,
+        None => get_cluster_status(request).await,
     }
 }

@@ -3,13 +3,11 @@
 use std::time::{Duration, Instant};
 
 use api_model::{Compaction, NodeCompaction};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::context::HandlerContext;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, post};
 use crate::problem::Problem;
@@ -32,12 +30,9 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 impl ResponseObject for Compaction {}
 
-async fn compact_logs(
-    State(context): State<HandlerContext>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn compact_logs(mut request: ApiRequest) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let results = context.backend.cluster_admin.compact_logs(Instant::now() + COMPACTION_TIMEOUT).await;
     let done = results.iter().all(|(_, result)| result.is_ok());
     let nodes = results.into_iter().map(|(id, result)| NodeCompaction { id, error: result.err() }).collect();

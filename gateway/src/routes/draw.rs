@@ -5,7 +5,6 @@
 //! proof document and recompute the result.
 
 use api_model::{AccessModeJson, ApiEnum, DrawJson};
-use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use engine::access::{AccessCommand, DrawPhase, DrawView};
@@ -59,7 +58,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 impl ResponseObject for DrawJson {}
 
 async fn get_draw(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -75,7 +74,7 @@ async fn get_draw(
 }
 
 async fn get_draw_proof(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -125,12 +124,11 @@ fn matches_etag(headers: &HeaderMap, etag: &str) -> bool {
 }
 
 async fn submit_beacon_signature(
-    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let (signature, round) = request.parse_body::<BeaconSignatureBody>().await?.validate()?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let mut access =
         context.access_from_leader(&group, request.deadline).await.map_err(map_not_found_to_no_draw)?;
     let draw = access.draw.as_ref().ok_or_else(no_draw_problem)?;

@@ -1,7 +1,6 @@
 //! Routes with which a buyer enters a product group's draw, reads the entry or withdraws it.
 
 use api_model::DrawEntryJson;
-use axum::extract::State;
 use axum::response::Response;
 use engine::access::{AccessListName, JoinRequest};
 use engine::{GroupId, ProductId};
@@ -12,7 +11,6 @@ use super::access_polls;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::DrawEntryBody;
-use crate::context::HandlerContext;
 use crate::ids;
 use crate::openapi::{AuthRequirement, delete, get};
 use crate::path_id::PathId;
@@ -42,11 +40,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Shop, withdraw_from_draw);
 }
 
-async fn enter_draw(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn enter_draw(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.unchecked_context();
     let join = AcceptedJoinRequest::admit(&context, context.shard_of(&ProductId::from(&group)), &request)?;
     let product_and_quantity =
         request.parse_body::<DrawEntryBody>().await.and_then(|body| body.validate(&group));
@@ -60,19 +55,15 @@ async fn enter_draw(
         .await)
 }
 
-async fn get_draw_entry(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn get_draw_entry(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.unchecked_context();
     let entry = access_polls::read_access_entry(&context, AccessListName::Draw(group), request).await?;
     entry_response(DrawEntryJson::new(&entry))
 }
 
 async fn withdraw_from_draw(
-    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    access_entries::remove_own_entry(&context, AccessListName::Draw(group), request).await
+    access_entries::remove_own_entry(&request.authorize()?, AccessListName::Draw(group), request).await
 }

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use api_model::schemas;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::limits::SIGN_IN_LIFETIME;
@@ -98,7 +97,7 @@ impl ResponseObject for SignInJson {}
 impl ResponseObject for BuyerTokenJson<'_> {}
 impl ResponseObject for RevocationJson {}
 
-async fn start(State(context): State<HandlerContext>, mut request: ApiRequest) -> Result<Response, Problem> {
+async fn start(context: HandlerContext, mut request: ApiRequest) -> Result<Response, Problem> {
     let (address, group) = request.parse_body::<EmailSignInBody>().await?.validate()?;
     let key = IdempotencyKey::from_optional_header(&request.headers)?;
     let config = config(&context)?;
@@ -156,7 +155,7 @@ async fn start(State(context): State<HandlerContext>, mut request: ApiRequest) -
     ))
 }
 
-async fn verify(State(context): State<HandlerContext>, mut request: ApiRequest) -> Result<Response, Problem> {
+async fn verify(context: HandlerContext, mut request: ApiRequest) -> Result<Response, Problem> {
     let (id, secret) = request.parse_body::<VerificationBody>().await?.validate()?;
     let key = IdempotencyKey::from_optional_header(&request.headers)?;
     let config = config(&context)?;
@@ -187,9 +186,9 @@ async fn verify(State(context): State<HandlerContext>, mut request: ApiRequest) 
     }
 }
 
-async fn revoke(State(context): State<HandlerContext>, mut request: ApiRequest) -> Result<Response, Problem> {
+async fn revoke(mut request: ApiRequest) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let config = config(&context)?;
     let SignInOutcome::Revoked { until } =
         submit(&context, SignInCommand::RevokeAll, request.deadline).await?

@@ -3,7 +3,6 @@
 use std::time::Instant;
 
 use api_model::{ListPageJson, ListedEntryJson};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::access::{AccessListName, EntryCursor, ListedEntry};
@@ -70,28 +69,20 @@ fn declare<Id: PathParam + Send + 'static>(
     list.list_response::<ListedEntryJson>(cursor).register(
         table,
         RouteCategory::Operator,
-        move |State(context): State<HandlerContext>, PathId(id): PathId<Id>, request: ApiRequest| {
-            list_entries(context, name(id), request)
-        },
+        move |PathId(id): PathId<Id>, request: ApiRequest| list_entries(name(id), request),
     );
     download::describe(export).register(
         table,
         RouteCategory::Operator,
-        move |State(context): State<HandlerContext>, PathId(id): PathId<Id>, request: ApiRequest| {
-            export_entries(context, name(id), request)
-        },
+        move |PathId(id): PathId<Id>, request: ApiRequest| export_entries(name(id), request),
     );
 }
 
-async fn list_entries(
-    context: HandlerContext,
-    list: AccessListName,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn list_entries(list: AccessListName, request: ApiRequest) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after"])?;
     let limit = query.limit()?;
     let after = query.after_cursor()?;
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let context = request.authorize()?;
     let (entries, has_more) = read_page(&context, &list, after, limit, request.deadline).await?;
     let to_json = |entry| ListedEntryJson::new(&list, entry);
     Ok(json_response(
@@ -100,13 +91,9 @@ async fn list_entries(
     ))
 }
 
-async fn export_entries(
-    context: HandlerContext,
-    list: AccessListName,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn export_entries(list: AccessListName, request: ApiRequest) -> Result<Response, Problem> {
     let options = FileOptions::parse(&request.parse_query(&["format", "timezone", "delimiter", "bom"])?)?;
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let context = request.authorize()?;
     let permit = context.downloads.admit()?;
     let mut download = context.downloads.start(permit, options, COLUMNS.map(String::from).into()).await?;
     let mut after = None;

@@ -4,7 +4,6 @@ use std::iter::successors;
 use std::time::{Duration, Instant};
 
 use api_model::{ListPageJson, schemas};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{Event, ShardId, UnixMillis};
@@ -52,15 +51,12 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 /// Returns the events after a cursor, merged across shards by time. Each shard's events stay in sequence
 /// order.
-async fn list_events(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn list_events(request: ApiRequest) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "types"])?;
     let limit = query.limit()?;
     let after = query.parse_param("after", StartPosition::EXPECTED)?;
     let types = parse_types(query.get("types"))?;
-    context.authenticator.authorize_role(&request.headers, Role::Service)?;
+    let context = request.authorize()?;
     context.load_stream_url_key(ShardId(0)).await;
     let history_id =
         context.stream_ticket_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;

@@ -1,7 +1,6 @@
 //! Routes for external payments, which the merchant's application collects itself. The application calls
 //! `checkout` when a payment starts, then `confirm` if the payment succeeds or `release` if it fails.
 
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{AbandonCheckout, Checkout, Confirm};
@@ -65,25 +64,23 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 /// Marks an external payment as started.
 async fn start_checkout(
-    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    let payment_request = ExternalPaymentRequest::new(&context, request, reservation, "checkout")?;
+    let payment_request = ExternalPaymentRequest::new(request, reservation, "checkout")?;
     let command = Command::Checkout(Checkout { reservation, buyer: payment_request.caller.buyer.clone() });
-    payment_request.submit(&context, command).await
+    payment_request.submit(command).await
 }
 
 /// Records a successful external payment and creates the order.
 async fn confirm_payment(
-    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let (payment_reference, paid_amount) =
         request.parse_body::<PaymentConfirmationBody>().await?.validate()?;
-    let payment_request = ExternalPaymentRequest::new(&context, request, reservation, "confirm")?;
+    let payment_request = ExternalPaymentRequest::new(request, reservation, "confirm")?;
     let buyer = payment_request.caller.buyer.clone();
     let order = ids::new_order_id(reservation.shard());
     let command = Command::Confirm(Confirm {
@@ -93,26 +90,26 @@ async fn confirm_payment(
         payment: payment_reference,
         paid: paid_amount,
     });
-    payment_request.submit(&context, command).await
+    payment_request.submit(command).await
 }
 
 /// Records that an external payment failed or was abandoned.
 async fn release_payment(
-    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    let payment_request = ExternalPaymentRequest::new(&context, request, reservation, "release")?;
+    let payment_request = ExternalPaymentRequest::new(request, reservation, "release")?;
     let command = Command::AbandonCheckout(AbandonCheckout {
         reservation,
         buyer: payment_request.caller.buyer.clone(),
     });
-    payment_request.submit(&context, command).await
+    payment_request.submit(command).await
 }
 
 /// An authenticated request for one step of an external payment.
 struct ExternalPaymentRequest {
+    context: HandlerContext,
     request: ApiRequest,
     reservation: ReservationId,
     action: &'static str,
@@ -122,17 +119,17 @@ struct ExternalPaymentRequest {
 
 impl ExternalPaymentRequest {
     fn new(
-        context: &HandlerContext,
         request: ApiRequest,
         reservation: ReservationId,
         action: &'static str,
     ) -> Result<ExternalPaymentRequest, Problem> {
         let idempotency_key = IdempotencyKey::from_optional_header(&request.headers)?;
-        let caller = context.authenticator.authorize_role(&request.headers, Role::Service)?;
-        Ok(ExternalPaymentRequest { request, reservation, action, caller, idempotency_key })
+        let (context, caller) = request.authorize_operator()?;
+        Ok(ExternalPaymentRequest { context, request, reservation, action, caller, idempotency_key })
     }
 
-    async fn submit(self, context: &HandlerContext, command: Command) -> Result<Response, Problem> {
+    async fn submit(self, command: Command) -> Result<Response, Problem> {
+        let context = &self.context;
         let shard = context.check_shard_exists(self.reservation.shard())?;
         let route = format!("POST /v1/reservations/{}/{}", self.reservation, self.action);
         let scoped_key =

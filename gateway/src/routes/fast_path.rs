@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::Method;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
@@ -15,11 +15,12 @@ use engine::{GroupId, ProductId};
 use futures_util::FutureExt;
 
 use super::{queue, reservations};
-use crate::api_request::ApiRequest;
+use crate::api_request::{ApiRequest, Gate};
 use crate::body::RequestBody;
 use crate::context::HandlerContext;
 use crate::header::ScannedHeaders;
 use crate::metrics::RouteMetrics;
+use crate::openapi::AuthRequirement;
 use crate::path_id::PathId;
 
 pub(crate) type BoxResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
@@ -74,20 +75,16 @@ impl FastPath {
     ) -> BoxResponseFuture {
         let started_at = Instant::now();
         let is_join = request.method() == Method::POST;
-        let request = ApiRequest::new(&self.context, client_ip, request, started_at);
-        let state = State(self.context.clone());
+        let request = ApiRequest::new(
+            Gate::new(self.context.clone(), AuthRequirement::Buyer),
+            client_ip,
+            request,
+            started_at,
+        );
         if is_join {
-            with_latency_metrics(
-                &self.join_metrics,
-                started_at,
-                queue::join_queue(state, PathId(group), request),
-            )
+            with_latency_metrics(&self.join_metrics, started_at, queue::join_queue(PathId(group), request))
         } else {
-            with_latency_metrics(
-                &self.poll_metrics,
-                started_at,
-                queue::get_place(state, PathId(group), request),
-            )
+            with_latency_metrics(&self.poll_metrics, started_at, queue::get_place(PathId(group), request))
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Routes with which an operator corrects an order or mails its confirmation again, and a buyer cancels a free one.
 
 use api_model::OrderJson;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::CancelFreeOrder;
@@ -12,7 +11,7 @@ use super::reservation_steps::AdmittedBuyerRequest;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::OrderPatch;
-use crate::context::{CommandOutput, HandlerContext};
+use crate::context::CommandOutput;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
 use crate::ids;
@@ -58,19 +57,13 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Shop, cancel_order);
 }
 
-async fn update_order(
-    State(context): State<HandlerContext>,
-    PathId(id): PathId<OrderId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Support);
-    if operator.is_ok() {
-        request.raise_body_limit(BODY_BYTES_MAX);
-    }
+async fn update_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    request.raise_body_limit(BODY_BYTES_MAX);
     let patch = request.parse_body::<OrderPatch>().await?.validate()?;
+    let (context, operator) = request.authorize_operator()?;
     let key = IdempotencyKey::scoped_from_optional_header(
         &request.headers,
-        operator?.role.idempotency_namespace(),
+        operator.role.idempotency_namespace(),
         format_args!("PATCH /v1/orders/{id}"),
     )?;
     let shard = context.check_shard_exists(id.shard())?;
@@ -80,12 +73,11 @@ async fn update_order(
 }
 
 async fn resend_confirmation(
-    State(context): State<HandlerContext>,
     PathId(id): PathId<OrderId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Support)?;
+    let (context, operator) = request.authorize_operator()?;
     let key = IdempotencyKey::scoped_from_optional_header(
         &request.headers,
         operator.role.idempotency_namespace(),
@@ -116,12 +108,9 @@ async fn resend_confirmation(
     }
 }
 
-async fn cancel_order(
-    State(context): State<HandlerContext>,
-    PathId(order): PathId<OrderId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn cancel_order(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
+    let context = request.authorize()?;
     let requester = BuyerOrShop::authorize(&context, &request.headers)?;
     let shard = context.check_shard_exists(order.shard())?;
     let _admission =

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use api_model::{OrderJson, schemas};
-use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::Response;
 use engine::view::{OrderStatus, OrderView};
@@ -58,10 +57,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
     download::describe(operation).register(table, RouteCategory::Operator, export_orders);
 }
 
-async fn export_orders(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn export_orders(request: ApiRequest) -> Result<Response, Problem> {
     let query = request.parse_query(&[
         "search",
         "status",
@@ -89,12 +85,12 @@ async fn export_orders(
             reference: query.merchant_reference()?,
             buyer: query.buyer()?,
             status: query.status()?,
-            search: search::parse_order_search(&context, &request.headers, &query)?,
+            search: search::parse_order_search(&request, &query)?,
         },
         skipped_shards: lists::parse_skipped_shards(&query)?,
         since: parse_with(&query, "since", |text| export::parse_time(text, file_options.time_zone.as_ref()))?,
     };
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let context = request.authorize()?;
     // `Buyer-Id` narrows the list of orders, so ignoring it here would export too much.
     let header_buyer = context.authenticator.authorize_read(&request.headers)?.buyer;
     selection.filter.buyer = selection.filter.buyer.or(header_buyer);

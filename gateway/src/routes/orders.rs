@@ -1,7 +1,6 @@
 //! HTTP routes for orders, their refunds, and returns of units to stock.
 
 use api_model::{ListPageJson, OrderJson, RefundJson, ReturnJson, schemas};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{Refund, ReturnUnits};
@@ -12,7 +11,6 @@ use super::reservation_and_order_lists;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::{RefundBody, ReturnBody};
-use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
 use crate::ids;
@@ -55,7 +53,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .json_response::<RefundJson>(200, "Returns the refund.")
         .register(table, RouteCategory::Operator, get_refund);
     post("/v1/orders/{id}/returns", "return_units", "Return units of an order")
-        .requires_auth(AuthRequirement::Role(Role::Support))
+        .requires_auth(AuthRequirement::SupportOrService)
         .requires_idempotency_key()
         .description(
             "Puts units back on sale and frees the buyer's limit. It does not refund any money. A `service` \
@@ -80,11 +78,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 }
 
 /// Returns an order, read linearizably.
-async fn get_order(
-    State(context): State<HandlerContext>,
-    PathId(id): PathId<OrderId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn get_order(PathId(id): PathId<OrderId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let buyer = context.authenticator.authorize_read(&request.headers)?.buyer;
     let shard = context.check_shard_exists(id.shard())?;
     let response = context.query(shard, Query::Order(id, buyer), request.deadline).await?;
@@ -92,14 +87,10 @@ async fn get_order(
     Ok(json_response(StatusCode::OK, &OrderJson::from(&*order)))
 }
 
-async fn create_refund(
-    State(context): State<HandlerContext>,
-    PathId(order): PathId<OrderId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn create_refund(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
     let (amount, restock) = request.parse_body::<RefundBody>().await?.validate()?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Support)?;
+    let (context, operator) = request.authorize_operator()?;
     let shard = context.check_shard_exists(order.shard())?;
     let scoped_key =
         key.into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/refunds"));
@@ -113,15 +104,11 @@ async fn create_refund(
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
-async fn list_refunds(
-    State(context): State<HandlerContext>,
-    PathId(order): PathId<OrderId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn list_refunds(PathId(order): PathId<OrderId>, request: ApiRequest) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after"])?;
     let limit = query.limit()?;
     let after = query.after_cursor()?;
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let context = request.authorize()?;
     // Request one extra refund to find out whether there is another page.
     let query = Query::Refunds { order, after, limit: u8::try_from(limit + 1).unwrap_or(u8::MAX) };
     let response = context.query(context.check_shard_exists(order.shard())?, query, request.deadline).await?;
@@ -137,27 +124,18 @@ async fn list_refunds(
 }
 
 /// Returns a refund, read linearizably.
-async fn get_refund(
-    State(context): State<HandlerContext>,
-    PathId(id): PathId<RefundId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+async fn get_refund(PathId(id): PathId<RefundId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let shard = context.check_shard_exists(id.shard())?;
     let response = context.query(shard, Query::Refund(id), request.deadline).await?;
     let ShardResponse::Refund(refund) = response else { return Err(Problem::unexpected_response(&response)) };
     Ok(json_response(StatusCode::OK, &RefundJson::from(&*refund)))
 }
 
-async fn create_return(
-    State(context): State<HandlerContext>,
-    PathId(order): PathId<OrderId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn create_return(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
     let (quantity, product) = request.parse_body::<ReturnBody>().await?.validate()?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
-    let authorize = |role| context.authenticator.authorize_role(&request.headers, role);
-    let operator = authorize(Role::Support).or_else(|problem| authorize(Role::Service).or(Err(problem)))?;
+    let (context, operator) = request.authorize_operator()?;
     let shard = context.check_shard_exists(order.shard())?;
     if operator.role == Role::Service {
         // Who collected an order's payment never changes, so it can be checked first.
@@ -189,13 +167,9 @@ async fn create_return(
 
 /// Asks the shard to read the order's payment again from the payment provider. Repeating that read is
 /// harmless, so this route needs no idempotency key.
-async fn sync_order(
-    State(context): State<HandlerContext>,
-    PathId(id): PathId<OrderId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn sync_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    context.authenticator.authorize_role(&request.headers, Role::Support)?;
+    let context = request.authorize()?;
     let shard = context.check_shard_exists(id.shard())?;
     let response =
         context.submit_for_order(shard, Command::SyncOrder(id), None, request.deadline).await?.response;

@@ -1,6 +1,5 @@
 //! Card payments through the payment provider.
 
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::command::{AbandonPayment, Pay};
@@ -80,10 +79,8 @@ struct PaymentConfigJson<'a> {
 
 impl ResponseObject for PaymentConfigJson<'_> {}
 
-async fn get_payment_config(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn get_payment_config(request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let buyer = context.authenticator.authorize_buyer(&request.headers)?;
     let account = account_for(&context, &buyer)?;
     let body = PaymentConfigJson { account: &account.name, publishable_key: &account.publishable_key };
@@ -91,12 +88,12 @@ async fn get_payment_config(
 }
 
 async fn pay_reservation(
-    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let payment_details = request.parse_body::<PaymentDetailsBody>().await?.validate()?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
+    let context = request.authorize()?;
     let buyer = context.authenticator.authorize_buyer(&request.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
     let params = payment_params(&context, &request.headers, &buyer, payment_details)?;
@@ -118,11 +115,11 @@ async fn pay_reservation(
 /// Abandons a payment that is waiting for the buyer's action, such as 3-D Secure, so that the buyer can use
 /// another card.
 async fn abandon_payment(
-    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let key = IdempotencyKey::from_optional_header(&request.headers)?;
+    let context = request.authorize()?;
     let requester = BuyerOrShop::authorize(&context, &request.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
     if !context.backend.payment_provider.is_configured() {

@@ -1,7 +1,7 @@
 //! The routes for health probes and for the HTML pages that document the API's error codes.
 
+use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 
 use super::route_table::{RouteCategory, RouteTable};
@@ -34,7 +34,7 @@ async fn liveness_probe() -> &'static str {
 }
 
 /// Succeeds if this node can route reservation requests and is not draining.
-async fn readiness_probe(State(context): State<HandlerContext>) -> Response {
+async fn readiness_probe(context: HandlerContext) -> Response {
     let readiness = match context.drain_flag.is_draining() {
         true => Err("this node is draining".to_owned()),
         false => context.backend.cluster_admin.check_ready(),
@@ -47,12 +47,12 @@ async fn readiness_probe(State(context): State<HandlerContext>) -> Response {
     }
 }
 
-async fn get_problem_index(State(context): State<HandlerContext>) -> HtmlPage {
+async fn get_problem_index(context: HandlerContext) -> HtmlPage {
     help_page::render_index(&context.assets)
 }
 
 async fn get_problem_page(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     code: Result<Path<String>, PathRejection>,
 ) -> Result<HtmlPage, Problem> {
     let code = code.ok().and_then(|Path(code)| code.parse::<ErrorCode>().ok());

@@ -4,7 +4,6 @@
 use std::time::Instant;
 
 use api_model::{ProductJson, schemas};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{ChangeStatus, PutProduct, SaveProduct, StatusChange};
@@ -19,7 +18,7 @@ use crate::body::{ProductBody, ProductPatch, ValidatedProduct};
 use crate::context::{CommandOutput, HandlerContext};
 use crate::etag_precondition::Precondition;
 use crate::idempotency::IdempotencyKey;
-use crate::identity::{Authenticator, Role};
+use crate::identity::Role;
 use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, parameters, patch, post, put};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
@@ -70,9 +69,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             .json_response::<ProductJson>(200, "Returns the updated product.")
             .response_headers(&[ETAG_HEADER_DOC, REPLAYED_HEADER_DOC])
             .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
-            .register(table, RouteCategory::Operator, move |context, id, request| {
-                change_status(context, id, request, change)
-            });
+            .register(table, RouteCategory::Operator, move |id, request| change_status(id, request, change));
     };
     declare_status_route(
         "/v1/products/{id}/pause",
@@ -96,12 +93,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 /// Creates a product or replaces its sale terms (name, price, limits and so on). If the request omits the
 /// SKU, description, image, metadata, `paused`, `waitlist` or `offer_seconds`, the stored value is kept.
-async fn put_product(
-    State(context): State<HandlerContext>,
-    PathId(id): PathId<ProductId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
-    raise_body_limit_for_admin(&context.authenticator, &mut request);
+async fn put_product(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    request.raise_body_limit(PRODUCT_BODY_BYTES_MAX);
     check_id_usable_in_url(&id)?;
     let body = request.parse_body::<ProductBody>().await?.check_id(&id)?;
     let revision = body.revision;
@@ -112,7 +105,7 @@ async fn put_product(
         (Precondition::None, Some(revision)) => Precondition::RevisionIn(vec![revision]),
         (precondition, _) => precondition,
     };
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     context.check_lane_count(validated_product.terms.lane_count)?;
     price_limits::check_chargeable(&*context.backend.payment_provider, &validated_product.terms)?;
     let stock = validated_product.terms.stock;
@@ -143,15 +136,11 @@ async fn put_product(
 }
 
 /// Changes only the given fields.
-async fn update_product(
-    State(context): State<HandlerContext>,
-    PathId(id): PathId<ProductId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
-    raise_body_limit_for_admin(&context.authenticator, &mut request);
+async fn update_product(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    request.raise_body_limit(PRODUCT_BODY_BYTES_MAX);
     let patch = request.parse_body::<ProductPatch>().await?;
     let precondition = Precondition::from_headers(&request.headers)?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let edit = |stored: Option<&ProductView>| {
         let stored = stored.ok_or_else(Problem::not_found)?;
         let validated_product = patch.apply(&ProductJson::new(stored, None))?;
@@ -166,7 +155,6 @@ async fn update_product(
 
 /// Pauses, resumes or archives a product.
 async fn change_status(
-    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
     change: StatusChange,
@@ -174,7 +162,7 @@ async fn change_status(
     request.expect_empty_body().await?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let precondition = Precondition::from_headers(&request.headers)?;
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let (context, operator) = request.authorize_operator()?;
     let action = match change {
         StatusChange::Pause => "pause",
         StatusChange::Resume => "resume",
@@ -200,12 +188,6 @@ async fn change_status(
         ),
         output.replayed,
     ))
-}
-
-fn raise_body_limit_for_admin(authenticator: &Authenticator, request: &mut ApiRequest) {
-    if authenticator.authorize_role(&request.headers, Role::Admin).is_ok() {
-        request.raise_body_limit(PRODUCT_BODY_BYTES_MAX);
-    }
 }
 
 /// Reads the product, computes its new value with `edit`, and writes the new value if the revision is still

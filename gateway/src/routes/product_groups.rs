@@ -2,7 +2,6 @@
 //! part of its id before the first dot.
 
 use api_model::ProductGroupChangeJson;
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::command::{ChangeGroup, GroupChange};
@@ -12,7 +11,7 @@ use engine::{Command, GroupId, ProductId, ShardResponse};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::ScheduleBody;
-use crate::context::{CommandOutput, HandlerContext};
+use crate::context::CommandOutput;
 use crate::etag_precondition::Precondition;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
@@ -31,41 +30,34 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
     };
     group_operation("/v1/groups/{group}/pause", "pause_group", "Pause a group")
         .requires_empty_body()
-        .register(table, RouteCategory::Operator, |context, group, request| {
-            set_paused(context, group, request, true)
-        });
+        .register(table, RouteCategory::Operator, |group, request| set_paused(group, request, true));
     group_operation("/v1/groups/{group}/resume", "resume_group", "Resume a group")
         .requires_empty_body()
-        .register(table, RouteCategory::Operator, |context, group, request| {
-            set_paused(context, group, request, false)
-        });
+        .register(table, RouteCategory::Operator, |group, request| set_paused(group, request, false));
     group_operation("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
         .request_body::<ScheduleBody>()
         .register(table, RouteCategory::Operator, schedule_group);
 }
 
 async fn set_paused(
-    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
     paused: bool,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
     let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
-    submit_group_change(&context, group, request, if paused { "pause" } else { "resume" }, change).await
+    submit_group_change(group, request, if paused { "pause" } else { "resume" }, change).await
 }
 
 async fn schedule_group(
-    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let change = request.parse_body::<ScheduleBody>().await?.validate()?;
-    submit_group_change(&context, group, request, "schedule", change).await
+    submit_group_change(group, request, "schedule", change).await
 }
 
 async fn submit_group_change(
-    context: &HandlerContext,
     group: GroupId,
     request: ApiRequest,
     action: &str,
@@ -73,7 +65,7 @@ async fn submit_group_change(
 ) -> Result<Response, Problem> {
     let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     reject_preconditions(&request.headers)?;
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let (context, operator) = request.authorize_operator()?;
     let scoped_key = idempotency_key
         .into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/groups/{group}/{action}"));
     let shard = context.shard_of(&ProductId::from(&group));
@@ -125,14 +117,13 @@ pub(super) fn explain_group_not_found(problem: Problem) -> Problem {
 
 /// Submits an admin's command for a group, with the request's idempotency key if it has one.
 pub(super) async fn submit_group_command(
-    context: &HandlerContext,
     group: &GroupId,
     request: ApiRequest,
     action: &str,
     command: Command,
 ) -> Result<CommandOutput, Problem> {
     reject_preconditions(&request.headers)?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let key = IdempotencyKey::scoped_from_optional_header(
         &request.headers,
         Role::Admin.idempotency_namespace(),

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use api_model::{ProductJson, schemas};
 use axum::body::Body;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{ProductFilter, limits};
@@ -129,14 +128,11 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
     })
 }
 
-async fn preview_import(
-    State(context): State<HandlerContext>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn preview_import(mut request: ApiRequest) -> Result<Response, Problem> {
     let options = parse_options(&request)?;
     // Unlike other routes, this one authorizes before reading the body, so that an unauthorized client cannot
     // make the node buffer a large file.
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let permit = with_deadline(request.deadline, Arc::clone(&context.import_permit).acquire_owned()).await;
     let _permit = permit.and_then(Result::ok).ok_or_else(|| {
         Problem::from(SubmitError::Overloaded)

@@ -3,7 +3,6 @@
 use std::time::Instant;
 
 use api_model::{ListPageJson, ProductJson, StockJson, schemas};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::view::ProductView;
@@ -48,16 +47,14 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 }
 
 /// Lists products from this node's cache.
-async fn list_products(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn list_products(request: ApiRequest) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after", "search", "sku", "group", "consistent"])?;
     let limit = query.limit()?;
     let mut after = query.after_cursor::<ProductId>()?;
     let filter = ProductFilter { sku: query.parse_param("sku", Sku::EXPECTED)?, group: query.group()? };
     let consistent = query.wants_consistent_read()?;
-    let search = ProductSearch::parse(&context, &request.headers, &query)?;
+    let search = ProductSearch::parse(&request, &query)?;
+    let context = request.authorize()?;
     let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
     if consistent {
         context
@@ -97,11 +94,8 @@ async fn list_products(
 }
 
 /// Returns a product, read linearizably.
-async fn get_product(
-    State(context): State<HandlerContext>,
-    PathId(id): PathId<ProductId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn get_product(PathId(id): PathId<ProductId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
     let product = context.read_product(&id, request.deadline).await?;
     check_visible(&product, sees_hidden)?;

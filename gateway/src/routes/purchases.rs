@@ -1,6 +1,5 @@
 //! Purchases: reserving and paying in one request.
 
-use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use engine::{BuyerId, PaymentMode, ProductId};
@@ -43,11 +42,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 }
 
 /// Reserves units and pays by card, or creates the order immediately if the product needs no payment.
-async fn create_purchase(
-    State(context): State<HandlerContext>,
-    PathId(product): PathId<ProductId>,
-    mut request: ApiRequest,
-) -> Response {
+async fn create_purchase(PathId(product): PathId<ProductId>, mut request: ApiRequest) -> Response {
+    let context = request.unchecked_context();
     let buyer = context.authenticator.authorize_buyer(&request.headers);
     let shard = context.shard_for_reservation(&product, buyer.as_ref().ok());
     match AdmittedBuyerRequest::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {

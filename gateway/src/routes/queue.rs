@@ -1,7 +1,6 @@
 //! Routes with which a buyer joins a product group's queue, checks their place, and leaves.
 
 use api_model::QueuePlaceJson;
-use axum::extract::State;
 use axum::response::Response;
 use engine::access::{AccessListName, EntryView, JoinRequest};
 use engine::{GroupId, ProductId};
@@ -44,10 +43,10 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 /// To save routing time, `fast_path.rs` also calls this handler directly, without the axum router.
 pub(super) async fn join_queue(
-    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
+    let context = request.unchecked_context();
     let admitted_join =
         AcceptedJoinRequest::admit(&context, context.shard_of(&ProductId::from(&group)), &request)?;
     let join_request = request.expect_empty_body().await.map(|()| JoinRequest::Queue(group.clone()));
@@ -58,10 +57,10 @@ pub(super) async fn join_queue(
 
 /// To save routing time, `fast_path.rs` also calls this handler directly, without the axum router.
 pub(super) async fn get_place(
-    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
+    let context = request.unchecked_context();
     let entry =
         access_polls::read_access_entry(&context, AccessListName::Queue(group.clone()), request).await?;
     place_response(&context, &group, &entry)
@@ -72,10 +71,6 @@ fn place_response(context: &HandlerContext, group: &GroupId, entry: &EntryView) 
     entry_response(place_json(group, entry, unsold_units))
 }
 
-async fn leave_queue(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    access_entries::remove_own_entry(&context, AccessListName::Queue(group), request).await
+async fn leave_queue(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
+    access_entries::remove_own_entry(&request.authorize()?, AccessListName::Queue(group), request).await
 }

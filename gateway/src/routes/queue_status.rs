@@ -2,7 +2,6 @@
 //! every client.
 
 use api_model::QueueStatusJson;
-use axum::extract::State;
 use axum::response::Response;
 use engine::GroupId;
 
@@ -36,7 +35,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 impl ResponseObject for QueueStatusJson {}
 
 async fn get_queue_status(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -46,7 +45,7 @@ async fn get_queue_status(
 }
 
 async fn stream_queue_status(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {

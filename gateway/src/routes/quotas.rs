@@ -1,7 +1,6 @@
 //! Routes that read and change a group's quotas.
 
 use api_model::{QuotaJson, QuotaListJson};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::quota::{QuotaTerms, QuotaView, SetQuota};
@@ -11,7 +10,6 @@ use super::product_groups::{explain_group_not_found, submit_group_command};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::QuotaBody;
-use crate::context::HandlerContext;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, delete, get, put};
 use crate::path_id::{PathId, PathIds};
@@ -49,33 +47,25 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 impl ResponseObject for QuotaJson {}
 impl ResponseObject for QuotaListJson {}
 
-async fn list_quotas(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    let quotas = read_quotas(&context, group, request).await?;
+async fn list_quotas(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
+    let quotas = read_quotas(group, request).await?;
     Ok(json_response(StatusCode::OK, &QuotaListJson { data: quotas.iter().map(Into::into).collect() }))
 }
 
 async fn get_quota(
-    State(context): State<HandlerContext>,
     PathIds(group, name): PathIds<GroupId, QuotaName>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    quota_response(&read_quotas(&context, group, request).await?, &name)
+    quota_response(&read_quotas(group, request).await?, &name)
 }
 
 async fn put_quota(
-    State(context): State<HandlerContext>,
     PathIds(group, name): PathIds<GroupId, QuotaName>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    if context.authenticator.authorize_role(&request.headers, Role::Admin).is_ok() {
-        request.raise_body_limit(LIST_BODY_BYTES_MAX);
-    }
+    request.raise_body_limit(LIST_BODY_BYTES_MAX);
     let terms = request.parse_body::<QuotaBody>().await?.validate(&group)?;
-    set_quota(&context, group, name, Some(terms), request).await.map_err(|problem| match problem.code() {
+    set_quota(group, name, Some(terms), request).await.map_err(|problem| match problem.code() {
         ErrorCode::StockCommitted => {
             let detail =
                 format!("`capacity` is too low: {}", problem.detail().replacen("the stock", "it", 1));
@@ -86,16 +76,14 @@ async fn put_quota(
 }
 
 async fn delete_quota(
-    State(context): State<HandlerContext>,
     PathIds(group, name): PathIds<GroupId, QuotaName>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let result = set_quota(&context, group, name, None, request).await;
+    let result = set_quota(group, name, None, request).await;
     result.map_err(|problem| if problem.code() == ErrorCode::NotFound { no_such_quota() } else { problem })
 }
 
 async fn set_quota(
-    context: &HandlerContext,
     group: GroupId,
     name: QuotaName,
     terms: Option<QuotaTerms>,
@@ -103,7 +91,7 @@ async fn set_quota(
 ) -> Result<Response, Problem> {
     let listed = terms.as_ref().map_or(Vec::new(), |terms| terms.products.clone());
     let command = Command::SetQuota(Box::new(SetQuota { group: group.clone(), name: name.clone(), terms }));
-    let output = submit_group_command(context, &group, request, &format!("set quota {name}"), command).await;
+    let output = submit_group_command(&group, request, &format!("set quota {name}"), command).await;
     let output = output.map_err(|problem| name_missing_product(&listed, problem))?;
     Ok(with_replayed_header(quota_response(&expect_quotas(output.response)?, &name)?, output.replayed))
 }
@@ -121,12 +109,8 @@ pub(super) fn name_missing_product(listed: &[ProductId], problem: Problem) -> Pr
     }
 }
 
-async fn read_quotas(
-    context: &HandlerContext,
-    group: GroupId,
-    request: ApiRequest,
-) -> Result<Vec<QuotaView>, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+async fn read_quotas(group: GroupId, request: ApiRequest) -> Result<Vec<QuotaView>, Problem> {
+    let context = request.authorize()?;
     let shard = context.shard_of(&ProductId::from(&group));
     expect_quotas(
         context

@@ -5,7 +5,6 @@ use std::str::FromStr;
 use std::time::Instant;
 
 use api_model::{ApiEnum, ListPageJson, OrderJson, schemas};
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
@@ -191,10 +190,7 @@ fn supported<T: ListItem>(names: &'static [&'static str]) -> &'static [&'static 
 
 /// Lists the calling buyer's reservations or orders. If the caller has an API token and sends no `Buyer-Id`
 /// header, lists those of all buyers.
-pub(super) async fn list_for_buyer<T: ListItem>(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+pub(super) async fn list_for_buyer<T: ListItem>(request: ApiRequest) -> Result<Response, Problem> {
     let query = request.parse_query(supported::<T>(&[
         "limit",
         "after",
@@ -212,7 +208,8 @@ pub(super) async fn list_for_buyer<T: ListItem>(
     let reference = query.merchant_reference()?;
     let consistent = query.wants_consistent_read()?;
     let product_group = query.group()?;
-    let search = search::parse_order_search(&context, &request.headers, &query)?;
+    let search = search::parse_order_search(&request, &query)?;
+    let context = request.authorize()?;
     let ReadPermission { buyer, audience } = context.authenticator.authorize_read(&request.headers)?;
     if consistent {
         let product = product_group.as_ref().map(ProductId::from);
@@ -225,7 +222,6 @@ pub(super) async fn list_for_buyer<T: ListItem>(
 
 /// Lists a product's reservations or orders.
 async fn list_for_product<T: ListItem>(
-    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -246,8 +242,8 @@ async fn list_for_product<T: ListItem>(
     let buyer = query.buyer()?;
     let reference = query.merchant_reference()?;
     let consistent = query.wants_consistent_read()?;
-    let search = search::parse_order_search(&context, &request.headers, &query)?;
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let search = search::parse_order_search(&request, &query)?;
+    let context = request.authorize()?;
     if !skipped_shards.contains(&context.shard_of(&product)) {
         products::check_product_exists(&context, &product, request.deadline).await?;
     }

@@ -6,7 +6,6 @@ use std::time::Instant;
 
 use api_model::schemas;
 use axum::body::Bytes;
-use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::Response;
 use telemetry::traces::Span;
@@ -55,11 +54,9 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Shop, reserve_batch);
 }
 
-async fn reserve_batch(
-    State(context): State<HandlerContext>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn reserve_batch(mut request: ApiRequest) -> Result<Response, Problem> {
     // Unlike the non-batch endpoint, authorize before reading the body, because the body is large.
+    let context = request.authorize()?;
     let role = context.authenticator.authorize_batch(&request.headers)?;
     let problem_style = match request.parse_query(&["problems"])?.get("problems") {
         None | Some("compact") => ProblemVerbosity::Compact,

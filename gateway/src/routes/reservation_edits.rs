@@ -1,7 +1,6 @@
 //! The route that changes an unpaid reservation's quantity, metadata, deadline or extra charges, such as
 //! shipping.
 
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{Command, EditReservation, Query, ReservationId};
@@ -12,7 +11,6 @@ use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::ReservationPatch;
 use crate::bot_challenge::ChallengeScope;
-use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
 use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, patch};
 use crate::path_id::PathId;
@@ -41,12 +39,12 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 }
 
 async fn update_reservation(
-    State(context): State<HandlerContext>,
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let changes = request.parse_body::<ReservationPatch>().await?.validate()?;
     let client_idempotency_key = IdempotencyKey::from_optional_header(&request.headers)?;
+    let context = request.authorize()?;
     let requester = BuyerOrShop::authorize(&context, &request.headers)?;
     let shard = context.check_shard_exists(reservation.shard())?;
     // Every change that a buyer sends directly is rate limited, because each one is written to the Raft log.

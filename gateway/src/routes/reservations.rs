@@ -4,7 +4,6 @@ use std::net::IpAddr;
 use std::time::Instant;
 
 use api_model::schemas;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use engine::command::Cancel;
@@ -88,11 +87,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::SharedChange, cancel_reservation);
 }
 
-async fn create_reservation(
-    State(context): State<HandlerContext>,
-    PathId(product): PathId<ProductId>,
-    mut request: ApiRequest,
-) -> Response {
+async fn create_reservation(PathId(product): PathId<ProductId>, mut request: ApiRequest) -> Response {
+    let context = request.unchecked_context();
     let headers = ScannedHeaders::new(&request.headers);
     reserve(&context, product, &headers, &mut request.body, request.client_ip, request.deadline).await
 }
@@ -153,10 +149,10 @@ pub(super) async fn challenge(
 
 /// Returns a reservation, read linearizably.
 async fn get_reservation(
-    State(context): State<HandlerContext>,
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let read_permission = context.authenticator.authorize_read(&request.headers)?;
     let shard = context.check_shard_exists(id.shard())?;
     let response =
@@ -172,10 +168,10 @@ async fn get_reservation(
 
 /// Cancels a reservation. The operation is idempotent, so it needs no idempotency key.
 async fn cancel_reservation(
-    State(context): State<HandlerContext>,
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let buyer = context.authenticator.authorize_buyer_or_service(&request.headers)?;
     let shard = context.check_shard_exists(id.shard())?;
     let audience = ResponseAudience::for_buyer(buyer.as_ref());

@@ -19,6 +19,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use super::docs::{self, DocsPages, HomePageRoute};
 use super::fast_path::BoxResponseFuture;
+use crate::api_request::Gate;
 use crate::assets::Assets;
 use crate::context::HandlerContext;
 use crate::identity::BuyerAuth;
@@ -84,13 +85,15 @@ struct Route {
 }
 
 impl ApiOperation {
-    /// Adds the described route to `table`, with `handler` serving it.
+    /// Adds the described route to `table`, with `handler` serving it behind the route's requirement.
     pub(super) fn register<H, T>(self, table: &mut RouteTable, category: RouteCategory, handler: H)
     where
-        H: Handler<T, HandlerContext, Future = BoxResponseFuture>,
+        H: Handler<T, Gate, Future = BoxResponseFuture>,
         T: 'static,
     {
-        let handler = Arc::new(move |request, context| handler.clone().call(request, context));
+        let requirement = self.auth_requirement;
+        let handler =
+            Arc::new(move |request, context| handler.clone().call(request, Gate::new(context, requirement)));
         table.add_timed(self, category, handler);
     }
 }
@@ -108,7 +111,10 @@ impl RouteTable {
 
     fn add_timed(&mut self, operation: ApiOperation, category: RouteCategory, mut handler: DynHandler) {
         let (filter, method) = method_filter_and_name(&operation.method);
-        let needs_role = matches!(operation.auth_requirement, AuthRequirement::Role(_));
+        let needs_role = matches!(
+            operation.auth_requirement,
+            AuthRequirement::Role(_) | AuthRequirement::SupportOrService
+        );
         if matches!(category, RouteCategory::Operator | RouteCategory::SharedChange)
             && needs_role
             && filter != MethodFilter::GET

@@ -3,7 +3,6 @@
 use std::time::Instant;
 
 use api_model::{AttentionJson, CancellationJson, ListPageJson, schemas};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::cancellation::{AttentionReason, CancellationView};
@@ -73,26 +72,18 @@ async fn read_lanes(
     responses.into_iter().map(view).collect()
 }
 
-async fn get_cancellation(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+async fn get_cancellation(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let lanes = read_lanes(&context, &group, request.deadline).await.map_err(explain_group_not_found)?;
     Ok(json_response(StatusCode::OK, &CancellationJson::new(&group, &lanes)))
 }
 
-async fn cancel_sale(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn cancel_sale(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
     let headers = request.headers.clone();
     let deadline = request.deadline;
     let retries = request.parse_query(&[RETRY])?.parse_param(RETRY, "true or false")?.unwrap_or(false);
-    context.authenticator.authorize_role(&headers, Role::Admin)?;
+    let context = request.authorize()?;
     // Each command tries the failed refunds again, whose buyers the operator may have paid another way.
     let lanes = read_lanes(&context, &group, deadline).await.map_err(explain_group_not_found)?;
     let is_cancelled = lanes[0].cancelled_at.is_some();
@@ -104,9 +95,7 @@ async fn cancel_sale(
     }
     if retries || !is_cancelled {
         let command = Command::CancelSale(group.clone());
-        submit_group_command(&context, &group, request, "cancel", command)
-            .await
-            .map_err(explain_group_not_found)?;
+        submit_group_command(&group, request, "cancel", command).await.map_err(explain_group_not_found)?;
     } else {
         operator_change::skip_record();
     }
@@ -116,15 +105,11 @@ async fn cancel_sale(
     Ok(json_response(StatusCode::ACCEPTED, &CancellationJson::new(&group, &lanes)))
 }
 
-async fn list_orders(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn list_orders(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
     let params = request.parse_query(&["limit", "after"])?;
     let limit = params.limit()?;
     let after = params.after_cursor()?;
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let context = request.authorize()?;
     // One more than the limit shows whether there is another page.
     let query = Query::OrdersNeedingAttention {
         group: group.clone(),

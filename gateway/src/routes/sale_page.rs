@@ -4,7 +4,6 @@
 use std::time::Instant;
 
 use api_model::SalePageStockJson;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use engine::sale::SaleView;
@@ -85,21 +84,18 @@ impl ResponseObject for FrontPageJson<'_> {}
 impl ResponseObject for SalePageJson<'_> {}
 impl ResponseObject for SalePageStockJson {}
 
-async fn get_front_page_html(State(context): State<HandlerContext>) -> Result<Response, Problem> {
+async fn get_front_page_html(context: HandlerContext) -> Result<Response, Problem> {
     context.sale_page.config().map(|_| context.sale_page.page.clone().into_response())
 }
 
-async fn get_front_page(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn get_front_page(context: HandlerContext, request: ApiRequest) -> Result<Response, Problem> {
     Ok(cacheable_json_response(context.front_page_json(request.deadline).await?, CACHE_FOR_A_SECOND))
 }
 
 /// Returns the sale page's HTML even if the product group cannot be loaded. The page's script then explains
 /// the error to the buyer, and retries if that can help.
 async fn get_sale_page_html(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     group: Result<PathId<GroupId>, Problem>,
     request: ApiRequest,
 ) -> Response {
@@ -115,7 +111,7 @@ async fn get_sale_page_html(
 }
 
 async fn get_settings_and_products(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -126,7 +122,7 @@ async fn get_settings_and_products(
 }
 
 async fn get_settings(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -141,7 +137,7 @@ async fn get_settings(
 }
 
 async fn get_stock(
-    State(context): State<HandlerContext>,
+    context: HandlerContext,
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
@@ -150,11 +146,11 @@ async fn get_stock(
 }
 
 async fn put_contact(
-    State(context): State<HandlerContext>,
     PathId(reservation_id): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let contact = request.parse_body::<ContactBody>().await?.validate()?;
+    let context = request.authorize()?;
     let buyer = context.authenticator.authorize_buyer(&request.headers)?;
     context.sale_page.config()?;
     let shard = context.check_shard_exists(reservation_id.shard())?;

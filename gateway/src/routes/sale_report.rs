@@ -1,7 +1,6 @@
 //! The route that returns a group's report.
 
 use api_model::ReportJson;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::limits::REPORT_PRODUCTS_PER_PAGE;
@@ -11,7 +10,6 @@ use engine::{GroupId, Query, ShardResponse};
 use super::product_groups::explain_group_not_found;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::context::HandlerContext;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, get};
 use crate::path_id::PathId;
@@ -27,12 +25,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 impl ResponseObject for ReportJson {}
 
-async fn get_report(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+async fn get_report(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let mut after = None;
     let mut lanes = Vec::new();
     let mut products = Vec::new();

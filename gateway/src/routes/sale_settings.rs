@@ -3,7 +3,6 @@
 use std::time::Instant;
 
 use api_model::SaleJson;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::limits::PRODUCTS_PER_SHARD;
@@ -44,28 +43,20 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 impl ResponseObject for SaleJson {}
 
-async fn get_settings(
-    State(context): State<HandlerContext>,
-    PathId(group): PathId<GroupId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+async fn get_settings(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let sale = read_settings(&context, &group, request.deadline).await?;
     Ok(json_response(StatusCode::OK, &SaleJson::from(&sale)))
 }
 
 async fn update_settings(
-    State(context): State<HandlerContext>,
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin);
-    if operator.is_ok() {
-        request.raise_body_limit(BODY_BYTES_MAX);
-    }
+    request.raise_body_limit(BODY_BYTES_MAX);
     let patch = request.parse_body::<SalePatch>().await?;
     reject_preconditions(&request.headers)?;
-    operator?;
+    let context = request.authorize()?;
     let shard = context.shard_of(&ProductId::from(&group));
     let deadline = request.deadline;
     context.catch_up_shards(vec![shard], deadline).await?;

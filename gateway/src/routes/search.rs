@@ -1,13 +1,12 @@
 //! The `search` parameter of the lists of orders and products. Its text must not reach an error or a log.
 
-use axum::http::HeaderMap;
 use engine::OmittedIfDefault;
 use engine::record_lists::{OrderSearch, fold_text};
 use engine::view::ProductView;
 use utoipa::openapi::path::Parameter;
 use utoipa::openapi::{ObjectBuilder, Type};
 
-use crate::context::HandlerContext;
+use crate::api_request::ApiRequest;
 use crate::identity::{BuyerAddress, Role};
 use crate::list_query::QueryParams;
 use crate::openapi::parameters;
@@ -33,8 +32,7 @@ pub(super) fn products_parameter() -> Parameter {
 }
 
 fn parse<T>(
-    context: &HandlerContext,
-    headers: &HeaderMap,
+    request: &ApiRequest,
     query: &QueryParams<'_>,
     parse_text: impl FnOnce(&str) -> Option<T>,
 ) -> Result<Option<T>, Problem> {
@@ -42,13 +40,12 @@ fn parse<T>(
     let search = Some(text).filter(|text| text.chars().count() <= CHARS_MAX).and_then(parse_text);
     let search =
         search.ok_or_else(|| Problem::invalid_field("search", "1 to 500 characters, and not blank"))?;
-    context.authenticator.authorize_role(headers, Role::Viewer)?;
+    request.unchecked_context().authenticator.authorize_role(&request.headers, Role::Viewer)?;
     Ok(Some(search))
 }
 
 pub(super) fn parse_order_search(
-    context: &HandlerContext,
-    headers: &HeaderMap,
+    request: &ApiRequest,
     query: &QueryParams<'_>,
 ) -> Result<OmittedIfDefault<Option<OrderSearch>>, Problem> {
     // The address is taken from the text as typed, because an accent is part of a domain.
@@ -56,21 +53,17 @@ pub(super) fn parse_order_search(
         let words = text.split(|c: char| c.is_whitespace() || matches!(c, '<' | '>' | ':'));
         Some(words.rev().find_map(BuyerAddress::parse)?.buyer.id.email_address()?.to_owned())
     };
-    parse(context, headers, query, |text| OrderSearch::parse(text, sign_in_address(text)))
-        .map(OmittedIfDefault)
+    parse(request, query, |text| OrderSearch::parse(text, sign_in_address(text))).map(OmittedIfDefault)
 }
 
 pub(super) struct ProductSearch(String);
 
 impl ProductSearch {
     pub(super) fn parse(
-        context: &HandlerContext,
-        headers: &HeaderMap,
+        request: &ApiRequest,
         query: &QueryParams<'_>,
     ) -> Result<Option<ProductSearch>, Problem> {
-        parse(context, headers, query, |text| {
-            Some(ProductSearch(fold_text(text))).filter(|it| !it.0.is_empty())
-        })
+        parse(request, query, |text| Some(ProductSearch(fold_text(text))).filter(|it| !it.0.is_empty()))
     }
 
     pub(super) fn matches(&self, product: &ProductView) -> bool {

@@ -1,7 +1,6 @@
 //! Routes for signing in to and out of the operators' web console.
 
 use api_model::{role_schema, schemas};
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Response};
 use engine::operator::Revocation;
@@ -77,10 +76,7 @@ struct SessionJson<'a> {
 
 impl ResponseObject for SessionJson<'_> {}
 
-async fn sign_in(
-    State(context): State<HandlerContext>,
-    mut request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn sign_in(context: HandlerContext, mut request: ApiRequest) -> Result<Response, Problem> {
     check_origin(&request.headers)?;
     let body = request.parse_body::<SignInBody>().await?;
     let Some((session, cookies)) =
@@ -92,10 +88,7 @@ async fn sign_in(
     Ok(with_cookies(session_response(&context, session), &cookies, context.is_tls, &request.headers))
 }
 
-async fn get_session(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn get_session(context: HandlerContext, request: ApiRequest) -> Result<Response, Problem> {
     let session = context.authenticator.api_tokens().session_signer().verify(&request.headers);
     session.map(|session| session_response(&context, session)).ok_or_else(|| {
         let detail = "the request has no valid session; sign in, then send the cookie with \
@@ -104,7 +97,7 @@ async fn get_session(
     })
 }
 
-async fn sign_out(State(context): State<HandlerContext>, request: ApiRequest) -> Result<Response, Problem> {
+async fn sign_out(context: HandlerContext, request: ApiRequest) -> Result<Response, Problem> {
     check_origin(&request.headers)?;
     let tokens = context.authenticator.api_tokens();
     if let Some(Session { credential, expires_at, .. }) = tokens.session_signer().verify(&request.headers) {

@@ -2,7 +2,6 @@
 //! PostgreSQL database or Kafka cluster that receives events.
 
 use api_model::{ReplayJson, SinkList};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::ConsumerName;
@@ -11,7 +10,7 @@ use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend_api::{ReplayError, SubmitError};
 use crate::body::EventReplayBody;
-use crate::context::{HandlerContext, with_deadline};
+use crate::context::with_deadline;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::path_id::PathId;
@@ -38,19 +37,18 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 impl ResponseObject for SinkList {}
 impl ResponseObject for ReplayJson {}
 
-async fn list_sinks(State(context): State<HandlerContext>, request: ApiRequest) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+async fn list_sinks(request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let sink_statuses = with_deadline(request.deadline, context.backend.sink_admin.status()).await;
     Ok(json_response(StatusCode::OK, &SinkList { sinks: sink_statuses.ok_or(SubmitError::Unavailable)? }))
 }
 
 async fn replay_events(
-    State(context): State<HandlerContext>,
     PathId(sink_name): PathId<ConsumerName>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let replay_start = request.parse_body::<EventReplayBody>().await?.validate(time::now())?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let result = with_deadline(
         request.deadline,
         context.backend.sink_admin.replay(&sink_name, replay_start, request.deadline),

@@ -1,7 +1,6 @@
 //! The route that returns live statistics: each node's request counters and the sales figures.
 
 use api_model::schemas;
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 
@@ -9,7 +8,7 @@ use super::product_groups::explain_group_not_found;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend_api::SubmitError;
-use crate::context::{HandlerContext, with_deadline};
+use crate::context::with_deadline;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, get, parameters};
 use crate::problem::{ErrorCode, Problem};
@@ -33,9 +32,9 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Operator, get_stats);
 }
 
-async fn get_stats(State(context): State<HandlerContext>, request: ApiRequest) -> Result<Response, Problem> {
+async fn get_stats(request: ApiRequest) -> Result<Response, Problem> {
     let product_group = request.parse_query(&["group"])?.group()?;
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let context = request.authorize()?;
     let stats =
         with_deadline(request.deadline, context.backend.stats_source.read(product_group.as_ref())).await;
     let stats = stats

@@ -1,7 +1,6 @@
 //! Routes that read, stream and adjust a product's stock.
 
 use api_model::{AdjustmentJson, StockJson};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{AdjustStock, ChangeStock, StockChange};
@@ -12,7 +11,6 @@ use super::route_table::{RouteCategory, RouteTable};
 use super::{products, streams};
 use crate::api_request::ApiRequest;
 use crate::body::StockAdjustmentBody;
-use crate::context::HandlerContext;
 use crate::etag_precondition::Precondition;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
@@ -51,11 +49,8 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Operator, adjust_stock);
 }
 
-async fn get_stock(
-    State(context): State<HandlerContext>,
-    PathId(id): PathId<ProductId>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn get_stock(PathId(id): PathId<ProductId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
     let stock = products::read_stock(&context, &id, sees_hidden, request.deadline).await?;
     Ok(json_response(StatusCode::OK, &stock))
@@ -63,14 +58,13 @@ async fn get_stock(
 
 /// Adds units to the stock, removes units from it, or sets it to a given number.
 async fn adjust_stock(
-    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let (change, expected_sold, reason) = request.parse_body::<StockAdjustmentBody>().await?.validate()?;
     let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     let precondition = Precondition::from_headers(&request.headers)?;
-    let operator = context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let (context, operator) = request.authorize_operator()?;
     let scoped_key = idempotency_key.into_scoped(
         operator.role.idempotency_namespace(),
         format!("POST /v1/products/{product}/stock-adjustments"),

@@ -1,7 +1,6 @@
 //! Handlers for server-sent event streams. Their routes are declared in `stock.rs` and `reservations.rs`. A
 //! client authenticates with headers or with a ticket (a signed token; see [`crate::stream_ticket`]).
 
-use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use engine::{ProductId, ReservationId, ShardId};
@@ -17,10 +16,10 @@ use crate::stream_ticket::{Grant, StreamTicketSubject};
 use crate::streams::{FINAL_EVENT_ID, ReservationEventSource, SseSubscriber, StreamKind, StreamSlot};
 
 pub(super) async fn stream_stock(
-    State(context): State<HandlerContext>,
     PathId(id): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
+    let context = request.unchecked_context();
     let slot = acquire_stream_slot(&context, &request, StreamKind::Stock)?;
     let subject = StreamTicketSubject::Stock(&id);
     let grant =
@@ -43,10 +42,10 @@ pub(super) async fn stream_stock(
 
 /// Streams a reservation until its status is final.
 pub(super) async fn stream_reservation(
-    State(context): State<HandlerContext>,
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
+    let context = request.unchecked_context();
     if last_event_id(&request.headers) == Some(FINAL_EVENT_ID) {
         // The client already has the final event. A 204 tells the browser's `EventSource` not to reconnect.
         return Ok(StatusCode::NO_CONTENT.into_response());

@@ -1,7 +1,6 @@
 //! Routes that list and revoke API tokens.
 
 use api_model::{TokenJson, TokenListJson, time_text};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::operator::Revocation;
@@ -10,7 +9,6 @@ use engine::{ActivityText, Command};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend_api::OPERATOR_SHARD;
-use crate::context::HandlerContext;
 use crate::identity::{ApiToken, Role};
 use crate::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::path_id::PathId;
@@ -43,23 +41,19 @@ fn token_json(token: &ApiToken) -> TokenJson {
     }
 }
 
-async fn list_tokens(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+async fn list_tokens(request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
     context.refresh_revocations().await;
     let data = context.authenticator.api_tokens().iter().map(token_json).collect();
     Ok(json_response(StatusCode::OK, &TokenListJson { data }))
 }
 
 async fn revoke_token(
-    State(context): State<HandlerContext>,
     PathId(name): PathId<ActivityText>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let tokens = context.authenticator.api_tokens();
     let token =
         tokens.iter().find(|token| token.name.to_lowercase() == name.to_lowercase()).ok_or_else(|| {

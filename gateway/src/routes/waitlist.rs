@@ -1,7 +1,6 @@
 //! Routes for a product's waitlist, on which buyers wait in order for units to become available.
 
 use api_model::WaitlistEntryJson;
-use axum::extract::State;
 use axum::response::Response;
 use engine::access::{AccessCommand, AccessListName, JoinRequest};
 use engine::{Command, ProductId};
@@ -12,7 +11,6 @@ use super::access_polls;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::WaitlistBody;
-use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, delete, get};
@@ -53,10 +51,10 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 }
 
 async fn join_waitlist(
-    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     mut api_request: ApiRequest,
 ) -> Result<Response, Problem> {
+    let context = api_request.unchecked_context();
     let join = AcceptedJoinRequest::admit(&context, context.shard_of(&product), &api_request)?;
     let quantity = api_request.parse_optional_body().await.and_then(WaitlistBody::validate);
     let join_request = quantity.map(|quantity| JoinRequest::Waitlist { product, quantity });
@@ -68,28 +66,26 @@ async fn join_waitlist(
 }
 
 async fn get_waitlist_entry(
-    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
+    let context = request.unchecked_context();
     let entry = access_polls::read_access_entry(&context, AccessListName::Waitlist(product), request).await?;
     entry_response(WaitlistEntryJson::new(&entry))
 }
 
 async fn leave_waitlist(
-    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    access_entries::remove_own_entry(&context, AccessListName::Waitlist(product), request).await
+    access_entries::remove_own_entry(&request.authorize()?, AccessListName::Waitlist(product), request).await
 }
 
 async fn clear_waitlist(
-    State(context): State<HandlerContext>,
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    context.authenticator.authorize_role(&request.headers, Role::Admin)?;
+    let context = request.authorize()?;
     let key = IdempotencyKey::scoped_from_optional_header(
         &request.headers,
         Role::Admin.idempotency_namespace(),

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use api_model::schemas;
-use axum::extract::State;
 use axum::http::{HeaderName, StatusCode};
 use utoipa::openapi::{Object, Response, Type};
 
@@ -47,10 +46,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 
 /// Handles a webhook and counts its outcome. A 2xx response means that the event was recorded durably or
 /// needs no action. The work that a recorded event requires is done later, in the background.
-async fn handle_event(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<StatusCode, Problem> {
+async fn handle_event(context: HandlerContext, request: ApiRequest) -> Result<StatusCode, Problem> {
     let outcome = receive_event(&context, request).await;
     context.metrics.record_webhook(match &outcome {
         Ok(ProviderWebhookOutcome::Recorded) => "taken",

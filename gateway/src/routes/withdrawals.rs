@@ -1,7 +1,6 @@
 //! Routes with which a buyer asks to withdraw from an order, and the operator finds such requests.
 
 use api_model::{ListPageJson, OrderJson, schemas};
-use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{Command, OrderId, Query, ShardId, ShardResponse};
@@ -12,7 +11,6 @@ use super::requester::BuyerOrShop;
 use super::reservation_steps::AdmittedBuyerRequest;
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::context::HandlerContext;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, get, post};
 use crate::path_id::PathId;
@@ -38,11 +36,11 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
 }
 
 async fn request_withdrawal(
-    State(context): State<HandlerContext>,
     PathId(id): PathId<OrderId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
+    let context = request.authorize()?;
     let requester = BuyerOrShop::authorize(&context, &request.headers)?;
     let shard = context.check_shard_exists(id.shard())?;
     let is_offered = context.sale_page.config().is_ok_and(|config| config.profile.withdrawal_url.is_some());
@@ -60,14 +58,11 @@ async fn request_withdrawal(
     order_response(context.submit_for_order(shard, command, None, request.deadline).await?)
 }
 
-async fn list_withdrawals(
-    State(context): State<HandlerContext>,
-    request: ApiRequest,
-) -> Result<Response, Problem> {
+async fn list_withdrawals(request: ApiRequest) -> Result<Response, Problem> {
     let query = request.parse_query(&["limit", "after"])?;
     let limit = query.limit()?;
     let after = query.after_cursor()?;
-    context.authenticator.authorize_role(&request.headers, Role::Viewer)?;
+    let context = request.authorize()?;
     // One more than the limit shows whether there is another page.
     let query = Query::Withdrawals { after, limit: u8::try_from(limit + 1).unwrap_or(u8::MAX) };
     let context = &context;

@@ -1,12 +1,14 @@
 //! Tests which callers may use which routes in each authentication mode.
 
+use std::collections::BTreeSet;
+
 use axum::http::Method;
 use serde_json::{Value, json};
 
 use crate::client::TestRequest;
 use crate::fixture::{
     ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, SUPPORT_TOKEN, VIEWER_TOKEN, gateway_without_buyer_auth,
-    product_body, service_auth_gateway,
+    service_auth_gateway,
 };
 use crate::jwt;
 
@@ -32,120 +34,56 @@ struct AccessRule {
     expected_in_service_mode: &'static str,
 }
 
-fn access_rule(
-    method: &str,
-    path: &'static str,
-    body: Option<Value>,
-    expected_in_open_mode: &'static str,
-    expected_in_service_mode: &'static str,
-) -> AccessRule {
-    AccessRule {
-        method: method.parse().expect("valid method"),
-        path,
-        body,
-        expected_in_open_mode,
-        expected_in_service_mode,
-    }
-}
-
 const UNKNOWN_ID: &str = "0193a0c0-7001-7000-8000-3f0c5a1d2e4f";
 
+/// Each paragraph of the file starts with the two expected results, and lists routes with a valid query and body.
 fn access_rules() -> Vec<AccessRule> {
-    let reservation_body = Some(json!({ "quantity": 1 }));
-    let card = Some(json!({ "payment_method": "pm_card_visa" }));
-    let confirmation = Some(json!({ "payment_reference": "p", "amount": 1, "currency": "usd" }));
-    let adjustment = Some(json!({ "delta": 1, "reason": "r" }));
-    let cart = Some(json!({ "lines": [{ "product_id": "phone", "quantity": 1 }] }));
-    let quota = Some(json!({ "capacity": 1_000, "products": ["phone"] }));
-    let [code_set, codes, code] =
-        [json!({ "skips_queue": true }), json!({ "codes": ["c"] }), json!({ "access_code": "c" })].map(Some);
-    vec![
-        access_rule("GET", "/v1/products", None, "++++++++", "11++++++"),
-        access_rule("GET", "/v1/products/phone", None, "++++++++", "11++++++"),
-        access_rule("GET", "/v1/products/phone/stock", None, "++++++++", "11++++++"),
-        access_rule(
-            "POST",
-            "/v1/products/phone/reservations",
-            reservation_body.clone(),
-            "1+0+0+0+",
-            "11330+0+",
-        ),
-        access_rule("POST", "/v1/products/phone/purchases", reservation_body, "1+0+0+0+", "11330+0+"),
-        access_rule("GET", "/v1/payment-config", None, "1+0+0+0+", "11330+0+"),
-        access_rule("POST", "/v1/reservations/{id}/payment", card, "1+0+0+0+", "11330+0+"),
-        access_rule("GET", "/v1/reservations", None, "1+++++++", "11++++++"),
-        access_rule("GET", "/v1/reservations/{id}", None, "1+++++++", "11++++++"),
-        access_rule("DELETE", "/v1/reservations/{id}", None, "1+3+++++", "1133++++"),
-        access_rule("PATCH", "/v1/reservations/{id}", Some(json!({ "quantity": 1 })), "1+3+++++", "1133++++"),
-        access_rule("DELETE", "/v1/reservations/{id}/payment", None, "1+3+++++", "1133++++"),
-        access_rule("GET", "/v1/orders", None, "1+++++++", "11++++++"),
-        access_rule("GET", "/v1/orders/{id}", None, "1+++++++", "11++++++"),
-        access_rule("POST", "/v1/reservations/{id}/checkout", None, "1133++++", "1133++++"),
-        access_rule("POST", "/v1/reservations/{id}/confirm", confirmation, "1133++++", "1133++++"),
-        access_rule("POST", "/v1/reservations/{id}/release", None, "1133++++", "1133++++"),
-        access_rule("PUT", "/v1/products/phone", Some(product_body(json!({}))), "113333++", "113333++"),
-        access_rule("POST", "/v1/products/phone/pause", None, "113333++", "113333++"),
-        access_rule("POST", "/v1/products/phone/resume", None, "113333++", "113333++"),
-        access_rule("POST", "/v1/products/phone/stock-adjustments", adjustment, "113333++", "113333++"),
-        access_rule("GET", "/v1/products/phone/reservations", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/products/phone/orders", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/orders?search=ann", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/orders/export", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/groups/phone/draw/entries/all", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/products/phone/waitlist/entries/export", None, "11++++++", "11++++++"),
-        access_rule("POST", "/v1/orders/{id}/refunds", Some(json!({})), "113333++", "113333++"),
-        access_rule(
-            "POST",
-            "/v1/orders/{id}/returns",
-            Some(json!({ "quantity": 1 })),
-            "1133++++",
-            "1133++++",
-        ),
-        access_rule("POST", "/v1/orders/{id}/sync", None, "113333++", "113333++"),
-        access_rule("POST", "/v1/orders/{id}/confirmation", None, "113333++", "113333++"),
-        access_rule("POST", "/v1/orders/{id}/withdrawal", None, "1+3+++++", "1133++++"),
-        access_rule("GET", "/v1/withdrawals", None, "11++++++", "11++++++"),
-        access_rule("PATCH", "/v1/orders/{id}", Some(json!({ "metadata": {} })), "113333++", "113333++"),
-        access_rule("POST", "/v1/orders/{id}/cancel", None, "1+3+++++", "1133++++"),
-        access_rule("GET", "/v1/orders/{id}/activity", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/activity", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/tokens", None, "113333++", "113333++"),
-        access_rule("POST", "/v1/tokens/nobody/revoke", None, "113333++", "113333++"),
-        access_rule("GET", "/v1/groups/phone/report", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/groups/phone/cancellation", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/groups/phone/cancellation/orders", None, "11++++++", "11++++++"),
-        access_rule("POST", "/v1/groups/other/cancellation", None, "113333++", "113333++"),
-        access_rule("GET", "/v1/groups/phone", None, "11++++++", "11++++++"),
-        access_rule("PATCH", "/v1/groups/phone", Some(json!({ "title": "t" })), "113333++", "113333++"),
-        access_rule("POST", "/v1/groups/phone/reservations", cart, "1+0+0+0+", "11330+0+"),
-        access_rule("GET", "/v1/groups/phone/quotas", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/groups/phone/quotas/q", None, "11++++++", "11++++++"),
-        access_rule("PUT", "/v1/groups/phone/quotas/q", quota, "113333++", "113333++"),
-        access_rule("DELETE", "/v1/groups/phone/quotas/q", None, "113333++", "113333++"),
-        access_rule("GET", "/v1/groups/phone/code-sets", None, "11++++++", "11++++++"),
-        access_rule("PUT", "/v1/groups/phone/code-sets/s", code_set, "113333++", "113333++"),
-        access_rule("POST", "/v1/groups/phone/code-sets/s/codes", codes.clone(), "113333++", "113333++"),
-        access_rule("POST", "/v1/groups/phone/codes/revoke", codes, "113333++", "113333++"),
-        access_rule("DELETE", "/v1/groups/phone/code-sets/s", None, "113333++", "113333++"),
-        access_rule("POST", "/v1/groups/phone/codes/check", code, "++++++++", "11++++++"),
-        access_rule("POST", "/v1/sign-in/revoke", None, "113333++", "113333++"),
-        access_rule("GET", "/v1/refunds/{id}", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/audit", None, "11++++++", "11++++++"),
-        access_rule("GET", "/v1/cluster", None, "11++++++", "11++++++"),
-        access_rule("POST", "/v1/cluster/resume", None, "113333++", "113333++"),
-        access_rule("GET", "/metrics", None, "11++++++", "11++++++"),
-        access_rule("GET", "/healthz", None, "++++++++", "++++++++"),
-        access_rule("GET", "/readyz", None, "++++++++", "++++++++"),
-        access_rule("GET", "/problems", None, "++++++++", "++++++++"),
-        access_rule("GET", "/", None, "++++++++", "++++++++"),
-        access_rule("POST", "/v1/products/phone/archive", None, "113333++", "113333++"),
-    ]
+    let mut rules = Vec::new();
+    for paragraph in include_str!("route_permissions.txt").split("\n\n") {
+        let mut lines = paragraph.lines().map(|line| Vec::from_iter(line.split(' ')));
+        let expected = lines.next().expect("a heading");
+        rules.extend(lines.map(|words| AccessRule {
+            method: words[0].parse().expect("valid method"),
+            path: words[1],
+            body: words.get(2).map(|body| body.parse().expect("valid JSON")),
+            expected_in_open_mode: expected[0],
+            expected_in_service_mode: expected[1],
+        }));
+    }
+    rules
+}
+
+/// The OpenAPI document is built from the route table.
+#[tokio::test]
+async fn every_route_has_an_expected_result() {
+    let document = service_auth_gateway().get("/openapi.json").await.assert_status(200);
+    let mut routes = BTreeSet::new();
+    for (path, item) in document["paths"].as_object().expect("paths") {
+        let methods = item.as_object().expect("operations").keys();
+        routes.extend(methods.map(|method| format!("{} {path}", method.to_uppercase())));
+    }
+    let route =
+        |rule: &AccessRule| format!("{} {}", rule.method, rule.path.split('?').next().expect("a path"));
+    let differing = &routes ^ &access_rules().iter().map(route).collect();
+    assert!(differing.is_empty(), "route_permissions.txt and the route table differ in {differing:?}");
+}
+
+fn fill_path(path: &str) -> String {
+    // A stream of an existing object would never end.
+    let product = if path.ends_with("/stream") { "unknown" } else { "phone" };
+    let id = match path.split('/').nth(2) {
+        Some("products") => product,
+        Some("cluster") => "1",
+        _ => UNKNOWN_ID,
+    };
+    path.replace("{id}", id).replace("{group}", product).replace(['{', '}'], "")
 }
 
 fn request_as_caller(fixture: &GatewayFixture, rule: &AccessRule, caller_index: usize) -> TestRequest {
     let (token, buyer) = CALLERS[caller_index];
-    let mut request =
-        TestRequest::new(&fixture.app, rule.method.clone(), &rule.path.replace("{id}", UNKNOWN_ID));
+    let mut request = TestRequest::new(&fixture.app, rule.method.clone(), &fill_path(rule.path))
+        .header("Flashsale-Session", "1")
+        .header("Stripe-Signature", "t=1,v1=0");
     if rule.method == Method::POST {
         request = request.idempotency_key(&format!("k-{caller_index}"));
     }
@@ -163,6 +101,7 @@ fn request_as_caller(fixture: &GatewayFixture, rule: &AccessRule, caller_index: 
 
 async fn assert_access_matrix(fixture: &GatewayFixture, expected: impl Fn(&AccessRule) -> &'static str) {
     fixture.create_product("phone", json!({ "max_per_buyer": 100 })).await;
+    let mut wrong = Vec::new();
     for rule in access_rules() {
         let mut actual = String::new();
         for caller in 0..CALLERS.len() {
@@ -174,8 +113,11 @@ async fn assert_access_matrix(fixture: &GatewayFixture, expected: impl Fn(&Acces
                 _ => '+',
             });
         }
-        assert_eq!(actual, expected(&rule), "{} {}", rule.method, rule.path);
+        if actual != expected(&rule) {
+            wrong.push(format!("{actual} {} {}", rule.method, rule.path));
+        }
     }
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 #[tokio::test]
@@ -198,22 +140,19 @@ async fn support_is_a_viewer_who_can_change_orders() {
     let fixture = service_auth_gateway().with_phone_product().await;
     let mut extra_routes = Vec::new();
     for rule in access_rules() {
-        let request =
-            TestRequest::new(&fixture.app, rule.method.clone(), &rule.path.replace("{id}", UNKNOWN_ID));
-        let request = request.bearer_token(SUPPORT_TOKEN).idempotency_key("k");
-        let request = if let Some(body) = &rule.body { request.json(body) } else { request };
-        let response = request.await;
+        let response = request_as_caller(&fixture, &rule, 0).bearer_token(SUPPORT_TOKEN).await;
         let is_forbidden = response.status == 403 && response.json()["code"] == "forbidden";
         if is_forbidden != (rule.expected_in_service_mode.as_bytes()[2] == b'3') {
             extra_routes.push(format!("{} {}", rule.method, rule.path));
         }
     }
+    extra_routes.sort();
     let expected = [
+        "PATCH /v1/orders/{id}",
+        "POST /v1/orders/{id}/confirmation",
         "POST /v1/orders/{id}/refunds",
         "POST /v1/orders/{id}/returns",
         "POST /v1/orders/{id}/sync",
-        "POST /v1/orders/{id}/confirmation",
-        "PATCH /v1/orders/{id}",
     ];
     assert_eq!(extra_routes, expected);
 }
@@ -227,14 +166,15 @@ async fn buyer_jwt_grants_only_buyer_routes() {
     let alice = jwt::buyer_token("alice");
     for rule in access_rules() {
         let response = request_as_caller(&fixture, &rule, 0).bearer_token(&alice).await;
-        if rule.path == "/metrics" {
+        if rule.path == "/metrics" || rule.expected_in_open_mode == "11111111" {
             // `/metrics` refuses JWTs without verifying them. The route has no rate limit, so verification
             // would let anyone use up CPU time.
             response.assert_problem(401, "unauthenticated");
             continue;
         }
         let is_forbidden = response.status == 403 && response.json()["code"] == "forbidden";
-        let is_for_operators = rule.expected_in_open_mode.as_bytes()[1] != b'+';
+        let is_for_operators =
+            rule.expected_in_open_mode.as_bytes()[1] != b'+' || rule.path == "/v1/reservations/batch";
         assert_eq!(is_forbidden, is_for_operators, "{} {}: {}", rule.method, rule.path, response.text());
         assert!(!matches!(response.status, 400 | 401), "{} {}: {}", rule.method, rule.path, response.text());
     }
