@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
+use axum::Router;
 use axum::body::Body;
 use axum::extract::{ConnectInfo, Request};
-use axum::http::HeaderValue;
 use axum::http::header::{CONNECTION, COOKIE, LOCATION};
 use axum::http::request::Parts;
+use axum::http::{self, HeaderValue};
 use axum::response::{IntoResponse, Response};
-use axum::{Router, http};
 use futures_util::FutureExt;
 use prometheus_client::metrics::gauge::Gauge;
 use telemetry::traces::Span;
@@ -34,7 +34,8 @@ use crate::limits::{
 use crate::metrics::Metrics;
 use crate::problem::Problem;
 use crate::request_id::RequestId;
-use crate::routes::{self, BoxResponseFuture, FastPath};
+use crate::routes::route_table::BoxResponseFuture;
+use crate::routes::{self, FastPath};
 use crate::server::{ConnectionConfig, check_head};
 
 /// The HTTP service: a router behind admission control that sheds excess requests before doing any work.

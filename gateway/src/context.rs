@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use axum::http::HeaderMap;
+use axum::http::{Extensions, HeaderMap};
 use engine::lanes::lane_shard;
 use engine::limits::PRODUCTS_PER_SHARD;
 use engine::{
@@ -23,13 +23,11 @@ use crate::backend::Backend;
 use crate::backend_api::{AttemptSubmission, CommandResult, CommandSubmission, SubmitError};
 use crate::bot_challenge::ChallengeEnforcer;
 use crate::download::Downloads;
-use crate::identity::Credential;
-use crate::identity::{Authenticator, Role};
+use crate::identity::{Authenticator, Credential, Role};
 use crate::limits::{BatchCapacity, Limiter, ShardPermit, SignInLimit, WrongCodeLimit};
 use crate::metrics::Metrics;
 use crate::problem::Problem;
 use crate::product_group_status_cache::GroupStatusCache;
-use crate::sale_page::SalePageState;
 use crate::server::request_date_us;
 use crate::stream_ticket::{StreamTicketKeys, StreamUrlSigner};
 use crate::streams::StreamHub;
@@ -65,8 +63,9 @@ pub(crate) struct HandlerState {
     pub(crate) downloads: Downloads,
     /// The public state of each product group's queue or draw.
     pub(crate) group_status_cache: GroupStatusCache,
-    /// The state of the sale page that this server hosts for buyers.
-    pub(crate) sale_page: SalePageState,
+    pub(crate) has_sale_page: bool,
+    /// The state that belongs to one resource, by its type.
+    pub(crate) resources: Extensions,
     /// Each shard's key for signing the access tickets in the URLs of server-sent event streams.
     pub(crate) stream_ticket_keys: StreamTicketKeys,
     pub(crate) request_timeout: Duration,

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
+use axum::http::Extensions;
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
@@ -47,12 +48,16 @@ impl Gateway {
             backend.shard_client.shard_count(),
             &metrics,
         ));
+        let has_sale_page = config.sale_page.is_some();
+        let mut resources = Extensions::new();
+        resources.insert(Arc::new(SalePageState::new(config.sale_page, &config.assets)));
         let context = HandlerContext::new(HandlerState {
             cluster_name: config.cluster_name,
             stream_ticket_keys: StreamTicketKeys::new(backend.shard_client.shard_count()),
             streams: StreamHub::new(config.streams_max, metrics.streams.clone()),
             group_status_cache: GroupStatusCache::default(),
-            sale_page: SalePageState::new(config.sale_page, &config.assets),
+            has_sale_page,
+            resources,
             backend,
             assets: config.assets,
             is_tls: config.connection_config.tls.is_some(),

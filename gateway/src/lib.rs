@@ -66,4 +66,5 @@ pub use sale_page::{
     CaptchaService, CaptchaWidget, ContactDetails, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
 };
 pub use server::{ConnectionConfig, DrainReport, HttpsAcceptor, serve};
+pub use view::import_preview::{ImportPreview, ImportRow, ImportWarning, InvalidImportRow};
 pub use view::{EventType, UnknownEventType, event_body, webhook_body};

@@ -221,7 +221,9 @@ impl HandlerContext {
     /// Returns the settings, and whether the group has access codes. Returns `None` on any failure, because a shard
     /// has neither during a rolling upgrade, and its sale must go on.
     async fn read_sale(&self, group: &GroupId, deadline: Instant) -> Option<(SaleView, bool)> {
-        self.sale_page.config().ok()?;
+        if !self.has_sale_page {
+            return None;
+        }
         let shard = self.shard_of(&ProductId::from(group));
         let sale =
             expect_sale(self.query_nearest(shard, Query::Sale(group.clone()), deadline).await.ok()?).ok()?;

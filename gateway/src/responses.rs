@@ -10,10 +10,9 @@ use engine::access::{AccessView, EntryView};
 use engine::view::{ProductView, ReservationView};
 use serde::Serialize;
 
-use crate::json::{collect_json, to_json_bytes};
+use crate::json::to_json_bytes;
 use crate::problem::Problem;
-use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
-use crate::view::ReservationJson;
+use crate::stream_ticket::StreamUrlSigner;
 
 const IDEMPOTENT_REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
 
@@ -78,17 +77,6 @@ pub(crate) fn product_response(
         response.headers_mut().insert(header::ETAG, tag);
     }
     response
-}
-
-/// Returns a reservation response with the fields that `audience` may see.
-pub(crate) fn reservation_response(
-    status: StatusCode,
-    reservation: &ReservationView,
-    audience: ResponseAudience,
-    signer: &StreamUrlSigner<'_>,
-) -> Response {
-    let reservation = ReservationJson::new(reservation, audience, signer);
-    serialized_json_response(status, collect_json(|json| reservation.write(json)))
 }
 
 /// Extracts the product and whether it was just created.

@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use engine::view::{ProductView, ReservationView};
-use engine::{BuyerId, DurationMillis, ProductId, ReservationId, ShardId, UnixMillis};
+use engine::{DurationMillis, ProductId, ReservationId, ShardId, UnixMillis};
 use ring::hmac;
 use siphasher::sip128::{Hasher128, SipHasher24};
 use subtle::ConstantTimeEq;
@@ -18,7 +18,7 @@ use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
 use crate::event_cursor::HistoryId;
-use crate::identity::{Authenticator, Credential};
+use crate::identity::{Authenticator, Credential, ResponseAudience};
 use crate::time;
 
 /// Maximum lifetime of a ticket in a URL. It is short because URLs end up in logs.
@@ -49,22 +49,6 @@ const SIPHASH_FLAG: u8 = 2;
 pub(crate) struct Grant {
     pub(crate) audience: ResponseAudience,
     pub(crate) credential: Credential,
-}
-
-/// The kind of caller that a reservation is shown to. Only the buyer sees the data needed to continue paying.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ResponseAudience {
-    /// The buyer, or a shop acting for the buyer.
-    Buyer,
-    /// An operator or service that is not acting for the buyer.
-    Observer,
-}
-
-impl ResponseAudience {
-    /// Returns `Buyer` if the caller acts for a buyer, and `Observer` otherwise.
-    pub(crate) fn for_buyer(buyer: Option<&BuyerId>) -> ResponseAudience {
-        if buyer.is_some() { ResponseAudience::Buyer } else { ResponseAudience::Observer }
-    }
 }
 
 /// Per-shard ticket signing keys, each cached on first use. All nodes have the same keys.

@@ -1,16 +1,14 @@
 //! Previews product imports for the web console, with the same code as `flashsale product import`.
 
-use api_model::ProductJson;
+use api_model::{ImportColumn, ProductJson};
 use catalog::{
     Catalog, ClusterState, ImportAction, ImportPlan, Message, ParseOptions, PlannedProduct, SizeLimits,
 };
 use config::product_input::{
     now, parse_decimal_separator, parse_stock_meaning, parse_time, provider_charge_limits,
 };
-use gateway::backend_api::{
-    ImportColumn, ImportOptions, ImportPreview, ImportRefusal, ImportRow, ImportTarget, ImportWarning,
-    InvalidImportRow,
-};
+use gateway::backend_api::{ImportOptions, ImportRefusal, ImportTarget};
+use gateway::{ImportPreview, ImportRow, ImportWarning, InvalidImportRow};
 
 /// Limits on an imported file. They are far below those of `flashsale product import`, because the preview
 /// shares a machine with a running sale.

@@ -234,3 +234,14 @@ impl From<&Adjustment> for AdjustmentJson {
         }
     }
 }
+
+/// How a column of a file is read.
+#[derive(Clone, Debug, Deserialize, Serialize, ToSchema)]
+pub struct ImportColumn {
+    pub header: String,
+    /// The product's field, or null if the column is not imported.
+    #[schema(required)]
+    pub field: Option<String>,
+    /// Whether the file is refused until this column is mapped or ignored.
+    pub undecided: bool,
+}

@@ -20,8 +20,7 @@ pub use engine::{CommandResult, SubmitError};
 pub use event_sinks::{ReplayError, ReplayFrom, SinkAdmin};
 pub use payments::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
 pub use product_imports::{
-    ImportColumn, ImportError, ImportOptions, ImportPlanner, ImportPreview, ImportRefusal, ImportRow,
-    ImportTarget, ImportWarning, InvalidImportRow, ProductPages,
+    ImportError, ImportOptions, ImportPlanner, ImportRefusal, ImportTarget, ProductPages,
 };
 pub use reservation_and_order_lists::{
     ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister,

@@ -13,7 +13,6 @@ use super::token::{ApiTokens, bearer_token};
 use crate::backend_api::SubmitError;
 use crate::header::{Headers, Known};
 use crate::problem::{ErrorCode, Problem};
-use crate::stream_ticket::ResponseAudience;
 use crate::time;
 
 #[derive(Clone, Debug)]
@@ -329,4 +328,20 @@ pub enum BuyerAuth {
     Service,
     /// A JWT signed by the shop's identity provider. Service tokens also work, as in `Service`.
     Jwt(JwtVerifier),
+}
+
+/// The kind of caller that a reservation is shown to. Only the buyer sees the data needed to continue paying.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ResponseAudience {
+    /// The buyer, or a shop acting for the buyer.
+    Buyer,
+    /// An operator or service that is not acting for the buyer.
+    Observer,
+}
+
+impl ResponseAudience {
+    /// Returns `Buyer` if the caller acts for a buyer, and `Observer` otherwise.
+    pub(crate) fn for_buyer(buyer: Option<&BuyerId>) -> ResponseAudience {
+        if buyer.is_some() { ResponseAudience::Buyer } else { ResponseAudience::Observer }
+    }
 }

@@ -1,13 +1,6 @@
 //! Turns an email address into the id of the buyer who signs in with it.
 
-use std::collections::BTreeSet;
-use std::time::Instant;
-
-use engine::{BuyerId, EmailAddress, Query, ShardId, ShardResponse};
-use futures_util::future::try_join_all;
-
-use crate::context::HandlerContext;
-use crate::problem::Problem;
+use engine::{BuyerId, EmailAddress};
 
 /// Providers that deliver `name+tag` to `name`. Elsewhere, the two may be different people.
 const DOMAINS_WITH_TAGS: [&str; 13] = [
@@ -94,53 +87,6 @@ impl BuyerAddress {
             host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'))
         };
         hosts.any(|host| domains.iter().any(|domain| is_within(host, domain)))
-    }
-}
-
-impl HandlerContext {
-    /// Returns each buyer's id. A former id wins if a shard knows it, so that its buyer keeps their orders and places.
-    pub(crate) async fn resolve_buyers(
-        &self,
-        buyers: Vec<NamedBuyer>,
-        deadline: Instant,
-    ) -> Result<Vec<BuyerId>, Problem> {
-        let former_ids = Vec::from_iter(buyers.iter().filter_map(|buyer| buyer.former_id.clone()));
-        let known = if former_ids.is_empty() {
-            BTreeSet::new()
-        } else {
-            self.known_buyers(former_ids, deadline).await?
-        };
-        let choose = |buyer: NamedBuyer| buyer.former_id.filter(|id| known.contains(id)).unwrap_or(buyer.id);
-        Ok(buyers.into_iter().map(choose).collect())
-    }
-
-    pub(crate) async fn resolve_buyer(
-        &self,
-        buyer: NamedBuyer,
-        deadline: Instant,
-    ) -> Result<BuyerId, Problem> {
-        self.resolve_buyers(vec![buyer], deadline).await?.pop().ok_or_else(Problem::internal)
-    }
-
-    async fn known_buyers(&self, ids: Vec<BuyerId>, deadline: Instant) -> Result<BTreeSet<BuyerId>, Problem> {
-        let client = &*self.backend.shard_client;
-        let shards = (0..client.shard_count()).map(ShardId);
-        let query = Query::KnownBuyers(ids.clone());
-        // During a rolling upgrade, the older nodes still give out these ids.
-        if shards
-            .clone()
-            .any(|shard| client.state_machine_version(shard) < query.required_state_machine_version())
-        {
-            return Ok(ids.into_iter().collect());
-        }
-        let mut known = BTreeSet::new();
-        for response in try_join_all(shards.map(|shard| self.query(shard, query.clone(), deadline))).await? {
-            let ShardResponse::Buyers(buyers) = response else {
-                return Err(Problem::unexpected_response(&response));
-            };
-            known.extend(buyers);
-        }
-        Ok(known)
     }
 }
 

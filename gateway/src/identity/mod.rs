@@ -4,7 +4,8 @@ mod caller;
 pub use api_model::Role;
 pub use caller::BuyerAuth;
 pub(crate) use caller::{
-    ApiTokenCaller, Authenticator, ReadPermission, parse_buyer_id_field, unverified_bearer_token,
+    ApiTokenCaller, Authenticator, ReadPermission, ResponseAudience, parse_buyer_id_field,
+    unverified_bearer_token,
 };
 pub(crate) use credential::Credential;
 pub(crate) use email_address::{BuyerAddress, NamedBuyer};

@@ -7,8 +7,6 @@ use api_model::{
 };
 use utoipa::ToSchema;
 
-use crate::view::{BatchResultsJson, EventJson, ReservationJson};
-
 /// An operation id and the operation's parameters. Each parameter is a pair: its name, and the response field
 /// that supplies its value.
 pub(crate) type LinkTarget = (&'static str, &'static [(&'static str, &'static str)]);
@@ -20,7 +18,6 @@ pub(crate) trait ResponseObject: ToSchema {
 
 const PRODUCT_PARAMS: &[(&str, &str)] = &[("id", "id")];
 const PRODUCT_GROUP_PARAMS: &[(&str, &str)] = &[("group", "group")];
-const RESERVATION_PARAMS: &[(&str, &str)] = &[("id", "id"), ("Buyer-Id", "buyer_id")];
 
 impl ResponseObject for ProductJson {
     const LINKS: &'static [LinkTarget] = &[
@@ -36,20 +33,6 @@ impl ResponseObject for ProductJson {
         ("join_waitlist", PRODUCT_PARAMS),
         ("list_reservations_of_product", PRODUCT_PARAMS),
         ("list_orders_of_product", PRODUCT_PARAMS),
-    ];
-}
-
-impl ResponseObject for ReservationJson<'_> {
-    const LINKS: &'static [LinkTarget] = &[
-        ("get_reservation", RESERVATION_PARAMS),
-        ("update_reservation", RESERVATION_PARAMS),
-        ("cancel_reservation", RESERVATION_PARAMS),
-        ("pay_reservation", RESERVATION_PARAMS),
-        ("abandon_payment", RESERVATION_PARAMS),
-        ("checkout_reservation", RESERVATION_PARAMS),
-        ("confirm_reservation", RESERVATION_PARAMS),
-        ("release_reservation", RESERVATION_PARAMS),
-        ("get_order", &[("id", "order_id"), ("Buyer-Id", "buyer_id")]),
     ];
 }
 
@@ -82,14 +65,13 @@ impl ResponseObject for AccessModeJson {
     ];
 }
 
-impl ResponseObject for BatchResultsJson {}
 impl ResponseObject for QueuePlaceJson {}
 impl ResponseObject for WaitlistEntryJson {}
 impl ResponseObject for DrawEntryJson {}
 impl ResponseObject for ProductGroupChangeJson {}
 impl ResponseObject for StockJson {}
 impl ResponseObject for AdjustmentJson {}
-impl ResponseObject for EventJson<'_> {}
+
 impl ResponseObject for AuditReport {}
 impl ResponseObject for ClusterChangeStatus {}
 impl ResponseObject for ClusterStatus {}

@@ -14,7 +14,7 @@ mod responses;
 
 pub(crate) use auth_requirement::AuthRequirement;
 pub(crate) use document::{base_document, to_json};
-pub(crate) use links::ResponseObject;
+pub(crate) use links::{LinkTarget, ResponseObject};
 pub(crate) use operation::{
     ApiOperation, EVENT_STREAM_MEDIA_TYPE, REPLAYED_HEADER_DOC, delete, get, patch, post, put,
 };

@@ -83,7 +83,7 @@ pub(super) fn problem_schema() -> Object {
         .into_iter()
         .fold(problem, |problem, (name, member)| problem.property(name, member).required(name));
     let columns = ArrayBuilder::new()
-        .items(<crate::backend_api::ImportColumn as utoipa::PartialSchema>::schema())
+        .items(<api_model::ImportColumn as utoipa::PartialSchema>::schema())
         .description(Some("The columns of a file that needs the `map` or `ignore` option."));
     let problem = problem.property("columns", columns);
     let reservations = ArrayBuilder::new()

@@ -13,7 +13,7 @@ use engine::{
 };
 
 use super::code::ErrorCode;
-use super::response::{Problem, ProblemExtension};
+use super::response::{DEFAULT_RETRY_AFTER_SECS, Problem, ProblemExtension};
 use super::{access, carts_and_codes};
 use crate::backend_api::{ListQueryUnavailable, SubmitError};
 use crate::json::Timestamp;
@@ -521,26 +521,6 @@ fn invalid_total_problem(total: i64, limits: Option<AmountLimits>) -> Problem {
     Problem::invalid_request(format!(
         "the total would be {total}, but {rule}; change `charges` or `quantity`"
     ))
-}
-
-const DEFAULT_RETRY_AFTER_SECS: u64 = 1;
-
-impl From<SubmitError> for Problem {
-    fn from(error: SubmitError) -> Problem {
-        let (code, detail) = match error {
-            SubmitError::Overloaded => {
-                (ErrorCode::Overloaded, "the server is overloaded; the request had no effect")
-            }
-            SubmitError::Unavailable => {
-                (ErrorCode::Unavailable, "the shard is temporarily unreachable; the request had no effect")
-            }
-            SubmitError::OutcomeUnknown => (
-                ErrorCode::OutcomeUnknown,
-                "the request timed out and may have succeeded; retry with the same idempotency key",
-            ),
-        };
-        Problem::new(code, detail).with_retry_after(DEFAULT_RETRY_AFTER_SECS)
-    }
 }
 
 impl From<ListQueryUnavailable> for Problem {

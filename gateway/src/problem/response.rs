@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use api_model::ImportColumn;
 use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -12,7 +13,7 @@ use engine::{ProductId, ReservationId, UnixMillis};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::code::ErrorCode;
-use crate::backend_api::{CaptchaVerifier, ImportColumn};
+use crate::backend_api::{CaptchaVerifier, SubmitError};
 use crate::json::{SerializeAsString, Timestamp, to_json_bytes};
 use crate::limits::RateLimitPolicy;
 
@@ -357,5 +358,25 @@ impl Serialize for BotChallenge {
                 serde_json::json!({ "site_key": verifier.site_key() }).serialize(serializer)
             }
         }
+    }
+}
+
+pub(crate) const DEFAULT_RETRY_AFTER_SECS: u64 = 1;
+
+impl From<SubmitError> for Problem {
+    fn from(error: SubmitError) -> Problem {
+        let (code, detail) = match error {
+            SubmitError::Overloaded => {
+                (ErrorCode::Overloaded, "the server is overloaded; the request had no effect")
+            }
+            SubmitError::Unavailable => {
+                (ErrorCode::Unavailable, "the shard is temporarily unreachable; the request had no effect")
+            }
+            SubmitError::OutcomeUnknown => (
+                ErrorCode::OutcomeUnknown,
+                "the request timed out and may have succeeded; retry with the same idempotency key",
+            ),
+        };
+        Problem::new(code, detail).with_retry_after(DEFAULT_RETRY_AFTER_SECS)
     }
 }

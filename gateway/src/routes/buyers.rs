@@ -1,20 +1,23 @@
 //! Erasure of a buyer's data.
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
+use api_model::schemas;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::BuyerId;
-use serde::Serialize;
+use engine::{BuyerId, Query, ShardId, ShardResponse};
+use futures_util::future::try_join_all;
+use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::{Object, Type};
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend_api::SubmitError;
-use crate::body::ErasureBody;
-use crate::context::with_deadline;
-use crate::identity::Role;
+use crate::body::{FieldSpec, JsonBody};
+use crate::context::{HandlerContext, with_deadline};
+use crate::identity::{NamedBuyer, Role};
 use crate::openapi::{AuthRequirement, ResponseObject, parameters, post};
 use crate::operator_change;
 use crate::path_id::PathId;
@@ -92,4 +95,74 @@ async fn erase(buyer: &BuyerId, force: bool, request: ApiRequest) -> Result<Resp
         result.unwrap_or(Err(SubmitError::OutcomeUnknown)).map_err(incomplete_erasure_problem)??;
     }
     Ok(json_response(StatusCode::OK, &ErasureJson { buyer_id: buyer, erased: true }))
+}
+
+impl HandlerContext {
+    /// Returns each buyer's id. A former id wins if a shard knows it, so that its buyer keeps their orders and places.
+    pub(crate) async fn resolve_buyers(
+        &self,
+        buyers: Vec<NamedBuyer>,
+        deadline: Instant,
+    ) -> Result<Vec<BuyerId>, Problem> {
+        let former_ids = Vec::from_iter(buyers.iter().filter_map(|buyer| buyer.former_id.clone()));
+        let known = if former_ids.is_empty() {
+            BTreeSet::new()
+        } else {
+            self.known_buyers(former_ids, deadline).await?
+        };
+        let choose = |buyer: NamedBuyer| buyer.former_id.filter(|id| known.contains(id)).unwrap_or(buyer.id);
+        Ok(buyers.into_iter().map(choose).collect())
+    }
+
+    pub(crate) async fn resolve_buyer(
+        &self,
+        buyer: NamedBuyer,
+        deadline: Instant,
+    ) -> Result<BuyerId, Problem> {
+        self.resolve_buyers(vec![buyer], deadline).await?.pop().ok_or_else(Problem::internal)
+    }
+
+    async fn known_buyers(&self, ids: Vec<BuyerId>, deadline: Instant) -> Result<BTreeSet<BuyerId>, Problem> {
+        let client = &*self.backend.shard_client;
+        let shards = (0..client.shard_count()).map(ShardId);
+        let query = Query::KnownBuyers(ids.clone());
+        // During a rolling upgrade, the older nodes still give out these ids.
+        if shards
+            .clone()
+            .any(|shard| client.state_machine_version(shard) < query.required_state_machine_version())
+        {
+            return Ok(ids.into_iter().collect());
+        }
+        let mut known = BTreeSet::new();
+        for response in try_join_all(shards.map(|shard| self.query(shard, query.clone(), deadline))).await? {
+            let ShardResponse::Buyers(buyers) = response else {
+                return Err(Problem::unexpected_response(&response));
+            };
+            known.extend(buyers);
+        }
+        Ok(known)
+    }
+}
+
+/// Parameters for erasing a buyer.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = ErasureRequest)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ErasureBody {
+    #[schema(schema_with = schemas::buyer_id)]
+    buyer_id: String,
+    /// Also erases a buyer whose orders count against a limit, who can then buy again.
+    force: Option<bool>,
+}
+
+impl JsonBody for ErasureBody {
+    const FIELDS: &'static [FieldSpec] = &[("buyer_id", BuyerId::EXPECTED), ("force", "true or false")];
+}
+
+impl ErasureBody {
+    /// Returns the buyer and `force`.
+    pub(crate) fn validate(self) -> Result<(BuyerId, bool), Problem> {
+        let id = catalog::buyers::parse_id(&self.buyer_id).unwrap_or(self.buyer_id);
+        Ok((Self::parse_field("buyer_id", &id)?, self.force.unwrap_or(false)))
+    }
 }

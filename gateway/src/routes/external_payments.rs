@@ -11,12 +11,11 @@ use crate::api_request::ApiRequest;
 use crate::body::PaymentConfirmationBody;
 use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
-use crate::identity::{ApiTokenCaller, Role};
+use crate::identity::{ApiTokenCaller, ResponseAudience, Role};
 use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
-use crate::stream_ticket::ResponseAudience;
-use crate::view::ReservationJson;
+use crate::view::{ReservationJson, reservation_response};
 use crate::{ids, responses};
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
@@ -137,7 +136,7 @@ impl ExternalPaymentRequest {
         let output = context.submit(shard, command, scoped_key, self.request.deadline).await?;
         let reservation = responses::expect_reservation(output.response)?;
         let audience = ResponseAudience::for_buyer(self.caller.buyer.as_ref());
-        let response = responses::reservation_response(
+        let response = reservation_response(
             StatusCode::OK,
             &reservation,
             audience,

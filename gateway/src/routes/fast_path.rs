@@ -3,7 +3,6 @@
 //! routes and stores the path parameters.
 
 use std::net::IpAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -14,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use engine::{GroupId, ProductId};
 use futures_util::FutureExt;
 
+use super::route_table::BoxResponseFuture;
 use super::{queue, reservations};
 use crate::api_request::{ApiRequest, Gate};
 use crate::body::RequestBody;
@@ -22,8 +22,6 @@ use crate::header::ScannedHeaders;
 use crate::metrics::RouteMetrics;
 use crate::openapi::AuthRequirement;
 use crate::path_id::PathId;
-
-pub(crate) type BoxResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 /// Handlers that behave like the router's, and record the same latency metrics.
 pub(crate) struct FastPath {

@@ -39,7 +39,7 @@ mod reservation_batch;
 mod reservation_edits;
 mod reservation_steps;
 mod reservations;
-mod route_table;
+pub(crate) mod route_table;
 mod sale_cancellation;
 mod sale_page;
 mod sale_report;
@@ -57,21 +57,14 @@ mod withdrawals;
 
 pub(crate) use access_polls::{is_poll, is_polled_path, is_public_download};
 use axum::Router;
-pub(crate) use fast_path::{BoxResponseFuture, FastPath, product_to_reserve, queue_to_join_or_poll};
+pub(crate) use fast_path::{FastPath, product_to_reserve, queue_to_join_or_poll};
 pub(crate) use product_imports::IMPORT_PREVIEW_PATH;
+pub(crate) use reservation_steps::RESERVE_AND_PURCHASE_PATHS;
 pub(crate) use route_table::RouteSet;
 use route_table::RouteTable;
 pub(crate) use webhooks::{CONCURRENT_WEBHOOKS_MAX, PROVIDER_WEBHOOK_PATH};
 
 use crate::context::HandlerContext;
-
-/// The paths that accept requests to reserve or purchase units.
-pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 4] = [
-    carts::CART_PATH,
-    reservations::CREATE_RESERVATION_PATH,
-    purchases::CREATE_PURCHASE_PATH,
-    reservation_batch::BATCH_RESERVATION_PATH,
-];
 
 /// Builds the router for a set of routes. The sections of the OpenAPI document are declared in the same order
 /// as in `docs/reference/api.md`.

@@ -16,13 +16,13 @@ use crate::backend_api::PaymentAccount;
 use crate::body::{JsonBody, PaymentDetails, PaymentDetailsBody};
 use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
+use crate::identity::ResponseAudience;
 use crate::ids;
 use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, ResponseObject, delete, get, post};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, json_response};
-use crate::stream_ticket::ResponseAudience;
-use crate::view::ReservationJson;
+use crate::view::{ReservationJson, reservation_response};
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/payment-config", "get_payment_config", "Retrieve a buyer's payment configuration")
@@ -103,7 +103,7 @@ async fn pay_reservation(
     let output = context.submit(shard, command, Some(scoped_key), request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
     add_reservation_id_to_span(&reservation.id);
-    let response = responses::reservation_response(
+    let response = reservation_response(
         StatusCode::ACCEPTED,
         &reservation,
         ResponseAudience::Buyer,
@@ -129,7 +129,7 @@ async fn abandon_payment(
     let command = Command::AbandonPayment(AbandonPayment { reservation, buyer: requester.buyer.clone() });
     let output = context.submit(shard, command, scoped_key, request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
-    let response = responses::reservation_response(
+    let response = reservation_response(
         StatusCode::ACCEPTED,
         &reservation,
         requester.response_audience(),

@@ -15,13 +15,14 @@ use utoipa::openapi::{Object, ObjectBuilder, Type};
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::backend_api::{
-    ImportError, ImportOptions, ImportPreview, ImportRefusal, ImportTarget, ProductPages, SubmitError,
+    ImportError, ImportOptions, ImportRefusal, ImportTarget, ProductPages, SubmitError,
 };
 use crate::context::{HandlerContext, with_deadline};
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, parameters, post};
 use crate::problem::{Problem, ProblemExtension};
 use crate::responses;
+use crate::view::import_preview::ImportPreview;
 
 pub(crate) const IMPORT_PREVIEW_PATH: &str = "/v1/product-imports/preview";
 const FILE_BYTES_MAX: usize = 16 << 20;

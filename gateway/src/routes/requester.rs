@@ -6,9 +6,8 @@ use engine::{BuyerId, ScopedIdempotencyKey};
 
 use crate::context::HandlerContext;
 use crate::idempotency::IdempotencyKey;
-use crate::identity::Role;
+use crate::identity::{ResponseAudience, Role};
 use crate::problem::Problem;
-use crate::stream_ticket::ResponseAudience;
 
 /// An authorized buyer, the shop, or the shop acting for a buyer.
 pub(super) struct BuyerOrShop {

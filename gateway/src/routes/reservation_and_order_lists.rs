@@ -20,13 +20,13 @@ use crate::backend_api::{
     ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister, SubmitError,
 };
 use crate::context::{HandlerContext, with_deadline};
-use crate::identity::{Credential, ReadPermission, Role};
+use crate::identity::{Credential, ReadPermission, ResponseAudience, Role};
 use crate::list_query::QueryParams;
 use crate::openapi::{AuthRequirement, get, parameters};
 use crate::path_id::PathId;
 use crate::problem::Problem;
 use crate::responses::json_response;
-use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
+use crate::stream_ticket::StreamUrlSigner;
 use crate::view::ReservationJson;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {

@@ -16,7 +16,7 @@ use crate::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, patch};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses;
-use crate::view::ReservationJson;
+use crate::view::{ReservationJson, reservation_response};
 
 const PATH: &str = "/v1/reservations/{id}";
 
@@ -91,7 +91,7 @@ async fn update_reservation(
             requester.scoped_key(client_idempotency_key, format!("PATCH /v1/reservations/{reservation}"));
         let output = context.submit(shard, command, scoped_key, deadline).await?;
         let hold = responses::expect_reservation(output.response)?;
-        let response = responses::reservation_response(
+        let response = reservation_response(
             StatusCode::OK,
             &hold,
             requester.response_audience(),

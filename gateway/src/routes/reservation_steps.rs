@@ -18,15 +18,17 @@ use futures_util::future::{BoxFuture, Either, ready};
 use telemetry::traces::Span;
 use utoipa::openapi::path::Parameter;
 
+use super::{carts, purchases, reservation_batch, reservations};
 use crate::body::ReservationFields;
 use crate::context::{CommandOutput, HandlerContext};
 use crate::idempotency::IdempotencyKey;
-use crate::identity::Credential;
+use crate::identity::{Credential, ResponseAudience};
 use crate::limits::{Guesser, RemainingQuota};
 use crate::openapi::{ApiOperation, AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::problem::{ErrorCode, Problem};
 use crate::responses;
-use crate::stream_ticket::{ResponseAudience, push_reservation_path};
+use crate::stream_ticket::push_reservation_path;
+use crate::view::reservation_response;
 
 pub(super) const SUCCESS_HEADER_DOCS: &[(&str, &str)] =
     &[("Location", "The path of the reservation."), REPLAYED_HEADER_DOC];
@@ -243,8 +245,7 @@ pub(super) fn record_and_respond(
     // The response contains a signed URL for streaming the reservation's updates. Sign it as of the
     // reservation's creation time, so that an idempotent replay returns an identical response.
     let stream_url_signer = context.stream_url_signer(credential()).at(reservation.created_at);
-    let response =
-        responses::reservation_response(status, &reservation, ResponseAudience::Buyer, &stream_url_signer);
+    let response = reservation_response(status, &reservation, ResponseAudience::Buyer, &stream_url_signer);
     let mut path = String::with_capacity(64);
     push_reservation_path(&mut path, reservation.id);
     let response = responses::with_location(response, &path);
@@ -258,3 +259,11 @@ pub(super) fn add_reservation_id_to_span(reservation: &ReservationId) {
         span.set_attribute("reservation_id", reservation.to_string());
     }
 }
+
+/// The paths that accept requests to reserve or purchase units.
+pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 4] = [
+    carts::CART_PATH,
+    reservations::CREATE_RESERVATION_PATH,
+    purchases::CREATE_PURCHASE_PATH,
+    reservation_batch::BATCH_RESERVATION_PATH,
+];

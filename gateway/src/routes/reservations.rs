@@ -24,12 +24,12 @@ use crate::bot_challenge::{ChallengeScope, SolutionSource};
 use crate::context::HandlerContext;
 use crate::header::{Headers, ScannedHeaders};
 use crate::idempotency::IdempotencyKey;
+use crate::identity::ResponseAudience;
 use crate::openapi::{AuthRequirement, EVENT_STREAM_MEDIA_TYPE, delete, get, parameters};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses;
-use crate::stream_ticket::ResponseAudience;
-use crate::view::ReservationJson;
+use crate::view::{ReservationJson, reservation_response};
 
 pub(super) const CREATE_RESERVATION_PATH: &str = "/v1/products/{id}/reservations";
 
@@ -158,7 +158,7 @@ async fn get_reservation(
     let response =
         context.query(shard, Query::Reservation(id, read_permission.buyer), request.deadline).await?;
     let reservation = responses::expect_reservation(response)?;
-    Ok(responses::reservation_response(
+    Ok(reservation_response(
         StatusCode::OK,
         &reservation,
         read_permission.audience,
@@ -178,7 +178,7 @@ async fn cancel_reservation(
     let command = Command::Cancel(Cancel { reservation: id, buyer });
     let output = context.submit(shard, command, None, request.deadline).await?;
     let reservation = responses::expect_reservation(output.response)?;
-    Ok(responses::reservation_response(
+    Ok(reservation_response(
         StatusCode::OK,
         &reservation,
         audience,

@@ -18,7 +18,6 @@ use utoipa::openapi::{HttpMethod, Tag};
 use utoipa_axum::router::OpenApiRouter;
 
 use super::docs::{self, DocsPages, HomePageRoute};
-use super::fast_path::BoxResponseFuture;
 use crate::api_request::Gate;
 use crate::assets::Assets;
 use crate::context::HandlerContext;
@@ -244,3 +243,5 @@ impl Future for TimedFuture {
         Poll::Ready(response)
     }
 }
+
+pub(crate) type BoxResponseFuture = Pin<Box<dyn Future<Output = Response> + Send>>;

@@ -16,12 +16,12 @@ use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
 use crate::body::{Contact, ContactBody};
 use crate::context::HandlerContext;
+use crate::identity::ResponseAudience;
 use crate::openapi::{AuthRequirement, ResponseObject, get, put};
 use crate::path_id::PathId;
 use crate::problem::{ErrorCode, Problem};
 use crate::responses::{self, CACHE_FOR_A_SECOND, cacheable_json_response};
-use crate::stream_ticket::ResponseAudience;
-use crate::view::{FrontPageJson, ReservationJson, SalePageJson};
+use crate::view::{FrontPageJson, ReservationJson, SalePageJson, reservation_response};
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     let not_found_response = ResponseBuilder::new()
@@ -85,7 +85,7 @@ impl ResponseObject for SalePageJson<'_> {}
 impl ResponseObject for SalePageStockJson {}
 
 async fn get_front_page_html(context: HandlerContext) -> Result<Response, Problem> {
-    context.sale_page.config().map(|_| context.sale_page.page.clone().into_response())
+    context.sale_page().config().map(|_| context.sale_page().page.clone().into_response())
 }
 
 async fn get_front_page(context: HandlerContext, request: ApiRequest) -> Result<Response, Problem> {
@@ -107,7 +107,7 @@ async fn get_sale_page_html(
         Err(_) => true,
     };
     let status = if is_missing { StatusCode::NOT_FOUND } else { StatusCode::OK };
-    (status, context.sale_page.page.clone()).into_response()
+    (status, context.sale_page().page.clone()).into_response()
 }
 
 async fn get_settings_and_products(
@@ -126,8 +126,8 @@ async fn get_settings(
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let config = context.sale_page.config()?;
-    let status = match context.sale_page.check_group_has_page(&group) {
+    let config = context.sale_page().config()?;
+    let status = match context.sale_page().check_group_has_page(&group) {
         Ok(()) => context.public_group_status(&group, request.deadline).await.ok(),
         Err(_) => None,
     };
@@ -142,7 +142,7 @@ async fn get_stock(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let data = context.sale_page_data(&group, request.deadline).await?;
-    Ok(cacheable_json_response(context.sale_page.poll_stock(&data), CACHE_FOR_A_SECOND))
+    Ok(cacheable_json_response(context.sale_page().poll_stock(&data), CACHE_FOR_A_SECOND))
 }
 
 async fn put_contact(
@@ -152,13 +152,13 @@ async fn put_contact(
     let contact = request.parse_body::<ContactBody>().await?.validate()?;
     let context = request.authorize()?;
     let buyer = context.authenticator.authorize_buyer(&request.headers)?;
-    context.sale_page.config()?;
+    context.sale_page().config()?;
     let shard = context.check_shard_exists(reservation_id.shard())?;
     let admission =
         AdmittedBuyerRequest::admit_without_shedding(&context, shard, Some(&buyer), request.client_ip)?;
     let hold = store_contact(&context, reservation_id, buyer, contact, request.deadline).await;
     let respond = |hold: Box<_>| {
-        responses::reservation_response(
+        reservation_response(
             StatusCode::OK,
             &hold,
             ResponseAudience::Buyer,
@@ -184,10 +184,10 @@ async fn store_contact(
     let buyer = Some(buyer);
     let query = Query::Reservation(reservation, buyer.clone());
     let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
-    context.sale_page.check_group_has_page(hold.product.group())?;
+    context.sale_page().check_group_has_page(hold.product.group())?;
     let group = hold.product.group().parse().map_err(|_| Problem::internal())?;
     let has_rates = context.public_group_status(&group, deadline).await?.sale.settings.rates.is_some();
-    let contact = contact.into_patch(&context.sale_page.config()?.profile, has_rates, &hold.metadata)?;
+    let contact = contact.into_patch(&context.sale_page().config()?.profile, has_rates, &hold.metadata)?;
     let is_unchanged = contact.apply(&hold.metadata.0).is_ok_and(|metadata| metadata == hold.metadata.0);
     // A hold from before the group got its rates needs an edit to get its charges.
     if is_unchanged && hold.status == ReservationStatus::Held && (hold.charges.is_some() || !has_rates) {

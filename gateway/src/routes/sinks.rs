@@ -4,12 +4,14 @@
 use api_model::{ReplayJson, SinkList};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::ConsumerName;
+use engine::{ConsumerName, UnixMillis};
+use serde::Deserialize;
+use utoipa::ToSchema;
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
-use crate::backend_api::{ReplayError, SubmitError};
-use crate::body::EventReplayBody;
+use crate::backend_api::{ReplayError, ReplayFrom, SubmitError};
+use crate::body::{FieldSpec, JsonBody};
 use crate::context::with_deadline;
 use crate::identity::Role;
 use crate::openapi::{AuthRequirement, ResponseObject, get, post};
@@ -17,6 +19,9 @@ use crate::path_id::PathId;
 use crate::problem::Problem;
 use crate::responses::json_response;
 use crate::time;
+
+/// How far a client's clock may be ahead of the node's.
+const CLOCK_SKEW_MS: u64 = 60_000;
 
 pub(super) fn declare_routes(table: &mut RouteTable) {
     get("/v1/sinks", "list_sinks", "Retrieve the status of webhooks and sinks")
@@ -70,6 +75,36 @@ async fn replay_events(
         Err(ReplayError::Submit(error)) => {
             Err(Problem::from(error)
                 .with_detail("the replay has not started on every shard; repeat the request"))
+        }
+    }
+}
+
+/// Parameters for replaying events.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = ReplayRequest)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct EventReplayBody {
+    #[schema(example = "oldest")]
+    from: String,
+}
+
+impl JsonBody for EventReplayBody {
+    const FIELDS: &'static [FieldSpec] =
+        &[("from", "`oldest`, `now`, or an RFC 3339 time in the past, like 2026-11-27T18:00:00Z")];
+}
+
+impl EventReplayBody {
+    /// Parses `from`. Rejects a future time, which most likely comes from a wrong time zone and would skip
+    /// all undelivered events.
+    pub(crate) fn validate(self, now: UnixMillis) -> Result<ReplayFrom, Problem> {
+        match self.from.as_str() {
+            "oldest" => Ok(ReplayFrom::Oldest),
+            "now" => Ok(ReplayFrom::Now),
+            text => {
+                let time =
+                    time::parse_rfc3339(text).filter(|time| time.0 <= now.0.saturating_add(CLOCK_SKEW_MS));
+                time.map(ReplayFrom::Time).ok_or_else(|| Self::invalid_field("from"))
+            }
         }
     }
 }

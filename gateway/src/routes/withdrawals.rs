@@ -43,7 +43,7 @@ async fn request_withdrawal(
     let context = request.authorize()?;
     let requester = BuyerOrShop::authorize(&context, &request.headers)?;
     let shard = context.check_shard_exists(id.shard())?;
-    let is_offered = context.sale_page.config().is_ok_and(|config| config.profile.withdrawal_url.is_some());
+    let is_offered = context.sale_page().config().is_ok_and(|config| config.profile.withdrawal_url.is_some());
     if requester.direct_buyer().is_some() && !is_offered {
         return Err(Problem::not_found()
             .with_detail("this shop takes no withdrawals here; it needs `shop.withdrawal_url`"));

@@ -21,8 +21,8 @@ pub(super) type FrontPageCache = Mutex<Option<(tokio::time::Instant, Result<Byte
 
 impl HandlerContext {
     pub(crate) async fn front_page_json(&self, deadline: Instant) -> Result<Bytes, Problem> {
-        self.sale_page.config()?;
-        let cache = timeout_at(deadline.into(), self.sale_page.front_page.lock()).await;
+        self.sale_page().config()?;
+        let cache = timeout_at(deadline.into(), self.sale_page().front_page.lock()).await;
         let mut cache = cache.map_err(|_| SubmitError::Unavailable)?;
         if let Some((_, result)) = cache.as_ref().filter(|(read_at, _)| read_at.elapsed() < CACHE_TTL) {
             return result.clone();
@@ -39,12 +39,12 @@ impl HandlerContext {
                 other => Err(Problem::unexpected_response(&other)),
             });
         let mut sales = try_join_all(reads).await?.concat();
-        sales.retain(|sale| self.sale_page.check_group_has_page(&sale.group).is_ok());
+        sales.retain(|sale| self.sale_page().check_group_has_page(&sale.group).is_ok());
         sales.sort_by(|a, b| a.group.cmp(&b.group));
         let sales = sales
             .iter()
             .filter_map(|sale| ListedSaleJson::new(sale, &self.products_on_page(&sale.group).ok()?.0));
-        let config = self.sale_page.config()?;
+        let config = self.sale_page().config()?;
         let (language, messages) = config.messages(None);
         to_json_bytes(&FrontPageJson { shop: &config.profile, language, messages, sales: sales.collect() })
             .map_err(|_| Problem::internal())

@@ -132,6 +132,10 @@ impl SalePageData {
 }
 
 impl HandlerContext {
+    pub(crate) fn sale_page(&self) -> &SalePageState {
+        self.resources.get::<Arc<SalePageState>>().expect("the gateway adds it")
+    }
+
     /// Returns the data of a group's page, which can be about a second out of date.
     pub(crate) async fn sale_page_data(
         &self,
@@ -149,20 +153,20 @@ impl HandlerContext {
         group: &GroupId,
         deadline: Instant,
     ) -> Result<Arc<SalePageData>, Problem> {
-        if let Some(page_data) = self.sale_page.cached_data(group).filter(|cached| cached.is_fresh()) {
+        if let Some(page_data) = self.sale_page().cached_data(group).filter(|cached| cached.is_fresh()) {
             return Ok(page_data);
         }
-        self.sale_page.check_group_has_page(group)?;
+        self.sale_page().check_group_has_page(group)?;
         // Boxed, so that the future of a cache hit stays small.
         let group_status = Box::pin(self.public_group_status(group, deadline)).await;
         let is_unknown = |problem: &Problem| problem.code() == ErrorCode::NotFound;
         let group_status = group_status
             .map_err(|problem| if is_unknown(&problem) { no_sale_page_problem() } else { problem })?;
         // Another request may have refreshed the cache during the `await` above.
-        match self.sale_page.cached_data(group) {
+        match self.sale_page().cached_data(group) {
             Some(page_data) if page_data.is_fresh() => Ok(page_data),
             previous_data => Ok(self
-                .sale_page
+                .sale_page()
                 .store(group, self.build_page_data(group, &group_status, previous_data.as_deref())?)),
         }
     }
@@ -184,7 +188,7 @@ impl HandlerContext {
         let (catalog, page) = match previous_data.filter(is_current) {
             Some(old) => (Ok(old.catalog_json.clone()), old.page.clone()),
             None => {
-                let config = self.sale_page.config()?;
+                let config = self.sale_page().config()?;
                 let head = PageHead {
                     title: sale
                         .settings
@@ -195,13 +199,13 @@ impl HandlerContext {
                     language: config.messages(sale.settings.language.as_ref()).0,
                     preview: Some(LinkPreview::new(sale, &products)),
                 };
-                let page = html::render_app_shell(&self.assets, head, "shop", &self.sale_page.csp);
+                let page = html::render_app_shell(&self.assets, head, "shop", &self.sale_page().csp);
                 (to_json_bytes(&SalePageJson::new(sale, config, self, &products)), page)
             }
         };
         let now = crate::time::now();
         let poll_after_secs =
-            pace::poll_after_secs(access, &products, self.sale_page.crowd.page_count(now), now);
+            pace::poll_after_secs(access, &products, self.sale_page().crowd.page_count(now), now);
         let unsold_units = if access.queue.is_some() { self.unsold_units(group) } else { 0 };
         let mut stock = page_stock_json((access, unsold_units), sale.revision, &products, poll_after_secs);
         stock.has_codes = has_codes.then_some(true);

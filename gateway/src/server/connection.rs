@@ -40,7 +40,7 @@ use crate::identity::unverified_bearer_token;
 use crate::limits::ClientPermit;
 use crate::routes::{IMPORT_PREVIEW_PATH, is_polled_path};
 use crate::self_wake_filter;
-use crate::streams::is_sse_response;
+use crate::server::is_sse_response;
 
 /// At shutdown, the time that an unused connection gets to send its first request. Clients open connections
 /// in advance, and such connections would otherwise delay shutdown until the drain deadline.

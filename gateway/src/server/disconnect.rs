@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
+use axum::response::Response;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// Shared flag that is set while a connection sends an SSE stream, previews an import or writes an export.
@@ -94,4 +95,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for DisconnectDetector<S> {
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.socket).poll_shutdown(cx)
     }
+}
+
+/// Response extension that marks a response as an SSE stream.
+#[derive(Clone, Copy)]
+pub(crate) struct StreamMarker;
+
+pub(crate) fn is_sse_response(response: &Response) -> bool {
+    response.extensions().get::<StreamMarker>().is_some()
 }

@@ -13,7 +13,7 @@ use axum::http::header::LOCATION;
 use axum::response::Response;
 use tokio::time::Instant;
 
-use crate::streams::is_sse_response;
+use crate::server::is_sse_response;
 
 /// Number of connections that are compared to find the one that has been idle longest. Sampling approximates
 /// an LRU list without the lock that every request would have to take to update such a list.

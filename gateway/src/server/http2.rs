@@ -21,8 +21,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::eviction::ConnectionActivity;
 use super::unread_responses::UnreadResponses;
-use crate::server::ConnectionConfig;
-use crate::streams::is_sse_response;
+use crate::server::{ConnectionConfig, is_sse_response};
 
 /// Maximum concurrent requests per connection. Browsers use at most 100.
 const CONCURRENT_STREAMS_MAX: u32 = 128;

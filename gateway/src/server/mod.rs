@@ -18,5 +18,6 @@ mod unread_responses;
 pub use accept::{DrainReport, serve};
 pub(crate) use arrival::request_date_us;
 pub use config::ConnectionConfig;
+pub(crate) use disconnect::{StreamMarker, is_sse_response};
 pub(crate) use http1::check_head;
 pub use tls::HttpsAcceptor;

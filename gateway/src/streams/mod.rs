@@ -20,4 +20,4 @@ pub(crate) use metrics::{StreamKind, StreamMetrics};
 pub(crate) use queue_status::QueueEventSource;
 pub(crate) use reservation::ReservationEventSource;
 pub(crate) use stream_limit::StreamSlot;
-pub(crate) use subscriber::{FINAL_EVENT_ID, SseSubscriber, is_sse_response};
+pub(crate) use subscriber::{FINAL_EVENT_ID, SseSubscriber};

@@ -14,6 +14,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use super::stream_limit::StreamSlot;
 use crate::context::HandlerContext;
 use crate::identity::Credential;
+use crate::server::StreamMarker;
 
 /// Id of a stream's final event. If a browser reconnects with this `Last-Event-ID`, the server tells it to
 /// stop reconnecting.
@@ -27,14 +28,6 @@ const RECONNECT_DELAY_MS: std::ops::Range<u64> = 500..4_500;
 /// Disables response buffering in nginx.
 const NO_BUFFERING_HEADER: (HeaderName, HeaderValue) =
     (HeaderName::from_static("x-accel-buffering"), HeaderValue::from_static("no"));
-
-/// Response extension that marks a response as an SSE stream.
-#[derive(Clone, Copy)]
-struct StreamMarker;
-
-pub(crate) fn is_sse_response(response: &Response) -> bool {
-    response.extensions().get::<StreamMarker>().is_some()
-}
 
 /// Producer of encoded events for a stream.
 pub(crate) trait SseSource: Send + 'static {

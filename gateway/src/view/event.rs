@@ -10,8 +10,10 @@ use utoipa::ToSchema;
 use utoipa::openapi::Object;
 
 use super::reservation::ReservationJson;
+use crate::identity::ResponseAudience;
 use crate::json::Timestamp;
-use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
+use crate::openapi::ResponseObject;
+use crate::stream_ticket::StreamUrlSigner;
 
 /// A change to a product, its stock, a reservation, an order, a refund or a dispute. An event can also report
 /// returned units, or a buyer's result in a queue, a waitlist or a draw.
@@ -301,3 +303,5 @@ impl FromStr for EventType {
         EventType::ALL.into_iter().find(|event_type| event_type.as_str() == text).ok_or(UnknownEventType)
     }
 }
+
+impl ResponseObject for EventJson<'_> {}

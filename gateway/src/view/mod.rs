@@ -3,6 +3,7 @@
 
 mod access;
 mod event;
+pub(crate) mod import_preview;
 mod reservation;
 mod reservation_batch;
 mod sale_page;
@@ -11,7 +12,7 @@ mod stats;
 pub(crate) use access::secs_between_polls_max;
 pub(crate) use event::EventJson;
 pub use event::{EventType, UnknownEventType, event_body, webhook_body};
-pub(crate) use reservation::ReservationJson;
+pub(crate) use reservation::{ReservationJson, reservation_response};
 pub(crate) use reservation_batch::{AttemptResult, BatchResultsJson};
 pub(crate) use sale_page::{FrontPageJson, ListedSaleJson, SalePageJson};
 pub(crate) use stats::StatsJson;

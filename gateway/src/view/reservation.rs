@@ -3,6 +3,8 @@
 use std::io::Write;
 
 use api_model::{ApiEnum, ChargeJson, PaymentErrorJson, PaymentJson, schemas, time_text};
+use axum::http::StatusCode;
+use axum::response::Response;
 use engine::cart::Line;
 use engine::view::{PaymentError, PaymentStatus, PaymentView, ReservationStatus, ReservationView};
 use engine::{Currency, OrderId, ProductId, ReservationId};
@@ -10,9 +12,14 @@ use serde::Serialize;
 use serde_json::{Value, json, to_writer};
 use utoipa::ToSchema;
 
-use crate::json::{MetadataJson, SerializeAsString, Timestamp, serialize_text, write_id, write_unescaped};
+use crate::identity::ResponseAudience;
+use crate::json::{
+    MetadataJson, SerializeAsString, Timestamp, collect_json, serialize_text, write_id, write_unescaped,
+};
+use crate::openapi::{LinkTarget, ResponseObject};
 use crate::problem::ErrorCode;
-use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
+use crate::responses::serialized_json_response;
+use crate::stream_ticket::StreamUrlSigner;
 
 /// A temporary hold on units for one buyer.
 #[derive(Serialize, ToSchema)]
@@ -214,4 +221,31 @@ fn external_payment_json(reservation: &ReservationView) -> PaymentJson {
         error: None,
         amount: reservation.price.amount,
     }
+}
+
+const RESERVATION_PARAMS: &[(&str, &str)] = &[("id", "id"), ("Buyer-Id", "buyer_id")];
+
+impl ResponseObject for ReservationJson<'_> {
+    const LINKS: &'static [LinkTarget] = &[
+        ("get_reservation", RESERVATION_PARAMS),
+        ("update_reservation", RESERVATION_PARAMS),
+        ("cancel_reservation", RESERVATION_PARAMS),
+        ("pay_reservation", RESERVATION_PARAMS),
+        ("abandon_payment", RESERVATION_PARAMS),
+        ("checkout_reservation", RESERVATION_PARAMS),
+        ("confirm_reservation", RESERVATION_PARAMS),
+        ("release_reservation", RESERVATION_PARAMS),
+        ("get_order", &[("id", "order_id"), ("Buyer-Id", "buyer_id")]),
+    ];
+}
+
+/// Returns a reservation response with the fields that `audience` may see.
+pub(crate) fn reservation_response(
+    status: StatusCode,
+    reservation: &ReservationView,
+    audience: ResponseAudience,
+    signer: &StreamUrlSigner<'_>,
+) -> Response {
+    let reservation = ReservationJson::new(reservation, audience, signer);
+    serialized_json_response(status, collect_json(|json| reservation.write(json)))
 }

@@ -10,10 +10,11 @@ use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
 use super::ReservationJson;
+use crate::identity::ResponseAudience;
 use crate::json::{Timestamp, write_id};
-use crate::openapi;
+use crate::openapi::{self, ResponseObject};
 use crate::problem::{Problem, ProblemVerbosity};
-use crate::stream_ticket::{ResponseAudience, StreamUrlSigner};
+use crate::stream_ticket::StreamUrlSigner;
 
 /// Fits a refusal or a minimal result.
 const TYPICAL_RESULT_BYTES: usize = 112;
@@ -142,3 +143,5 @@ impl ToSchema for AttemptResult {
         "BatchResult".into()
     }
 }
+
+impl ResponseObject for BatchResultsJson {}

@@ -3,9 +3,8 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use gateway::backend_api::{
-    ImportError, ImportOptions, ImportPlanner, ImportPreview, ImportTarget, ProductPages,
-};
+use gateway::ImportPreview;
+use gateway::backend_api::{ImportError, ImportOptions, ImportPlanner, ImportTarget, ProductPages};
 use serde_json::{Value, json};
 
 use super::FakeBackend;
