@@ -2,18 +2,17 @@
 
 use engine::limits;
 use utoipa::openapi::schema::{
-    AdditionalProperties, Array, ArrayBuilder, ObjectBuilder, OneOfBuilder, Schema, SchemaFormat, SchemaType,
-    Type,
+    AdditionalProperties, Array, ArrayBuilder, ObjectBuilder, SchemaFormat, SchemaType, Type,
 };
 use utoipa::openapi::{KnownFormat, Object};
 
 use crate::ApiEnum;
 
 /// Text without control characters, as defined by [`char::is_control`].
-const SINGLE_LINE_PATTERN: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
+pub const SINGLE_LINE_PATTERN: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
 /// Like [`SINGLE_LINE_PATTERN`], but allows line breaks and tabs.
-const MULTILINE_PATTERN: &str = r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$";
-const VISIBLE_ASCII_PATTERN: &str = r"^[!-~]*$";
+pub const MULTILINE_PATTERN: &str = r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$";
+pub const VISIBLE_ASCII_PATTERN: &str = r"^[!-~]*$";
 
 pub fn string() -> ObjectBuilder {
     ObjectBuilder::new().schema_type(Type::String)
@@ -69,10 +68,6 @@ pub fn buyer_id() -> Object {
     bounded_string(VISIBLE_ASCII_PATTERN, 255).examples(["alice"]).build()
 }
 
-pub fn buyer_ids() -> Array {
-    ArrayBuilder::new().items(buyer_id()).min_items(Some(1)).max_items(Some(limits::ADMIT_BUYERS_MAX)).build()
-}
-
 /// A buyer id in a URL path. Excludes `.` and `..`, as [`product_id`] does.
 pub fn buyer_id_in_path() -> Object {
     bounded_string(r"^(?!\.{1,2}$)[!-~]*$", 255).examples(["alice"]).build()
@@ -107,36 +102,12 @@ pub fn product_ids() -> Array {
         .build()
 }
 
-pub fn product_id_or_null() -> Object {
-    or_null(product_id())
-}
-
 pub fn access_code() -> Object {
     string().min_length(Some(1)).examples(["K7QM-2XWD-9HTB"]).build()
 }
 
-pub fn access_codes() -> Array {
-    ArrayBuilder::new()
-        .items(access_code())
-        .min_items(Some(1))
-        .max_items(Some(limits::CODES_PER_COMMAND))
-        .build()
-}
-
-pub fn product_group_id_or_null() -> Object {
-    or_null(product_group_id())
-}
-
 pub fn title_or_null() -> Object {
     clearable_string(SINGLE_LINE_PATTERN, 200)
-}
-
-pub fn shipping_input() -> Object {
-    by_country([Type::Integer, Type::Null])
-}
-
-pub fn tax_rates_input() -> Object {
-    by_country([Type::Number, Type::String, Type::Null])
 }
 
 pub fn by_country(value_types: impl IntoIterator<Item = Type>) -> Object {
@@ -156,21 +127,8 @@ pub fn clearable_string(pattern: &str, length_max: usize) -> Object {
     or_null(string().pattern(Some(pattern)).max_length(Some(length_max)).build())
 }
 
-pub fn sku_or_null() -> Object {
-    clearable_string(SINGLE_LINE_PATTERN, 255)
-}
-
-pub fn contact_field_or_null() -> Object {
-    clearable_string(SINGLE_LINE_PATTERN, 255)
-}
-
 pub fn long_text_or_null() -> Object {
     clearable_string(MULTILINE_PATTERN, 20_000)
-}
-
-/// An operator's message to waiting buyers.
-pub fn message_or_null() -> Object {
-    clearable_string(MULTILINE_PATTERN, 1_000)
 }
 
 pub fn image_url_or_null() -> Object {
@@ -202,25 +160,6 @@ pub fn single_line_text() -> Object {
 /// The merchant's own id for a reservation.
 pub fn reference_or_null() -> Object {
     or_null(bounded_string(SINGLE_LINE_PATTERN, 255).examples(["cart-77"]).build())
-}
-
-/// A non-zero stock change, or null.
-pub fn stock_delta() -> Schema {
-    let integer = |min: i64, max: i64| {
-        let integer = ObjectBuilder::new().schema_type(Type::Integer);
-        integer.minimum(Some(min)).maximum(Some(max))
-    };
-    OneOfBuilder::new()
-        .item(integer(-1_000_000_000, -1))
-        .item(integer(1, 1_000_000_000))
-        .item(Object::with_type(Type::Null))
-        .build()
-        .into()
-}
-
-/// The id of a payment in an external system.
-pub fn payment_reference() -> Object {
-    bounded_string(VISIBLE_ASCII_PATTERN, 255).build()
 }
 
 pub fn payment_method_or_null() -> Object {
@@ -278,35 +217,13 @@ pub fn idempotency_key() -> Object {
     bounded_string(r"^([ !#-~][ -~]*)?$", 255).examples(["6f1c9f0e-0c1b-4d6f-9d0f-6a2d0b9c7a11"]).build()
 }
 
-pub fn error_response_style() -> Object {
-    string().enum_values(Some(["compact", "full"])).build()
-}
-
 pub fn integer(min: u64, max: u64) -> Object {
     let integer = ObjectBuilder::new().schema_type(Type::Integer);
     integer.minimum(Some(min)).maximum(Some(max)).build()
 }
 
-pub fn event_cursor() -> Object {
-    string().pattern(Some("^[A-Za-z0-9_-]+$")).examples(["now"]).build()
-}
-
-/// The name of a shard snapshot that was taken for a backup.
-pub fn backup_snapshot_name() -> Object {
-    string().pattern(Some("^[0-9]{1,10}-[0-9a-f]{16}$")).build()
-}
-
-pub fn archive_file_name() -> Object {
-    string().pattern(Some(r"^(0|[1-9][0-9]{0,17})-(0|[1-9][0-9]{0,17})-[0-9a-f]{32}\.orders$")).build()
-}
-
 /// The signed `ticket` query parameter that authorizes a client to open an event stream.
 pub fn stream_ticket() -> Object {
-    string().build()
-}
-
-/// The encoded solution of an anti-bot challenge.
-pub fn challenge_solution() -> Object {
     string().build()
 }
 
@@ -318,11 +235,6 @@ pub fn etags() -> Object {
 /// The content of a file.
 pub fn file_content() -> Object {
     string().format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary))).build()
-}
-
-/// The literal `*`.
-pub fn etag_wildcard() -> Object {
-    string().enum_values(Some(["*"])).build()
 }
 
 pub fn refund_source() -> Object {
@@ -342,10 +254,6 @@ pub fn waitlist_status() -> Object {
 
 pub fn draw_entry_status() -> Object {
     string().enum_values(Some(["entered", "won", "lost"])).build()
-}
-
-pub fn stripe_signature() -> Object {
-    string().examples(["t=1764262800,v1=5257a869..."]).build()
 }
 
 /// The API names of all variants of `T`.

@@ -3,10 +3,11 @@
 use api_model::schemas;
 use engine::GroupId;
 use engine::access_code::{CodeTerms, EXPECTED_CODE};
-use engine::limits::{CODES_PER_COMMAND, LISTED_PRODUCTS_PER_GROUP};
+use engine::limits::{self, CODES_PER_COMMAND, LISTED_PRODUCTS_PER_GROUP};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use utoipa::ToSchema;
+use utoipa::openapi::schema::{Array, ArrayBuilder};
 
 use super::json_body::{FieldSpec, JsonBody};
 use super::quota::parse_group_products;
@@ -84,7 +85,7 @@ impl CodeSetBody {
 #[schema(as = CodeList)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CodeListBody {
-    #[schema(schema_with = schemas::access_codes)]
+    #[schema(schema_with = access_codes_schema)]
     codes: Vec<String>,
 }
 
@@ -119,4 +120,12 @@ impl CodeCheckBody {
     pub(crate) fn validate(self) -> Result<AccessCode, Problem> {
         Self::parse_field("access_code", &self.access_code)
     }
+}
+
+fn access_codes_schema() -> Array {
+    ArrayBuilder::new()
+        .items(schemas::access_code())
+        .min_items(Some(1))
+        .max_items(Some(limits::CODES_PER_COMMAND))
+        .build()
 }

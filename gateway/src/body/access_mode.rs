@@ -3,10 +3,14 @@
 
 use api_model::{ApiEnum, DRAW_DELAY_SECONDS_MAX, schemas};
 use engine::access::{AccessMode, AccessModeKind, BeaconRound, DrawSettings, QueuePatch, QueueSettings};
-use engine::limits::{ACCESS_ENTRIES_MAX, ADMIT_BUYERS_MAX, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX};
+use engine::limits::{
+    self, ACCESS_ENTRIES_MAX, ADMIT_BUYERS_MAX, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX,
+};
 use engine::{BuyerId, DurationMillis, MessageToBuyers, UnixMillis};
 use serde::Deserialize;
 use utoipa::ToSchema;
+use utoipa::openapi::Object;
+use utoipa::openapi::schema::{Array, ArrayBuilder};
 
 use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::{deserialize_integer_or_null, deserialize_some, deserialize_some_integer};
@@ -59,7 +63,7 @@ pub(crate) struct AccessModeBody {
     paused: Option<bool>,
     #[schema(schema_with = schemas::opens_at)]
     opens_at: Option<String>,
-    #[schema(schema_with = schemas::message_or_null)]
+    #[schema(schema_with = message_or_null_schema)]
     message: Option<String>,
     #[schema(schema_with = schemas::closes_at)]
     closes_at: Option<String>,
@@ -186,7 +190,7 @@ pub(crate) struct QueuePatchBody {
     max_waiting: Option<Option<u32>>,
     #[serde(default, deserialize_with = "deserialize_some")]
     paused: Option<Option<bool>>,
-    #[schema(schema_with = schemas::message_or_null)]
+    #[schema(schema_with = message_or_null_schema)]
     #[serde(default, deserialize_with = "deserialize_some")]
     message: Option<Option<String>>,
 }
@@ -220,7 +224,7 @@ impl QueuePatchBody {
 #[schema(as = AdmissionRequest)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct AdmissionBody {
-    #[schema(schema_with = schemas::buyer_ids)]
+    #[schema(schema_with = buyer_ids_schema)]
     buyer_ids: Vec<String>,
     #[schema(schema_with = schemas::closes_at)]
     expires_at: Option<String>,
@@ -294,4 +298,17 @@ fn parse_message(text: Option<&str>) -> Result<Option<MessageToBuyers>, Problem>
 
 fn parse_time<F: JsonBody>(name: &str, text: Option<&str>) -> Result<Option<UnixMillis>, Problem> {
     text.map(|text| time::parse_rfc3339(text).ok_or_else(|| F::invalid_field(name))).transpose()
+}
+
+fn buyer_ids_schema() -> Array {
+    ArrayBuilder::new()
+        .items(schemas::buyer_id())
+        .min_items(Some(1))
+        .max_items(Some(limits::ADMIT_BUYERS_MAX))
+        .build()
+}
+
+/// An operator's message to waiting buyers.
+fn message_or_null_schema() -> Object {
+    schemas::clearable_string(schemas::MULTILINE_PATTERN, 1_000)
 }

@@ -6,6 +6,7 @@ use engine::sale::{AddressProblem, DELIVERY_KEY, PICKUP};
 use engine::{Metadata, MetadataPatch, Refusal};
 use serde::Deserialize;
 use utoipa::ToSchema;
+use utoipa::openapi::Object;
 
 use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::validate_metadata;
@@ -22,23 +23,23 @@ const FIELD_CHARACTERS_MAX: usize = 255;
 #[schema(as = ContactRequest)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ContactBody {
-    #[schema(schema_with = schemas::contact_field_or_null)]
+    #[schema(schema_with = contact_field_or_null_schema)]
     name: Option<String>,
     #[schema(schema_with = schemas::email_or_null)]
     email: Option<String>,
-    #[schema(schema_with = schemas::contact_field_or_null)]
+    #[schema(schema_with = contact_field_or_null_schema)]
     phone: Option<String>,
-    #[schema(schema_with = schemas::contact_field_or_null)]
+    #[schema(schema_with = contact_field_or_null_schema)]
     line1: Option<String>,
-    #[schema(schema_with = schemas::contact_field_or_null)]
+    #[schema(schema_with = contact_field_or_null_schema)]
     line2: Option<String>,
-    #[schema(schema_with = schemas::contact_field_or_null)]
+    #[schema(schema_with = contact_field_or_null_schema)]
     city: Option<String>,
-    #[schema(schema_with = schemas::contact_field_or_null)]
+    #[schema(schema_with = contact_field_or_null_schema)]
     postal_code: Option<String>,
-    #[schema(schema_with = schemas::contact_field_or_null)]
+    #[schema(schema_with = contact_field_or_null_schema)]
     state: Option<String>,
-    #[schema(schema_with = schemas::contact_field_or_null)]
+    #[schema(schema_with = contact_field_or_null_schema)]
     country: Option<String>,
     #[schema(inline)]
     delivery: Option<Delivery>,
@@ -149,4 +150,8 @@ impl Contact {
         let changes = changes.into_iter().map(|(key, text)| (key.to_owned(), Some(text)));
         validate_metadata(Some(changes.collect())).map(MetadataPatch::Merge)
     }
+}
+
+fn contact_field_or_null_schema() -> Object {
+    schemas::clearable_string(schemas::SINGLE_LINE_PATTERN, 255)
 }

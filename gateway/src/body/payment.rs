@@ -4,6 +4,7 @@ use api_model::schemas;
 use engine::{Currency, Money, PaymentReference, ProductId, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
+use utoipa::openapi::Object;
 
 use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::{
@@ -16,7 +17,7 @@ use crate::problem::Problem;
 #[schema(as = Confirmation)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct PaymentConfirmationBody {
-    #[schema(schema_with = schemas::payment_reference)]
+    #[schema(schema_with = payment_reference_schema)]
     payment_reference: String,
     #[serde(deserialize_with = "deserialize_integer")]
     amount: u64,
@@ -79,7 +80,7 @@ pub(crate) struct ReturnBody {
     #[schema(minimum = 1, maximum = 1_000_000)]
     #[serde(deserialize_with = "deserialize_integer")]
     quantity: u32,
-    #[schema(schema_with = schemas::product_id_or_null)]
+    #[schema(schema_with = product_id_or_null_schema)]
     product_id: Option<String>,
 }
 
@@ -96,4 +97,13 @@ impl ReturnBody {
         Self::check_field("quantity", (1..=limits::QUANTITY_MAX).contains(&self.quantity))?;
         Ok((self.quantity, Self::parse_optional_field("product_id", self.product_id.as_deref())?))
     }
+}
+
+fn product_id_or_null_schema() -> Object {
+    schemas::or_null(schemas::product_id())
+}
+
+/// The id of a payment in an external system.
+fn payment_reference_schema() -> Object {
+    schemas::bounded_string(schemas::VISIBLE_ASCII_PATTERN, 255).build()
 }

@@ -11,6 +11,7 @@ use engine::{
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use utoipa::ToSchema;
+use utoipa::openapi::Object;
 
 use super::json_body::{FieldSpec, JsonBody, JsonObject};
 use super::payment_details::is_http_url;
@@ -61,7 +62,7 @@ pub(crate) struct ProductBody {
     #[schema(minimum = 1, maximum = 64)]
     #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     lanes: Option<u64>,
-    #[schema(schema_with = schemas::sku_or_null)]
+    #[schema(schema_with = sku_or_null_schema)]
     #[serde(default, deserialize_with = "deserialize_some")]
     sku: Option<Option<String>>,
     #[schema(schema_with = schemas::long_text_or_null)]
@@ -379,4 +380,8 @@ impl ScheduleBody {
         let closes_at = self.closes_at.map(|text| parse_time("closes_at", text.as_deref())).transpose()?;
         Ok(GroupChange { paused: None, opens_at: opens_at.map(Option::unwrap_or_default), closes_at })
     }
+}
+
+fn sku_or_null_schema() -> Object {
+    schemas::clearable_string(schemas::SINGLE_LINE_PATTERN, 255)
 }

@@ -12,6 +12,8 @@ use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use utoipa::ToSchema;
+use utoipa::openapi::Object;
+use utoipa::openapi::schema::Type;
 
 use super::json_body::{FieldSpec, JsonBody, JsonObject};
 use super::product::is_image_url;
@@ -43,7 +45,7 @@ pub(crate) struct SalePatch {
     listed: Option<Option<bool>>,
     #[serde(default, deserialize_with = "deserialize_some")]
     language: Option<Option<String>>,
-    #[schema(schema_with = schemas::shipping_input)]
+    #[schema(schema_with = shipping_input_schema)]
     #[serde(default, deserialize_with = "deserialize_some")]
     shipping: Option<Option<ByCountry>>,
     #[schema(maximum = 5_000_000_000_u64)]
@@ -52,7 +54,7 @@ pub(crate) struct SalePatch {
     #[schema(value_type = Option<PickupInput>)]
     #[serde(default, deserialize_with = "deserialize_some")]
     pickup: Option<Option<JsonObject<PickupInput>>>,
-    #[schema(schema_with = schemas::tax_rates_input)]
+    #[schema(schema_with = tax_rates_input_schema)]
     #[serde(default, deserialize_with = "deserialize_some")]
     tax_rates: Option<Option<ByCountry>>,
     tax_included: Option<bool>,
@@ -299,6 +301,14 @@ impl<'de> Visitor<'de> for ByCountry {
         }
         Ok(self)
     }
+}
+
+fn shipping_input_schema() -> Object {
+    schemas::by_country([Type::Integer, Type::Null])
+}
+
+fn tax_rates_input_schema() -> Object {
+    schemas::by_country([Type::Number, Type::String, Type::Null])
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use api_model::schemas;
 use engine::{GroupId, SignInId, SignInSecret};
 use serde::Deserialize;
 use utoipa::ToSchema;
+use utoipa::openapi::Object;
 
 use super::json_body::{FieldSpec, JsonBody};
 use crate::identity::BuyerAddress;
@@ -39,7 +40,7 @@ impl SignInBody {
 #[serde(deny_unknown_fields)]
 pub(crate) struct EmailSignInBody {
     email: String,
-    #[schema(schema_with = schemas::product_group_id_or_null)]
+    #[schema(schema_with = product_group_id_or_null_schema)]
     group: Option<String>,
 }
 
@@ -79,4 +80,8 @@ impl VerificationBody {
         self.code.retain(|c| !c.is_whitespace() && c != '-');
         Ok((Self::parse_field("sign_in_id", &self.sign_in_id)?, Self::parse_field("code", &self.code)?))
     }
+}
+
+fn product_group_id_or_null_schema() -> Object {
+    schemas::or_null(schemas::product_group_id())
 }

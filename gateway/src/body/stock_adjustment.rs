@@ -5,6 +5,8 @@ use engine::command::StockChange;
 use engine::{AdjustmentReason, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
+use utoipa::openapi::Object;
+use utoipa::openapi::schema::{ObjectBuilder, OneOfBuilder, Schema, Type};
 
 use super::json_body::{FieldSpec, JsonBody};
 use super::shared_fields::{EXPECTED_SINGLE_LINE, deserialize_integer_or_null};
@@ -15,7 +17,7 @@ use crate::problem::Problem;
 #[schema(as = StockAdjustment)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct StockAdjustmentBody {
-    #[schema(schema_with = schemas::stock_delta)]
+    #[schema(schema_with = stock_delta_schema)]
     #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     delta: Option<i64>,
     #[schema(maximum = 1_000_000_000)]
@@ -70,4 +72,18 @@ impl StockAdjustmentBody {
         };
         Ok((change, self.expected_sold, Self::parse_field("reason", &self.reason)?))
     }
+}
+
+/// A non-zero stock change, or null.
+fn stock_delta_schema() -> Schema {
+    let integer = |min: i64, max: i64| {
+        let integer = ObjectBuilder::new().schema_type(Type::Integer);
+        integer.minimum(Some(min)).maximum(Some(max))
+    };
+    OneOfBuilder::new()
+        .item(integer(-1_000_000_000, -1))
+        .item(integer(1, 1_000_000_000))
+        .item(Object::with_type(Type::Null))
+        .build()
+        .into()
 }

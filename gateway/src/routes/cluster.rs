@@ -13,6 +13,7 @@ use bytes::Bytes;
 use engine::{Command, ProductId, ShardId};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
+use utoipa::openapi::Object;
 
 use super::products;
 use super::route_table::{RouteCategory, RouteSet, RouteTable};
@@ -106,7 +107,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .parameters([parameters::make_required(parameters::optional_query_parameter(
             "name",
-            schemas::backup_snapshot_name(),
+            backup_snapshot_name_schema(),
             "The capture's name.",
         ))])
         .raw_response(BINARY_MEDIA_TYPE, "Returns the snapshot file, which includes checksums.")
@@ -140,7 +141,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         .parameters([
             parameters::make_required(parameters::optional_query_parameter(
                 "file",
-                schemas::archive_file_name(),
+                archive_file_name_schema(),
                 "The file's name.",
             )),
             position_parameter("log_index", "The log index of the snapshot that lists the file."),
@@ -364,4 +365,15 @@ async fn resume_cluster(request: ApiRequest) -> Result<Response, Problem> {
         Some(problem) => Err(problem),
         None => get_cluster_status(request).await,
     }
+}
+
+/// The name of a shard snapshot that was taken for a backup.
+fn backup_snapshot_name_schema() -> Object {
+    schemas::string().pattern(Some("^[0-9]{1,10}-[0-9a-f]{16}$")).build()
+}
+
+fn archive_file_name_schema() -> Object {
+    schemas::string()
+        .pattern(Some(r"^(0|[1-9][0-9]{0,17})-(0|[1-9][0-9]{0,17})-[0-9a-f]{32}\.orders$"))
+        .build()
 }

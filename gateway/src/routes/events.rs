@@ -8,6 +8,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{Event, ShardId, UnixMillis};
 use futures_util::future::try_join_all;
+use utoipa::openapi::Object;
 
 use super::route_table::{RouteCategory, RouteTable};
 use crate::api_request::ApiRequest;
@@ -44,7 +45,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             "The event types to return, separated by commas. The default is `product`, `adjustment`, \
              `reservation`, `order` and `refund`; the other types must be requested.",
         )])
-        .list_response::<EventJson<'_>>(schemas::event_cursor())
+        .list_response::<EventJson<'_>>(event_cursor_schema())
         .error_codes(&[ErrorCode::EventsMissed])
         .register(table, RouteCategory::Shop, list_events);
 }
@@ -219,4 +220,8 @@ fn events_missed_problem() -> Problem {
     let detail = "events after this cursor are no longer retained, or the cursor belongs to another cluster; get a \
          new cursor with after=now, then list the current objects";
     Problem::new(ErrorCode::EventsMissed, detail)
+}
+
+fn event_cursor_schema() -> Object {
+    schemas::string().pattern(Some("^[A-Za-z0-9_-]+$")).examples(["now"]).build()
 }

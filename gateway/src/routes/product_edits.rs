@@ -9,6 +9,7 @@ use axum::response::Response;
 use engine::command::{ChangeStatus, PutProduct, SaveProduct, StatusChange};
 use engine::view::ProductView;
 use engine::{Command, ProductId, ProductStatus};
+use utoipa::openapi::Object;
 
 use super::products::ETAG_HEADER_DOC;
 use super::route_table::{RouteCategory, RouteTable};
@@ -40,7 +41,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
             parameters::if_match_header(),
             parameters::optional_header(
                 "If-None-Match",
-                schemas::etag_wildcard(),
+                etag_wildcard_schema(),
                 "Set to `*` to create the product only if it does not exist.",
             ),
         ])
@@ -297,4 +298,9 @@ fn explain_conflict(problem: Problem, stored: Option<&ProductView>, stock: u64, 
         )),
         _ => problem,
     }
+}
+
+/// The literal `*`.
+fn etag_wildcard_schema() -> Object {
+    schemas::string().enum_values(Some(["*"])).build()
 }

@@ -38,7 +38,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         )
         .parameters([parameters::optional_query_parameter(
             "problems",
-            schemas::error_response_style(),
+            error_response_style_schema(),
             "With `full`, each failed result also has `type`, `title` and `detail`.",
         )])
         .parameters([parameters::optional_header(
@@ -149,4 +149,8 @@ impl AsRef<[u8]> for CountedResponse {
     fn as_ref(&self) -> &[u8] {
         &self.json
     }
+}
+
+fn error_response_style_schema() -> Object {
+    schemas::string().enum_values(Some(["compact", "full"])).build()
 }

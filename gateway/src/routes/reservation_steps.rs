@@ -16,6 +16,7 @@ use engine::{
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Either, ready};
 use telemetry::traces::Span;
+use utoipa::openapi::Object;
 use utoipa::openapi::path::Parameter;
 
 use super::{carts, purchases, reservation_batch, reservations};
@@ -55,7 +56,7 @@ pub(super) fn attempt_operation(path: &'static str, id: &'static str, summary: &
 
 pub(super) fn challenge_solution_header() -> Parameter {
     let description = "The solution to the `challenge` from a `challenge_required` error.";
-    parameters::optional_header("Challenge-Solution", schemas::challenge_solution(), description)
+    parameters::optional_header("Challenge-Solution", challenge_solution_schema(), description)
 }
 
 /// An attempt that has passed the rate-limit and load checks, which run before its body is read.
@@ -267,3 +268,8 @@ pub(crate) const RESERVE_AND_PURCHASE_PATHS: [&str; 4] = [
     purchases::CREATE_PURCHASE_PATH,
     reservation_batch::BATCH_RESERVATION_PATH,
 ];
+
+/// The encoded solution of an anti-bot challenge.
+fn challenge_solution_schema() -> Object {
+    schemas::string().build()
+}

@@ -35,7 +35,7 @@ pub(super) fn declare_routes(table: &mut RouteTable) {
         )
         .parameters([parameters::make_required(parameters::optional_header(
             "Stripe-Signature",
-            schemas::stripe_signature(),
+            stripe_signature_schema(),
             "The payment provider's signature of the request body.",
         ))])
         .json_body(Object::with_type(Type::Object).into())
@@ -87,4 +87,8 @@ fn read_signature_header(request: &ApiRequest) -> Result<String, Problem> {
     let text = value.and_then(|value| value.to_str().ok());
     text.map(str::to_owned)
         .ok_or_else(|| Problem::invalid_field("Stripe-Signature", EXPECTED_SIGNATURE_FORMAT))
+}
+
+fn stripe_signature_schema() -> Object {
+    schemas::string().examples(["t=1764262800,v1=5257a869..."]).build()
 }
