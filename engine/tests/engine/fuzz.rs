@@ -123,7 +123,11 @@ fn cart_proposals() -> Vec<Proposal> {
         }),
         Command::ReturnUnits(ReturnUnits { id: return_id(1), order, product, quantity: 1 }),
     ];
-    crate::model::carts::set_up_commands().into_iter().chain(commands).map(Proposal::new).collect()
+    crate::model::carts::set_up_commands(engine::PaymentMode::External)
+        .into_iter()
+        .chain(commands)
+        .map(Proposal::new)
+        .collect()
 }
 
 #[test]

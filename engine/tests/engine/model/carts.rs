@@ -10,27 +10,27 @@ use engine::command::{Cancel, Confirm, PutProduct, Refund, Reserve, ReturnUnits,
 use engine::quota::{QuotaTerms, SetQuota};
 use engine::sale::{SaleSettings, SetSale};
 use engine::{
-    Command, DurationMillis, EditReservation, LineRefusal, OmittedIfDefault, ProductDetails, ProductId,
-    Query, Refusal, ReservationId, SaleTerms, ShardResponse, UnixMillis,
+    Command, DurationMillis, EditReservation, LineRefusal, OmittedIfDefault, PaymentMode, ProductDetails,
+    ProductId, Query, Refusal, ReservationId, SaleTerms, ShardResponse, UnixMillis,
 };
 use proptest::prelude::*;
 
 use super::sale::{Subject, check};
 use crate::fixtures::*;
 
-const PRODUCTS: [&str; 4] = ["x.a", "x.b", "x.c", "x.vip"];
+pub(super) const PRODUCTS: [&str; 4] = ["x.a", "x.b", "x.c", "x.vip"];
 const HIDDEN: usize = 3;
 /// Primes, so that no two holds expire at once.
 const HOLD_SECS: [u64; 4] = [1_009, 307, 1_009, 1_009];
 const STOCK: u32 = 7;
-const BUYER_LIMIT: u32 = 4;
+pub(super) const BUYER_LIMIT: u32 = 4;
 /// Codes 0 and 1 unlock the hidden product once, 2 also skips the queue and has two uses, and 3 is unknown.
-const CODE_USES: [usize; 3] = [1, 1, 2];
+pub(super) const CODE_USES: [usize; 3] = [1, 1, 2];
 
 type Lines = Vec<(usize, u32)>;
 
 #[derive(Clone, Debug)]
-enum Step {
+pub(super) enum Step {
     Reserve {
         buyer: u64,
         lines: Lines,
@@ -166,7 +166,7 @@ impl Model {
     }
 }
 
-fn product_id(product: usize) -> ProductId {
+pub(super) fn product_id(product: usize) -> ProductId {
     parse_valid(PRODUCTS[product])
 }
 
@@ -174,16 +174,17 @@ fn price(product: usize) -> u64 {
     100 + 10 * product as u64
 }
 
-fn code_command(action: CodeAction) -> Command {
+pub(super) fn code_command(action: CodeAction) -> Command {
     Command::Code(Box::new(CodeCommand { group: parse_valid("x"), action }))
 }
 
-pub(crate) fn set_up_commands() -> Vec<Command> {
+pub(crate) fn set_up_commands(payment_mode: PaymentMode) -> Vec<Command> {
     let mut commands = Vec::new();
     for (product, hold_secs) in HOLD_SECS.into_iter().enumerate() {
         let terms = SaleTerms {
             price: usd(price(product)),
             hold_duration: DurationMillis::from_secs(hold_secs),
+            payment_mode,
             ..sale_terms(STOCK.into(), BUYER_LIMIT)
         };
         let details = ProductDetails {
@@ -209,25 +210,18 @@ pub(crate) fn set_up_commands() -> Vec<Command> {
 
 fn set_up() -> Subject {
     let mut subject = Subject::new();
-    for command in set_up_commands() {
+    for command in set_up_commands(PaymentMode::External) {
         subject.send(command).expect("accepted");
     }
     subject
 }
 
-#[test]
-fn carts_quotas_and_codes_match_model() {
-    #[cfg(feature = "injected-bugs")]
-    if let Some(bug) = std::env::var_os("MODEL_BUG") {
-        engine::injected_bugs::inject(
-            engine::injected_bugs::Bug::from_name(&bug.to_string_lossy()).expect("a known bug"),
-        );
-    }
+pub(super) fn any_step() -> impl Strategy<Value = Step> {
     let lines =
         prop::collection::btree_map(0..4_usize, 1..3_u32, 1..4).prop_map(Vec::from_iter).prop_shuffle();
     let quota = prop::option::weighted(0.9, (2..12_u32, prop::collection::btree_set(0..4_usize, 1..5)));
     let choice = || 0..99_usize;
-    let step = prop_oneof![
+    prop_oneof![
         24 => (0..6_u64, lines, prop::option::weighted(0.7, 0..4_u8))
             .prop_map(|(buyer, lines, code)| Step::Reserve { buyer, lines, code }),
         6 => choice().prop_map(Step::Cancel),
@@ -240,8 +234,18 @@ fn carts_quotas_and_codes_match_model() {
         8 => (0..2_usize, 1..4_u32).prop_map(|(product, quantity)| Step::Join(product, quantity)),
         1 => (0..3_u8).prop_map(Step::Revoke),
         2 => prop::bool::weighted(0.4).prop_map(Step::Queue),
-    ];
-    check(step, |steps| {
+    ]
+}
+
+#[test]
+fn carts_quotas_and_codes_match_model() {
+    #[cfg(feature = "injected-bugs")]
+    if let Some(bug) = std::env::var_os("MODEL_BUG") {
+        engine::injected_bugs::inject(
+            engine::injected_bugs::Bug::from_name(&bug.to_string_lossy()).expect("a known bug"),
+        );
+    }
+    check(any_step(), |steps| {
         let (mut subject, mut model) = (set_up(), Model::default());
         for (number, (step, reloads)) in (100..).zip(steps) {
             run_step(&mut subject, &mut model, number, step);
@@ -320,11 +324,7 @@ fn run_step(subject: &mut Subject, model: &mut Model, number: u64, step: Step) {
             }
         }
         Step::SetQuota(name, quota) => {
-            let terms = quota.as_ref().map(|(capacity, products)| QuotaTerms {
-                capacity: (*capacity).into(),
-                products: products.iter().copied().map(product_id).collect(),
-            });
-            let command = SetQuota { group: parse_valid("x"), name: parse_valid(&format!("q{name}")), terms };
+            let command = set_quota(name, quota.as_ref());
             let is_accepted = match quota {
                 Some(quota) if model.units(&quota.1, |_| true) > quota.0 => false,
                 Some(quota) => {
@@ -333,7 +333,7 @@ fn run_step(subject: &mut Subject, model: &mut Model, number: u64, step: Step) {
                 }
                 None => model.quotas.remove(&name).is_some(),
             };
-            assert_eq!(subject.send(Command::SetQuota(Box::new(command))).is_ok(), is_accepted);
+            assert_eq!(subject.send(command).is_ok(), is_accepted);
         }
         Step::Join(product, quantity) => {
             let request = JoinRequest::Waitlist { product: product_id(product), quantity };
@@ -361,6 +361,29 @@ fn run_step(subject: &mut Subject, model: &mut Model, number: u64, step: Step) {
     }
 }
 
+pub(super) fn set_quota(name: u8, quota: Option<&(u32, BTreeSet<usize>)>) -> Command {
+    let terms = quota.map(|(capacity, products)| QuotaTerms {
+        capacity: (*capacity).into(),
+        products: products.iter().copied().map(product_id).collect(),
+    });
+    let command = SetQuota { group: parse_valid("x"), name: parse_valid(&format!("q{name}")), terms };
+    Command::SetQuota(Box::new(command))
+}
+
+pub(super) fn cart(number: u64, buyer: u64, lines: &Lines, code: Option<u8>) -> Reserve {
+    let more: Vec<_> = lines[1..].iter().map(|&(product, units)| (product_id(product), units)).collect();
+    let extras = ReserveExtras {
+        is_email_trusted: Default::default(),
+        more_lines: Some(more).filter(|it| !it.is_empty()),
+        code: code.map(|code| [code; 16]),
+    };
+    Reserve {
+        quantity: lines[0].1,
+        extras: OmittedIfDefault((extras != ReserveExtras::default()).then(|| Box::new(extras))),
+        ..reserve_one_unit(number, PRODUCTS[lines[0].0], &format!("b{buyer}"))
+    }
+}
+
 fn reserve(
     subject: &mut Subject,
     model: &mut Model,
@@ -369,17 +392,7 @@ fn reserve(
     lines: Lines,
     code: Option<u8>,
 ) {
-    let more: Vec<_> = lines[1..].iter().map(|&(product, units)| (product_id(product), units)).collect();
-    let extras = ReserveExtras {
-        is_email_trusted: Default::default(),
-        more_lines: Some(more).filter(|it| !it.is_empty()),
-        code: code.map(|code| [code; 16]),
-    };
-    let command = Reserve {
-        quantity: lines[0].1,
-        extras: OmittedIfDefault((extras != ReserveExtras::default()).then(|| Box::new(extras))),
-        ..reserve_one_unit(number, PRODUCTS[lines[0].0], &format!("b{buyer}"))
-    };
+    let command = cart(number, buyer, &lines, code);
     let expected = model.check_reserve(buyer, &lines, code);
     assert_eq!(subject.send(Command::Reserve(command)).err().map(without_holds), expected.clone().err());
     if let Ok(code) = expected {

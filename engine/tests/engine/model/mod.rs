@@ -18,7 +18,8 @@
 //! that the operator ends some steps later.
 //!
 //! Sale settings, withdrawals and sign-ins have small models of their own, in `sale`. Carts, quotas and access codes
-//! share one in `carts`, and cancellations, corrections and the activity log one in `after_sale`.
+//! share one in `carts`, and cancellations, corrections and the activity log one in `after_sale`. `together` mixes these
+//! features, and checks invariants instead of a model.
 //!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
 //! both together run that many from the given seed. A failure prints its seed and a trace of the shrunk
@@ -44,6 +45,7 @@ mod sale;
 mod step_generators;
 mod step_resolution;
 mod steps;
+mod together;
 mod trace;
 
 use std::cell::RefCell;

@@ -1,0 +1,356 @@
+//! Mixes carts, tax, quotas, codes, waitlists, refunds, cancellation, erasure, archiving and snapshots. The other
+//! models predict each result of a few features. This one sends commands that may be refused, and checks what must
+//! hold between all of them, by recounting from the reservations and orders.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine::access::{AccessCommand, AccessMode, JoinRequest};
+use engine::access_code::CodeAction;
+use engine::command::{Cancel, Pay, Refund, Reserve, ReturnUnits};
+use engine::saga::{PaymentTaskReport, PaymentTaskStep, ProviderResult};
+use engine::sale::{Rates, SaleSettings, SetSale};
+use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use engine::{
+    Command, DurationMillis, EditReservation, EventPayload, Metadata, MetadataPatch, OmittedIfDefault,
+    PaymentMode, Query, ShardResponse,
+};
+use proptest::prelude::*;
+
+use super::carts::{self, BUYER_LIMIT, CODE_USES, PRODUCTS, Step as CartStep, product_id};
+use super::sale::{Subject, check};
+use crate::archive_files::FakeArchiveFiles;
+use crate::fixtures::*;
+
+const SHIPPING: u64 = 50;
+/// Every amount is a multiple of ten, so this tax needs no rounding.
+const TAX_PERCENT: u32 = 10;
+
+#[derive(Clone, Debug)]
+enum Step {
+    Cart(CartStep),
+    /// Lets the provider answer this many rounds of calls, so that other steps meet unfinished payments and refunds.
+    Provider(usize),
+    RefundPart(usize),
+    Erase(u64),
+    CancelSale,
+    /// Archives a product, waits out the retention, and archives the orders that allow it.
+    Archive(usize),
+}
+
+struct Run {
+    subject: Subject,
+    files: FakeArchiveFiles,
+    is_cancelled: bool,
+    situations: BTreeSet<&'static str>,
+}
+
+#[test]
+fn features_keep_their_invariants_together() {
+    let step = prop_oneof![
+        70 => carts::any_step().prop_map(Step::Cart),
+        14 => (0..99_usize).prop_map(|choice| Step::Cart(CartStep::Confirm(choice))),
+        16 => (1..7_usize).prop_map(Step::Provider),
+        4 => (0..99_usize).prop_map(Step::RefundPart),
+        2 => (0..6_u64).prop_map(Step::Erase),
+        1 => Just(Step::CancelSale),
+        2 => (0..PRODUCTS.len()).prop_map(Step::Archive),
+    ];
+    let situations = RefCell::new(BTreeSet::new());
+    check(step, |steps| {
+        let mut run = Run::new();
+        let ending = [Step::CancelSale, Step::Provider(12), Step::Archive(0)].map(|step| (step, true));
+        for (number, (step, reloads)) in (100..).zip(steps.into_iter().chain(ending)) {
+            run.step(number, step);
+            run.wait(1);
+            run.subject.end_step(reloads);
+            run.check_units();
+            run.check_orders();
+        }
+        assert_eq!(run.holds(), []);
+        for order in run.orders() {
+            assert_eq!(order.refunded_amount, order.price.amount, "a cancelled sale refunds {order:?}");
+        }
+        situations.borrow_mut().append(&mut run.situations);
+    });
+    let expected = [
+        "archived cart",
+        "cancelled cart",
+        "erased cart",
+        "full quota",
+        "paid offer",
+        "restored order",
+        "used code",
+    ];
+    assert_eq!(situations.into_inner(), expected.into());
+}
+
+fn address() -> Metadata {
+    Metadata::new([("country".to_owned(), "DE".to_owned())].into()).expect("valid")
+}
+
+fn choose<T>(items: Vec<T>, choice: usize) -> Option<T> {
+    let index = choice.checked_rem(items.len())?;
+    items.into_iter().nth(index)
+}
+
+impl Run {
+    fn new() -> Run {
+        let rates = Some(Rates {
+            currency: usd(0).currency,
+            amount_step: 1,
+            shipping: [(parse_valid("DE"), SHIPPING)].into(),
+            free_shipping_from: None,
+            pickup: None,
+            tax: [(parse_valid("DE"), TAX_PERCENT * 10_000)].into(),
+            is_tax_included: false,
+        });
+        let settings = SaleSettings { rates, allows_carts: true, ..SaleSettings::default() };
+        let set_rates =
+            Command::SetSale(Box::new(SetSale { group: parse_valid("x"), settings, if_revision: 1 }));
+        let mut subject = Subject::new();
+        for command in carts::set_up_commands(PaymentMode::Provider).into_iter().chain([set_rates]) {
+            subject.send(command).expect("accepted");
+        }
+        Run { subject, files: FakeArchiveFiles::default(), is_cancelled: false, situations: BTreeSet::new() }
+    }
+
+    fn holds(&self) -> Vec<ReservationView> {
+        let is_live = |hold: &ReservationView| {
+            matches!(hold.status, ReservationStatus::Held | ReservationStatus::Paying)
+        };
+        self.subject.shard.snapshot().reservation_views().filter(is_live).collect()
+    }
+
+    /// Returns the orders in memory and in the archive.
+    fn orders(&self) -> Vec<OrderView> {
+        let mut orders = Vec::from_iter(self.subject.shard.snapshot().order_views());
+        orders.extend(self.files.redacted_orders(&self.subject.shard).iter().map(|order| order.view()));
+        orders.sort_by_key(|order| order.id);
+        orders
+    }
+
+    fn note(&mut self, situation: &'static str, has_occurred: bool) {
+        self.situations.extend(has_occurred.then_some(situation));
+    }
+
+    fn wait(&mut self, secs: u64) {
+        let Subject { shard, now, events } = &mut self.subject;
+        *now = now.after(DurationMillis::from_secs(secs));
+        events.extend(apply(shard, *now, []).events);
+    }
+
+    fn step(&mut self, number: u64, step: Step) {
+        let Some(command) = self.prepare(number, step) else { return };
+        // A node restores the archived orders that a command needs.
+        let is_cancellation = matches!(command, Command::CancelSale(_));
+        let order = command.order();
+        self.restore(|it| order == Some(it.id));
+        let is_accepted = self.subject.send(command).is_ok();
+        if is_cancellation {
+            assert!(is_accepted);
+            self.is_cancelled = true;
+            self.restore(|it| matches!(it.status, OrderStatus::Confirmed | OrderStatus::PartiallyRefunded));
+        }
+    }
+
+    fn restore(&mut self, is_needed: impl Fn(&OrderView) -> bool) {
+        for restore in self.files.restore_commands(&self.subject.shard) {
+            if is_needed(&restore.order.view()) {
+                self.subject.send(Command::RestoreOrder(Box::new(restore))).expect("accepted");
+                self.note("restored order", true);
+            }
+        }
+    }
+
+    /// Runs a step, apart from the command that it returns.
+    fn prepare(&mut self, number: u64, step: Step) -> Option<Command> {
+        let hold = |choice| choose(self.holds(), choice).map(|hold| hold.id);
+        let refund = |choice, amount: Option<u64>| {
+            let order = choose(self.orders(), choice)?.id;
+            Some(Command::Refund(Refund { id: refund_id(number), order, amount, restock: amount.is_none() }))
+        };
+        let edit = |edit| Command::EditReservation(Box::new(edit));
+        Some(match step {
+            Step::Cart(CartStep::Reserve { buyer, lines, code }) => Command::Reserve(Reserve {
+                metadata: OmittedIfDefault(address()),
+                ..carts::cart(number, buyer, &lines, code)
+            }),
+            Step::Cart(CartStep::Cancel(choice)) => {
+                Command::Cancel(Cancel { reservation: hold(choice)?, buyer: None })
+            }
+            Step::Cart(CartStep::Confirm(choice)) => {
+                let ReservationView { id: reservation, metadata, .. } = choose(self.holds(), choice)?;
+                // An offer from a waitlist has no address yet.
+                if metadata.is_empty() {
+                    let metadata = Some(MetadataPatch::Merge(address()));
+                    self.subject
+                        .send(edit(EditReservation { reservation, metadata, ..Default::default() }))
+                        .ok()?;
+                }
+                let params = payment_params("main", "visa");
+                Command::Pay(Box::new(Pay { reservation, buyer: None, order: order_id(number), params }))
+            }
+            Step::Cart(CartStep::Resize(choice, quantity)) => edit(EditReservation {
+                reservation: hold(choice)?,
+                quantity: Some(quantity),
+                ..Default::default()
+            }),
+            Step::Cart(CartStep::Return(choice, line)) => {
+                let order = choose(self.orders(), choice)?;
+                let product =
+                    OmittedIfDefault(Some(choose(order.lines().into_iter().collect(), line)?.product));
+                Command::ReturnUnits(ReturnUnits {
+                    id: return_id(number),
+                    order: order.id,
+                    product,
+                    quantity: 1,
+                })
+            }
+            Step::Cart(CartStep::Refund(choice)) => refund(choice, None)?,
+            Step::Cart(CartStep::SetQuota(name, quota)) => carts::set_quota(name, quota.as_ref()),
+            Step::Cart(CartStep::Join(product, quantity)) => {
+                let request = JoinRequest::Waitlist { product: product_id(product), quantity };
+                access_command(AccessCommand::Join(parse_valid(&format!("w{}", number % 3)), request))
+            }
+            Step::Cart(CartStep::Revoke(code)) => carts::code_command(CodeAction::Revoke(vec![[code; 16]])),
+            Step::Cart(CartStep::Queue(true)) => set_access_mode("x", AccessMode::Queue(queue_settings(1))),
+            Step::Cart(CartStep::Queue(false)) => set_access_mode("x", AccessMode::Open),
+            Step::RefundPart(choice) => refund(choice, Some(30))?,
+            Step::Erase(buyer) => Command::ForceEraseBuyer(parse_valid(&format!("b{buyer}"))),
+            Step::CancelSale => Command::CancelSale(parse_valid("x")),
+            Step::Cart(CartStep::Wait) => {
+                self.wait(400);
+                return None;
+            }
+            Step::Provider(rounds) => {
+                for _ in 0..rounds {
+                    self.answer_calls();
+                }
+                return None;
+            }
+            Step::Archive(product) => {
+                self.archive(product);
+                return None;
+            }
+        })
+    }
+
+    fn answer_calls(&mut self) {
+        for task in Vec::from_iter(self.subject.shard.payment_tasks(None).flat_map(|saga| saga.tasks)) {
+            let reservation = task.reservation;
+            let result = match task.step {
+                PaymentTaskStep::Start => ProviderResult::Started,
+                PaymentTaskStep::Create { .. } => {
+                    ProviderResult::Created(parse_valid(&format!("pi-{reservation}")))
+                }
+                PaymentTaskStep::Confirm { .. } => ProviderResult::Authorized { capture_before: None },
+                PaymentTaskStep::Capture { .. } => ProviderResult::Captured,
+                PaymentTaskStep::Cancel { .. } => ProviderResult::Cancelled,
+                PaymentTaskStep::Refund { refund, provider_refund: None, .. } => {
+                    ProviderResult::RefundCreated(refund, parse_valid(&format!("re-{refund}")))
+                }
+                PaymentTaskStep::Refund { refund, .. } => ProviderResult::RefundSucceeded(refund),
+                _ => continue,
+            };
+            let report =
+                PaymentTaskReport { reservation, attempt: task.attempt, last_seen_event: u64::MAX, result };
+            self.subject.send(Command::ReportTask(report)).expect("accepted");
+        }
+    }
+
+    fn archive(&mut self, product: usize) {
+        self.wait(86_400);
+        _ = self.subject.send(Command::ArchiveProduct(product_id(product)));
+        self.wait(40 * 86_400);
+        let before = self.orders();
+        for orders in self.subject.shard.snapshot().into_archive_files(self.subject.now) {
+            let command = self.files.write(self.subject.shard.archive_manifest().generation(), &orders);
+            self.subject.send(command).expect("accepted");
+            self.note("archived cart", orders.iter().any(|order| order.view().lines().len() > 1));
+        }
+        assert_eq!(self.orders(), before, "archiving changes no order");
+    }
+
+    fn check_units(&mut self) {
+        let holds = self.holds().into_iter().map(|hold| (0, hold.lines(), hold.buyer));
+        let orders = self.orders().into_iter().map(|order| (1, order.lines(), order.buyer));
+        let mut held_and_sold = BTreeMap::from_iter((0..PRODUCTS.len()).map(|it| (product_id(it), [0; 2])));
+        let mut by_buyer = BTreeMap::new();
+        for (counter, lines, buyer) in holds.chain(orders) {
+            for line in lines {
+                held_and_sold.entry(line.product.clone()).or_default()[counter] +=
+                    u64::from(line.sold_units());
+                *by_buyer.entry((buyer.clone(), line.product.clone())).or_insert(0) += line.sold_units();
+            }
+        }
+        assert!(
+            by_buyer.iter().all(|((buyer, _), &units)| buyer.is_erased() || units <= BUYER_LIMIT),
+            "{by_buyer:?}"
+        );
+        for (product, counted) in &held_and_sold {
+            let stock = self.subject.shard.product(product).expect("a product").stock;
+            assert_eq!([stock.held, stock.sold], *counted, "{product}");
+        }
+        let Ok(ShardResponse::Quotas(quotas)) = self.subject.shard.query(&Query::Quotas(parse_valid("x")))
+        else {
+            panic!("no quotas")
+        };
+        for quota in quotas {
+            let units: u64 = quota.terms.products.iter().flat_map(|product| held_and_sold[product]).sum();
+            assert!(
+                units == quota.held + quota.sold && units <= quota.terms.capacity,
+                "{units} in {quota:?}"
+            );
+            self.note("full quota", units == quota.terms.capacity);
+        }
+        for (code, uses_max) in (0..).zip(CODE_USES) {
+            let Ok(ShardResponse::Code(view)) =
+                self.subject.shard.query(&Query::Code(parse_valid("x"), [code; 16]))
+            else {
+                panic!("no code")
+            };
+            assert!(view.use_count as usize <= uses_max);
+            self.note("used code", view.use_count > 0);
+        }
+        let snapshot = self.subject.shard.snapshot();
+        assert!(snapshot.audit_stock(None).iter().all(engine::ProductAudit::is_consistent));
+        assert!(snapshot.audit_payments(None).is_consistent());
+    }
+
+    fn check_orders(&mut self) {
+        let orders = self.orders();
+        let mut tax_total = 0;
+        for order in &orders {
+            let net = SHIPPING
+                + order.lines().iter().map(|line| line.unit_amount * u64::from(line.quantity)).sum::<u64>();
+            let tax = net * u64::from(TAX_PERCENT) / 100;
+            tax_total += tax;
+            assert!(
+                order.price.amount == net + tax && order.refunded_amount <= order.price.amount,
+                "{order:?}"
+            );
+            assert_eq!(order.metadata.is_empty(), order.buyer.is_erased());
+            let is_shippable = order.status != OrderStatus::Refunded && !*order.is_sale_cancelled;
+            assert!(!(self.is_cancelled && is_shippable), "{order:?}");
+            let announcements = self.subject.events.iter().filter(
+                |event| matches!(&event.payload, EventPayload::SaleCancellation(it) if it.id == order.id),
+            );
+            assert_eq!(announcements.count(), usize::from(*order.is_sale_cancelled));
+            let is_cart = order.lines().len() > 1;
+            self.note("cancelled cart", is_cart && *order.is_sale_cancelled);
+            self.note("erased cart", is_cart && order.buyer.is_erased());
+            self.note("paid offer", order.buyer.starts_with('w'));
+        }
+        let Ok(ShardResponse::Report(report)) =
+            self.subject.shard.query(&Query::Report(parse_valid("x"), None))
+        else {
+            panic!("no report")
+        };
+        let revenue =
+            report.stats.revenues().first().map_or([0; 2], |it| [it.ordered_amount, it.refunded_amount]);
+        let sum = |amount: fn(&OrderView) -> u64| orders.iter().map(amount).sum::<u64>();
+        assert_eq!(revenue, [sum(|order| order.price.amount), sum(|order| order.refunded_amount)]);
+        assert_eq!(report.taxes.iter().map(|tax| tax.amount).sum::<u64>(), tax_total);
+    }
+}
