@@ -523,7 +523,7 @@ impl<'a> Planner<'a> {
             && product["closes_at"].as_str().is_none_or(|time| time > now)
     }
 
-    /// Repeats the server's checks that involve several fields; see `gateway/src/price_limits.rs`.
+    /// Repeats the server's checks that involve several fields; see `gateway/src/handler/price_limits.rs`.
     fn validate(&self, product: &Value) -> Result<(), FieldError> {
         if let (Some(opens), Some(closes)) = (product["opens_at"].as_str(), product["closes_at"].as_str())
             && closes <= opens

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use engine::Language;
 
-use crate::assets::Assets;
-use crate::bot_challenge::BotChallengeConfig;
-use crate::cors::CorsPolicy;
-use crate::identity::{ApiTokens, BuyerAuth, EmailSignInConfig};
-use crate::limits::LimiterConfig;
+use crate::handler::bot_challenge::BotChallengeConfig;
+use crate::http::assets::Assets;
+use crate::http::cors::CorsPolicy;
+use crate::http::identity::{ApiTokens, BuyerAuth, EmailSignInConfig};
+use crate::http::limits::LimiterConfig;
+use crate::http::server::ConnectionConfig;
 use crate::sale_page::SalePageConfig;
-use crate::server::ConnectionConfig;
 
 #[derive(Clone, Debug)]
 pub struct Config {

@@ -6,23 +6,26 @@ use axum::http::Extensions;
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
 
+use crate::app::fast_path::FastPath;
+use crate::app::routes::router;
 use crate::app::{App, AppState};
-use crate::backend::Backend;
-use crate::bot_challenge::ChallengeEnforcer;
+use crate::backend_api::backend::Backend;
 use crate::config::{Config, OperatorListener};
-use crate::context::{DrainFlag, HandlerContext, HandlerState};
-use crate::cors::CorsPolicy;
-use crate::download::Downloads;
-use crate::identity::{ApiTokens, Authenticator, BuyerAuth};
-use crate::limits::{AdaptiveBackoff, BatchCapacity, Limiter, SignInLimit, WrongCodeLimit};
-use crate::metrics::Metrics;
-use crate::product_group_status_cache::GroupStatusCache;
-use crate::reservation_attempt_counters::ReservationAttemptCounters;
-use crate::routes::{CONCURRENT_WEBHOOKS_MAX, FastPath, RouteSet, router};
+use crate::handler::bot_challenge::ChallengeEnforcer;
+use crate::handler::context::{DrainFlag, HandlerContext, HandlerState};
+use crate::handler::download::Downloads;
+use crate::handler::group_status_cache::GroupStatusCache;
+use crate::handler::route_table::RouteSet;
+use crate::handler::stream_ticket::StreamTicketKeys;
+use crate::handler::streams::StreamHub;
+use crate::http::cors::CorsPolicy;
+use crate::http::identity::{ApiTokens, Authenticator, BuyerAuth};
+use crate::http::limits::{AdaptiveBackoff, BatchCapacity, Limiter, SignInLimit, WrongCodeLimit};
+use crate::http::metrics::Metrics;
+use crate::http::server::ConnectionConfig;
+use crate::reservations::attempt_counters::ReservationAttemptCounters;
+use crate::reservations::webhooks::CONCURRENT_WEBHOOKS_MAX;
 use crate::sale_page::SalePageState;
-use crate::server::ConnectionConfig;
-use crate::stream_ticket::StreamTicketKeys;
-use crate::streams::StreamHub;
 
 /// The HTTP API of a node.
 pub struct Gateway {

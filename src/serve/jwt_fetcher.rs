@@ -119,7 +119,7 @@ mod tests {
 
     use super::*;
 
-    const JWKS: &str = include_str!("../../gateway/src/identity/jwt/tests/keys/jwks.json");
+    const JWKS: &str = include_str!("../../gateway/src/http/identity/jwt/tests/keys/jwks.json");
 
     #[tokio::test]
     async fn fetch_errors_name_their_cause() {

@@ -2,9 +2,10 @@
 //! `flashsale-serve` crate implements the traits.
 
 mod access;
-mod captcha_verifier;
+pub(crate) mod backend;
 mod cluster_admin;
 mod event_sinks;
+pub(crate) mod ids;
 mod payments;
 mod product_imports;
 mod reservation_and_order_lists;
@@ -12,12 +13,12 @@ mod shard_client;
 mod stats;
 
 pub use access::{AccessBackend, BeaconError};
-pub use captcha_verifier::{CaptchaVerdictFuture, CaptchaVerifier};
 pub use cluster_admin::{
     ClusterAdmin, ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError,
 };
 pub use engine::{CommandResult, SubmitError};
 pub use event_sinks::{ReplayError, ReplayFrom, SinkAdmin};
+pub use ids::assign_ids;
 pub use payments::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
 pub use product_imports::{
     ImportError, ImportOptions, ImportPlanner, ImportRefusal, ImportTarget, ProductPages,
@@ -34,4 +35,4 @@ pub use stats::{
     StatsSource,
 };
 
-pub use crate::ids::assign_ids;
+pub use crate::http::captcha_verifier::{CaptchaVerdictFuture, CaptchaVerifier};

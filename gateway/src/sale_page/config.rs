@@ -7,7 +7,7 @@ use engine::{GroupId, Language};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::html::ContentSecurityPolicy;
+use crate::http::html::ContentSecurityPolicy;
 
 #[derive(Clone, Debug, Default)]
 pub struct SalePageConfig {

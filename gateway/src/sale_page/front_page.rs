@@ -8,11 +8,11 @@ use futures_util::future::try_join_all;
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
 
+use super::json::{FrontPageJson, ListedSaleJson};
 use crate::backend_api::SubmitError;
-use crate::context::HandlerContext;
-use crate::json::to_json_bytes;
-use crate::problem::Problem;
-use crate::view::{FrontPageJson, ListedSaleJson};
+use crate::handler::context::HandlerContext;
+use crate::http::json::to_json_bytes;
+use crate::http::problem::Problem;
 
 const CACHE_TTL: Duration = Duration::from_secs(1);
 

@@ -3,8 +3,11 @@
 //! backend reads per second, however many buyers poll it.
 
 mod config;
+mod contact_body;
 mod front_page;
+mod json;
 mod pace;
+pub(crate) mod routes;
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -16,15 +19,15 @@ pub use config::{
 };
 use engine::view::ProductView;
 use engine::{GroupId, ProductFilter, ProductId, ProductStatus};
+use json::{SalePageJson, page_stock_json};
 
-use crate::assets::Assets;
 use crate::backend_api::SubmitError;
-use crate::context::HandlerContext;
-use crate::html::{self, ContentSecurityPolicy, HtmlPage, LinkPreview, PageHead};
-use crate::json::to_json_bytes;
-use crate::problem::{ErrorCode, Problem};
-use crate::product_group_status_cache::PublicGroupStatus;
-use crate::view::{SalePageJson, page_stock_json};
+use crate::handler::context::HandlerContext;
+use crate::handler::group_status_cache::PublicGroupStatus;
+use crate::http::assets::Assets;
+use crate::http::html::{self, ContentSecurityPolicy, HtmlPage, LinkPreview, PageHead};
+use crate::http::json::to_json_bytes;
+use crate::http::problem::{ErrorCode, Problem};
 
 /// The age at which a group's cached data is stale, so that the next request refreshes it. The data includes
 /// the server's time, from which the page sets its clock. Caching puts that clock behind by at most this
@@ -203,7 +206,7 @@ impl HandlerContext {
                 (to_json_bytes(&SalePageJson::new(sale, config, self, &products)), page)
             }
         };
-        let now = crate::time::now();
+        let now = crate::http::time::now();
         let poll_after_secs =
             pace::poll_after_secs(access, &products, self.sale_page().crowd.page_count(now), now);
         let unsold_units = if access.queue.is_some() { self.unsold_units(group) } else { 0 };

@@ -7,7 +7,7 @@ use engine::access::{AccessModeKind, AccessView, DrawPhase};
 use engine::view::ProductView;
 use engine::{ProductStatus, UnixMillis};
 
-use crate::view::secs_between_polls_max;
+use crate::handler::queue_progress::secs_between_polls_max;
 
 /// The interval while buyers can buy, if the crowd is small.
 const LIVE_SECS: u64 = 2;

@@ -61,7 +61,7 @@ async fn serve_tls(listener: TcpListener, acceptor: TlsAcceptor, router: Router)
     }
 }
 
-/// Returns an acceptor with the same TLS settings as flashsale's own server (`gateway/src/server/tls.rs`).
+/// Returns an acceptor with the same TLS settings as flashsale's own server (`gateway/src/http/server/tls.rs`).
 fn tls_acceptor(dir: &Path) -> TlsAcceptor {
     let chain = CertificateDer::pem_file_iter(dir.join("node-1.crt")).unwrap().map(Result::unwrap).collect();
     let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))

@@ -44,7 +44,7 @@ function parseByCountry<T>(
     return Object.fromEntries([...removed.map((code) => [code, null] as const), ...values]);
 }
 
-// As in gateway/src/body/sale_settings.rs.
+// As in gateway/src/groups/settings_body.rs.
 const EU = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IT LT LU LV MT NL PL PT RO SE SI SK".split(" ");
 const ALIASES: Record<string, string> = { GB: "UK", GR: "EL" };
 

@@ -1,0 +1,8 @@
+//! Buyers and operators: sign-in, erasure, sessions, tokens and the activity log.
+
+pub(crate) mod activity;
+pub(crate) mod buyers;
+pub(crate) mod email_sign_in;
+pub(crate) mod session;
+mod sign_in_body;
+pub(crate) mod tokens;

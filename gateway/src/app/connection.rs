@@ -1,0 +1,330 @@
+//! Lifecycle of a single client connection.
+
+use std::convert::Infallible;
+use std::error::Error;
+use std::future::{pending, poll_fn};
+use std::io;
+use std::net::IpAddr;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use std::time::Duration;
+
+use axum::http::header::CONNECTION;
+use axum::http::{HeaderMap, HeaderValue};
+use futures_util::future::BoxFuture;
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use hyper_util::server::graceful::GracefulConnection;
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::server::TlsStream;
+use tokio_util::sync::CancellationToken;
+
+use super::App;
+use crate::access::polls::is_polled_path;
+use crate::handler::download::is_export_path;
+use crate::http::identity::unverified_bearer_token;
+use crate::http::limits::ClientPermit;
+use crate::http::self_wake_filter;
+use crate::http::server::arrival::{DatedStream, REQUEST_DATE_US, RequestDates, Watermark};
+use crate::http::server::connection_slots::AcceptedClient;
+use crate::http::server::disconnect::{DisconnectDetector, StreamingFlag};
+use crate::http::server::eviction::ConnectionActivity;
+use crate::http::server::http2::{self, Http2ConnectionState, RequestExecutor};
+use crate::http::server::request_head_timer::RequestHeadTimer;
+use crate::http::server::split_body::SplitBody;
+use crate::http::server::tls::{HttpsAcceptor, is_http2};
+use crate::http::server::{http1, is_sse_response};
+use crate::products::imports::IMPORT_PREVIEW_PATH;
+
+/// At shutdown, the time that an unused connection gets to send its first request. Clients open connections
+/// in advance, and such connections would otherwise delay shutdown until the drain deadline.
+const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
+
+const CONNECTION_CLOSE: HeaderValue = HeaderValue::from_static("close");
+
+/// Serves a connection until it closes. Once `stop` is cancelled, serves only until the in-flight requests
+/// complete. The connection counts against its client's connection limit for that whole time.
+pub(super) async fn run(
+    client: AcceptedClient,
+    watermark: Watermark,
+    activity: Arc<ConnectionActivity>,
+    app: App,
+    stop: CancellationToken,
+) {
+    let _open_connection_guard = OpenConnectionGuard::new(&app.metrics().open_connections);
+    activity.register_task().await;
+    let AcceptedClient { stream, peer_ip, permit: connection_limit_permit, connected_at_us } = client;
+    let dates = Arc::new(RequestDates::new(watermark, connected_at_us));
+    let stream = DatedStream { tcp: stream, dates: Arc::clone(&dates) };
+    let connection = Connection {
+        peer: peer_ip,
+        dates,
+        connection_limit_permit,
+        activity,
+        app,
+        stop,
+        has_received_request: AtomicBool::new(false),
+    };
+    match &connection.app.connection_config().tls {
+        None => {
+            let streaming = StreamingFlag::default();
+            let io = DisconnectDetector::new(stream, streaming.clone());
+            let serving = pin!(connection.serve_http1(io, AsFd::as_fd, &streaming));
+            connection.dates.input.track(serving).await;
+        }
+        // Boxed, so that the future of a plaintext connection does not include the TLS state.
+        Some(tls) => connection.dates.input.track(Box::pin(connection.serve_tls(stream, tls)).as_mut()).await,
+    }
+    if connection.activity.was_evicted() {
+        connection.app.metrics().connections_evicted.inc();
+    }
+    if !connection.has_received_request.load(Ordering::Relaxed) {
+        connection.app.record_unused_connection(connection.peer);
+    }
+}
+
+struct Connection {
+    peer: IpAddr,
+    dates: Arc<RequestDates>,
+    connection_limit_permit: ClientPermit,
+    activity: Arc<ConnectionActivity>,
+    app: App,
+    stop: CancellationToken,
+    has_received_request: AtomicBool,
+}
+
+impl Connection {
+    async fn serve_tls(&self, stream: DatedStream, tls: &HttpsAcceptor) {
+        // Boxed, as are the stream and the connection, because a future keeps room for whatever it has ever held.
+        let accepting = Box::pin(tls.accept(stream, self.app.connection_config().header_read_timeout));
+        let handshake = tokio::select! {
+            handshake = accepting => handshake,
+            () = wait_for_stop_and_grace_period(&self.stop) => return,
+        };
+        self.dates.record_handshake();
+        match handshake {
+            Ok(stream) if is_http2(&stream) => self.serve_http2(stream).await,
+            Ok(stream) => {
+                let streaming = StreamingFlag::default();
+                let io = DisconnectDetector::new(stream, streaming.clone());
+                self.serve_http1(io, |io| io.get_ref().get_ref().0.as_fd(), &streaming).await
+            }
+            Err(error) => {
+                self.app.metrics().record_handshake_failure(error.reason());
+                tracing::debug!(%error, "TLS handshake failed");
+            }
+        }
+    }
+
+    /// Serves HTTP/1.1. Sets `streaming` while the response is an SSE stream.
+    async fn serve_http1<S: AsyncRead + AsyncWrite + Unpin + 'static>(
+        &self,
+        io: S,
+        socket_of: fn(&S) -> BorrowedFd<'_>,
+        streaming: &StreamingFlag,
+    ) {
+        let service = service_fn(|request: Request<Incoming>| {
+            self.has_received_request.store(true, Ordering::Relaxed);
+            self.activity.set_busy();
+            streaming
+                .set(request.uri().path() == IMPORT_PREVIEW_PATH || is_export_path(request.uri().path()));
+            let is_last_request = self.should_close_after(&request);
+            let date_us = self.dates.date_request();
+            let (head, body) = request.into_parts();
+            // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
+            // most connections are idle or streaming. Allocating first saves a copy of the whole future.
+            let future = Box::write(Box::new_uninit(), async move {
+                if let Some(fetch) = fetch_missing_jwt_key(&self.app, &head.headers) {
+                    fetch.await;
+                }
+                let responding = pin!(self.app.respond(Some(self.peer), true, head, body));
+                let mut response = REQUEST_DATE_US.scope(date_us, responding).await;
+                streaming.set(is_sse_response(&response));
+                self.activity.record_response(&response);
+                self.dates.record_response();
+                if is_last_request || self.activity.try_claim_close_request(&response) {
+                    response.headers_mut().insert(CONNECTION, CONNECTION_CLOSE);
+                }
+                Ok::<_, Infallible>(response.map(SplitBody::new))
+            });
+            BoxFuture::from(future as Box<dyn Future<Output = _> + Send>)
+        });
+        let config = self.app.connection_config();
+        let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity), Arc::clone(&self.dates));
+        let io = TokioIo::new(timer.wrap_stream(io, socket_of));
+        let connection = Box::pin(http1::connection_builder(config, timer).serve_connection(io, service));
+        self_wake_filter::wrap_connection(self.drive(connection, pending())).await;
+    }
+
+    /// Serves HTTP/2.
+    ///
+    /// The connection shuts down gracefully in three cases: its first request does not arrive within the
+    /// header read timeout, no request arrives during a whole idle timeout period, or it is evicted to make
+    /// room for a new client. It closes immediately if the client stops reading responses.
+    async fn serve_http2(&self, stream: Box<TlsStream<DatedStream>>) {
+        let has_recent_request = AtomicBool::new(false);
+        let connection_state = Http2ConnectionState::new(Arc::clone(&self.activity));
+        let service = service_fn(|request: Request<Incoming>| {
+            self.has_received_request.store(true, Ordering::Relaxed);
+            has_recent_request.store(true, Ordering::Relaxed);
+            if self.should_close_after(&request) {
+                connection_state.close();
+            }
+            let app = self.app.clone();
+            let peer = self.peer;
+            let request_connection_state = connection_state.start_request();
+            let date_us = self.dates.date_request();
+            let dates = Arc::clone(&self.dates);
+            async move {
+                if let Some(fetch) = fetch_missing_jwt_key(&app, request.headers()) {
+                    fetch.await;
+                }
+                let (head, body) = request.into_parts();
+                let responding = pin!(app.respond(Some(peer), false, head, body));
+                let response = REQUEST_DATE_US.scope(date_us, responding).await;
+                dates.record_response();
+                Ok::<_, Infallible>(request_connection_state.finish_request(response))
+            }
+        });
+        let config = self.app.connection_config();
+        let (executor, _cancel_guard) = RequestExecutor::new();
+        let connection = Box::pin(
+            http2::connection_builder(config, executor).serve_connection(TokioIo::new(stream), service),
+        );
+        let idle_timeout = async {
+            tokio::time::sleep(config.header_read_timeout.min(config.idle_timeout)).await;
+            while has_recent_request.swap(false, Ordering::Relaxed) {
+                tokio::time::sleep(config.idle_timeout).await;
+            }
+            self.record_request_timeout();
+        };
+        let should_close = async {
+            tokio::select! {
+                () = idle_timeout => {}
+                () = connection_state.wait_for_close() => {}
+            }
+        };
+        tokio::select! {
+            () = self.drive(connection, should_close) => {}
+            () = connection_state.unread_responses.wait_for_stall(config.stalled_response_timeout) => {
+                self.app.metrics().record_slow_client("answer");
+                tracing::debug!("client did not read its responses in time");
+            }
+        }
+    }
+
+    /// Returns whether to close the connection after responding to `request`. That is the case if a waiting
+    /// buyer polls their status from an IP address near its connection limit. Many buyers can share an
+    /// address, and they would use up that limit if their connections stayed open between polls.
+    fn should_close_after(&self, request: &Request<Incoming>) -> bool {
+        self.connection_limit_permit.is_over_half_limit && is_polled_path(request.uri().path())
+    }
+
+    /// Counts a timeout while waiting for a request. A connection's first request is counted separately,
+    /// because attackers hold connections open by never sending one.
+    fn record_request_timeout(&self) {
+        let phase =
+            if self.has_received_request.load(Ordering::Relaxed) { "next_request" } else { "first_request" };
+        self.app.metrics().record_slow_client(phase);
+    }
+
+    /// Drives the connection until it closes. Starts a graceful shutdown on `stop` or when `should_close`
+    /// completes.
+    async fn drive<C>(&self, mut connection: Pin<Box<C>>, should_close: impl Future<Output = ()>)
+    where
+        C: GracefulConnection<Error = hyper::Error>,
+    {
+        let result = tokio::select! {
+            biased;
+            result = connection.as_mut() => Some(result),
+            () = wait_cancelled(&self.stop) => None,
+            () = should_close => None,
+        };
+        let result = match result {
+            Some(result) => result,
+            None => {
+                connection.as_mut().graceful_shutdown();
+                match tokio::time::timeout(FIRST_REQUEST_GRACE, connection.as_mut()).await {
+                    Ok(result) => result,
+                    Err(_) if self.has_received_request.load(Ordering::Relaxed) => connection.await,
+                    Err(_) => Ok(()),
+                }
+            }
+        };
+        if let Err(error) = result {
+            match timeout_phase(&error) {
+                Some(TimeoutPhase::Request) => self.record_request_timeout(),
+                Some(TimeoutPhase::Response) => self.app.metrics().record_slow_client("answer"),
+                None => {}
+            }
+            tracing::debug!(%error, "connection closed with an error");
+        }
+    }
+}
+
+/// If the request's JWT is signed with a key that this node lacks, requests a fetch of the identity
+/// provider's keys. Returns a future that waits for that fetch, or `None` if there is nothing to wait for.
+fn fetch_missing_jwt_key(app: &App, headers: &HeaderMap) -> Option<impl Future<Output = ()> + Send + use<>> {
+    app.connection_config()
+        .key_fetching_verifier
+        .as_ref()?
+        .fetch_missing_key(unverified_bearer_token(headers)?)
+}
+
+enum TimeoutPhase {
+    Request,
+    Response,
+}
+
+/// Returns the phase in which the client timed out, if `error` is a timeout.
+fn timeout_phase(error: &hyper::Error) -> Option<TimeoutPhase> {
+    // A timeout without a source error comes from `RequestHeadTimer`: the request did not arrive in time.
+    let Some(source) = error.source() else { return error.is_timeout().then_some(TimeoutPhase::Request) };
+    // An HTTP/2 ping went unanswered, or the socket's `TCP_USER_TIMEOUT` expired because the client accepted
+    // no data.
+    let is_send_timeout =
+        source.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut);
+    (error.is_timeout() || is_send_timeout).then_some(TimeoutPhase::Response)
+}
+
+async fn wait_for_stop_and_grace_period(stop: &CancellationToken) {
+    stop.cancelled().await;
+    tokio::time::sleep(FIRST_REQUEST_GRACE).await;
+}
+
+struct OpenConnectionGuard(Gauge);
+
+impl OpenConnectionGuard {
+    fn new(gauge: &Gauge) -> OpenConnectionGuard {
+        gauge.inc();
+        OpenConnectionGuard(gauge.clone())
+    }
+}
+
+impl Drop for OpenConnectionGuard {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}
+
+/// Waits until `stop` is cancelled. Unlike `stop.cancelled()`, a repeated poll with the same waker only
+/// checks the flag and does not touch the token's waiter list.
+async fn wait_cancelled(stop: &CancellationToken) {
+    let mut cancelled = pin!(stop.cancelled());
+    let mut registered_waker = None;
+    poll_fn(|context| {
+        let is_registered = registered_waker.as_ref().is_some_and(|waker| context.waker().will_wake(waker));
+        if is_registered && !stop.is_cancelled() {
+            return Poll::Pending;
+        }
+        registered_waker = Some(context.waker().clone());
+        cancelled.as_mut().poll(context)
+    })
+    .await;
+}

@@ -1,0 +1,10 @@
+//! Status and administration of the cluster, and the probes and pages of a node.
+
+pub(crate) mod admin;
+pub(crate) mod assets;
+mod change_body;
+pub(crate) mod compaction;
+pub(crate) mod probes_and_error_pages;
+mod replacement_body;
+pub(crate) mod stats;
+mod stats_json;

@@ -1,0 +1,227 @@
+//! `GET /v1/events`: a paginated feed that merges the events of all shards.
+
+use std::iter::successors;
+use std::time::{Duration, Instant};
+
+use api_model::{ListPageJson, schemas};
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::{Event, ShardId, UnixMillis};
+use futures_util::future::try_join_all;
+use utoipa::openapi::Object;
+
+use super::json::{EventJson, EventType, UnknownEventType};
+use crate::backend_api::{EventPage, EventPosition, ReadEventsError, SubmitError};
+use crate::handler::api_request::ApiRequest;
+use crate::handler::context::{HandlerContext, with_deadline};
+use crate::handler::event_cursor::{EventCursor, HistoryId, StartPosition};
+use crate::handler::openapi::{AuthRequirement, get, parameters};
+use crate::handler::responses::json_response;
+use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::http::identity::Role;
+use crate::http::problem::{ErrorCode, Problem};
+
+/// Maximum number of events per read from a shard, which bounds memory use. If the `types` filter leaves the
+/// page unfilled, each further read doubles in size, up to this limit.
+const EVENTS_PER_READ_MAX: usize = 1_000;
+/// Maximum number of reads from each shard in one request. Bounds the cost of a filter that matches nothing.
+const READS_PER_SHARD_MAX: usize = 100;
+/// Time after which a request returns the matches that it has found, so that a slow disk causes no timeout.
+const SCAN_TIME_MAX: Duration = Duration::from_millis(500);
+
+pub(crate) fn declare_routes(table: &mut RouteTable) {
+    get("/v1/events", "list_events", "List events")
+        .requires_auth(AuthRequirement::Role(Role::Service))
+        .description(
+            "Returns events oldest first, starting after the `after` cursor or else at the oldest \
+             retained event, which is 7 days old by default. `after=now` skips to new events. `next_cursor` \
+             is always set: poll with it to receive new events. An event \
+             can be returned more than once, so deduplicate by `id`. A page can be short or empty although \
+             `has_more` is true, because a request examines a limited number of events.",
+        )
+        .parameters([parameters::optional_query_parameter(
+            "types",
+            EventType::list_schema(),
+            "The event types to return, separated by commas. The default is `product`, `adjustment`, \
+             `reservation`, `order` and `refund`; the other types must be requested.",
+        )])
+        .list_response::<EventJson<'_>>(event_cursor_schema())
+        .error_codes(&[ErrorCode::EventsMissed])
+        .register(table, RouteCategory::Shop, list_events);
+}
+
+/// Returns the events after a cursor, merged across shards by time. Each shard's events stay in sequence
+/// order.
+async fn list_events(request: ApiRequest) -> Result<Response, Problem> {
+    let query = request.parse_query(&["limit", "after", "types"])?;
+    let limit = query.limit()?;
+    let after = query.parse_param("after", StartPosition::EXPECTED)?;
+    let types = parse_types(query.get("types"))?;
+    let context = request.authorize()?;
+    context.load_stream_url_key(ShardId(0)).await;
+    let history_id =
+        context.stream_ticket_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
+    let positions =
+        start_positions(usize::from(context.backend.shard_client.shard_count()), history_id, after)?;
+    let mut scans: Vec<ShardScan> = (0..).map(ShardId).zip(positions).map(ShardScan::new).collect();
+    scan_shards(&context, &mut scans, &types, limit, request.deadline).await?;
+    Ok(merge_into_response(scans, history_id, limit))
+}
+
+/// Parses the comma-separated `types` query parameter. Returns the default types if it is absent.
+fn parse_types(text: Option<&str>) -> Result<Vec<EventType>, Problem> {
+    let Some(text) = text else { return Ok(EventType::DEFAULT_FILTER.to_vec()) };
+    let requested: Result<Vec<EventType>, _> = text.split(',').map(|name| name.trim().parse()).collect();
+    let requested_types = requested.map_err(|UnknownEventType| {
+        let names = EventType::ALL.map(EventType::as_str).join(", ");
+        Problem::invalid_field("types", &format!("a comma-separated list of these types: {names}"))
+    })?;
+    Ok(EventType::ALL.into_iter().filter(|event_type| requested_types.contains(event_type)).collect())
+}
+
+/// The progress of a search through one shard's events, and the matches found so far.
+struct ShardScan {
+    shard: ShardId,
+    position: EventPosition,
+    matches: Vec<Event>,
+    /// Sequence number and time of the last event that was examined, whether or not it matched.
+    last_sequence: u64,
+    last_time: UnixMillis,
+    has_reached_end: bool,
+}
+
+impl ShardScan {
+    fn new((shard, position): (ShardId, EventPosition)) -> ShardScan {
+        let matches = Vec::new();
+        let last_time = UnixMillis(0);
+        ShardScan { shard, position, matches, last_sequence: 0, last_time, has_reached_end: false }
+    }
+
+    /// Examines the next `count` events.
+    async fn advance(
+        &mut self,
+        context: &HandlerContext,
+        types: &[EventType],
+        count: usize,
+        deadline: Instant,
+    ) -> Result<(), Problem> {
+        let EventPage { after_sequence, events } =
+            read_events(context, self.shard, self.position, count, deadline).await?;
+        (self.last_sequence, self.last_time) = events
+            .last()
+            .map_or((after_sequence, self.last_time), |event| (event.sequence, event.occurred_at));
+        self.position = EventPosition::After(self.last_sequence);
+        self.has_reached_end = events.len() < count;
+        let is_match = |event: &Event| {
+            EventType::from_payload(&event.payload).is_some_and(|found| types.contains(&found))
+        };
+        self.matches.extend(events.into_iter().filter(is_match));
+        Ok(())
+    }
+}
+
+/// Returns the key that orders the feed. Timestamps never decrease within a shard, so it preserves each
+/// shard's order.
+fn feed_sort_key(shard: ShardId, event: &Event) -> (UnixMillis, ShardId, u64) {
+    (event.occurred_at, shard, event.sequence)
+}
+
+/// Advances `scans` until it is known which `limit` matches are the oldest, and whether more matches follow.
+/// Stops earlier after [`READS_PER_SHARD_MAX`] reads per shard or after [`SCAN_TIME_MAX`].
+async fn scan_shards(
+    context: &HandlerContext,
+    scans: &mut [ShardScan],
+    types: &[EventType],
+    limit: usize,
+    deadline: Instant,
+) -> Result<(), Problem> {
+    let stop_at = tokio::time::Instant::now() + SCAN_TIME_MAX.min(context.request_timeout / 2);
+    // Read one event more than the page holds, to learn whether more follow. Further, larger reads are needed
+    // only if the `types` filter drops events.
+    let read_sizes = successors(Some(limit + 1), |count| Some((count * 2).min(EVENTS_PER_READ_MAX)));
+    let mut first_key_beyond_page = None;
+    for read_size in read_sizes.take(READS_PER_SHARD_MAX) {
+        // Skip a shard whose scan is already past the last event that fits this page. Any further events from
+        // it would be discarded, and read again for the next page.
+        let is_needed = |scan: &&mut ShardScan| {
+            let last_examined_key = (scan.last_time, scan.shard, scan.last_sequence);
+            !scan.has_reached_end && first_key_beyond_page.is_none_or(|first| last_examined_key < first)
+        };
+        let reads =
+            scans.iter_mut().filter(is_needed).map(|scan| scan.advance(context, types, read_size, deadline));
+        let reads: Vec<_> = reads.collect();
+        if try_join_all(reads).await?.is_empty() || tokio::time::Instant::now() >= stop_at {
+            break;
+        }
+        let mut keys = Vec::new();
+        for scan in &*scans {
+            keys.extend(scan.matches.iter().map(|event| feed_sort_key(scan.shard, event)));
+        }
+        first_key_beyond_page = (keys.len() > limit).then(|| *keys.select_nth_unstable(limit).1);
+        // A read that is served from memory never yields, so yield here to let other requests use this
+        // thread.
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+/// Responds with the `limit` oldest matches of `scans` and the cursor that follows them.
+fn merge_into_response(scans: Vec<ShardScan>, history_id: HistoryId, limit: usize) -> Response {
+    let mut cursor_sequences: Vec<u64> = scans.iter().map(|scan| scan.last_sequence).collect();
+    let has_unread = scans.iter().any(|scan| !scan.has_reached_end);
+    let mut merged: Vec<(ShardId, Event)> = scans
+        .into_iter()
+        .flat_map(|ShardScan { shard, matches, .. }| matches.into_iter().map(move |event| (shard, event)))
+        .collect();
+    merged.sort_by_key(|(shard, event)| feed_sort_key(*shard, event));
+    let (page, rest) = merged.split_at(limit.min(merged.len()));
+    // The cursor advances past events that the filter skipped, but stops before each shard's first match that
+    // does not fit the page.
+    for (shard, event) in rest.iter().rev() {
+        cursor_sequences[usize::from(shard.0)] = event.sequence - 1;
+    }
+    let cursor = EventCursor { history_id, sequences: cursor_sequences }.to_string();
+    let data = page.iter().filter_map(|(shard, event)| EventJson::new(*shard, event)).collect();
+    json_response(StatusCode::OK, &ListPageJson::with_cursor(data, has_unread || !rest.is_empty(), cursor))
+}
+
+fn start_positions(
+    shard_count: usize,
+    history_id: HistoryId,
+    after: Option<StartPosition>,
+) -> Result<Vec<EventPosition>, Problem> {
+    match after {
+        None => Ok(vec![EventPosition::Oldest; shard_count]),
+        Some(StartPosition::Now) => Ok(vec![EventPosition::Newest; shard_count]),
+        Some(StartPosition::Cursor(cursor))
+            if cursor.history_id == history_id && cursor.sequences.len() == shard_count =>
+        {
+            Ok(cursor.sequences.into_iter().map(EventPosition::After).collect())
+        }
+        Some(StartPosition::Cursor(_) | StartPosition::UnrecognizedCursor) => Err(events_missed_problem()),
+    }
+}
+
+async fn read_events(
+    context: &HandlerContext,
+    shard: ShardId,
+    position: EventPosition,
+    limit: usize,
+    deadline: Instant,
+) -> Result<EventPage, Problem> {
+    match with_deadline(deadline, context.backend.shard_client.read_events(shard, position, limit)).await {
+        Some(Ok(page)) => Ok(page),
+        Some(Err(ReadEventsError::NoLongerRetained)) => Err(events_missed_problem()),
+        Some(Err(ReadEventsError::Unavailable)) | None => Err(SubmitError::Unavailable.into()),
+    }
+}
+
+fn events_missed_problem() -> Problem {
+    let detail = "events after this cursor are no longer retained, or the cursor belongs to another cluster; get a \
+         new cursor with after=now, then list the current objects";
+    Problem::new(ErrorCode::EventsMissed, detail)
+}
+
+fn event_cursor_schema() -> Object {
+    schemas::string().pattern(Some("^[A-Za-z0-9_-]+$")).examples(["now"]).build()
+}

@@ -1,0 +1,143 @@
+//! Routes that pause, resume or schedule all products of a product group at once. A product's group is the
+//! part of its id before the first dot.
+
+use api_model::ProductGroupChangeJson;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::Response;
+use engine::command::{ChangeGroup, GroupChange};
+use engine::view::GroupSummary;
+use engine::{Command, GroupId, ProductId, ShardResponse};
+
+use crate::handler::api_request::ApiRequest;
+use crate::handler::context::CommandOutput;
+use crate::handler::etag_precondition::Precondition;
+use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, post};
+use crate::handler::responses::{self, json_response};
+use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::http::idempotency::IdempotencyKey;
+use crate::http::identity::Role;
+use crate::http::path_id::PathId;
+use crate::http::problem::{ErrorCode, Problem};
+use crate::products::product_body::ScheduleBody;
+
+pub(crate) fn declare_routes(table: &mut RouteTable) {
+    let group_operation = |path, id, summary| {
+        post(path, id, summary)
+            .requires_auth(AuthRequirement::Role(Role::Admin))
+            .requires_idempotency_key()
+            .json_response::<ProductGroupChangeJson>(200, "The change was applied atomically.")
+            .response_headers(&[REPLAYED_HEADER_DOC])
+    };
+    group_operation("/v1/groups/{group}/pause", "pause_group", "Pause a group")
+        .requires_empty_body()
+        .register(table, RouteCategory::Operator, |group, request| set_paused(group, request, true));
+    group_operation("/v1/groups/{group}/resume", "resume_group", "Resume a group")
+        .requires_empty_body()
+        .register(table, RouteCategory::Operator, |group, request| set_paused(group, request, false));
+    group_operation("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
+        .request_body::<ScheduleBody>()
+        .register(table, RouteCategory::Operator, schedule_group);
+}
+
+async fn set_paused(
+    PathId(group): PathId<GroupId>,
+    mut request: ApiRequest,
+    paused: bool,
+) -> Result<Response, Problem> {
+    request.expect_empty_body().await?;
+    let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
+    submit_group_change(group, request, if paused { "pause" } else { "resume" }, change).await
+}
+
+async fn schedule_group(
+    PathId(group): PathId<GroupId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    let change = request.parse_body::<ScheduleBody>().await?.validate()?;
+    submit_group_change(group, request, "schedule", change).await
+}
+
+async fn submit_group_change(
+    group: GroupId,
+    request: ApiRequest,
+    action: &str,
+    change: GroupChange,
+) -> Result<Response, Problem> {
+    let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
+    reject_preconditions(&request.headers)?;
+    let (context, operator) = request.authorize_operator()?;
+    let scoped_key = idempotency_key
+        .into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/groups/{group}/{action}"));
+    let shard = context.shard_of(&ProductId::from(&group));
+    let command = Command::ChangeGroup(ChangeGroup { group: group.clone(), change });
+    let output = context
+        .submit(shard, command, Some(scoped_key), request.deadline)
+        .await
+        .map_err(explain_group_change_error)?;
+    let ShardResponse::Group(GroupSummary { product_count, has_lanes, changed_count, skipped_count }) =
+        output.response
+    else {
+        return Err(Problem::unexpected_response(&output.response));
+    };
+    // If a product's stock is split over several shards (lanes), wait until they all have the change.
+    if *has_lanes {
+        context.sync_group_lanes(&request.headers, &group, request.deadline).await?;
+    }
+    let response = json_response(
+        StatusCode::OK,
+        &ProductGroupChangeJson {
+            group: group.to_string(),
+            products: product_count,
+            changed: changed_count,
+            skipped: skipped_count,
+        },
+    );
+    Ok(responses::with_replayed_header(response, output.replayed))
+}
+
+pub(super) fn reject_preconditions(headers: &HeaderMap) -> Result<(), Problem> {
+    if Precondition::from_headers(headers)? == Precondition::None {
+        return Ok(());
+    }
+    Err(Problem::invalid_request(
+        "this request takes no precondition; remove If-Match and If-None-Match, or change each product separately",
+    ))
+}
+
+/// Replaces the detail of a `not_found` error with a message about the missing group. Returns any other
+/// problem unchanged.
+pub(crate) fn explain_group_not_found(problem: Problem) -> Problem {
+    match problem.code() {
+        ErrorCode::NotFound => problem.with_detail(
+            "this group has no products; a group is the part of a product ID before the first dot",
+        ),
+        _ => problem,
+    }
+}
+
+/// Submits an admin's command for a group, with the request's idempotency key if it has one.
+pub(crate) async fn submit_group_command(
+    group: &GroupId,
+    request: ApiRequest,
+    action: &str,
+    command: Command,
+) -> Result<CommandOutput, Problem> {
+    reject_preconditions(&request.headers)?;
+    let context = request.authorize()?;
+    let key = IdempotencyKey::scoped_from_optional_header(
+        &request.headers,
+        Role::Admin.idempotency_namespace(),
+        format_args!("{action} {group}"),
+    )?;
+    context.submit(context.shard_of(&ProductId::from(group)), command, key, request.deadline).await
+}
+
+fn explain_group_change_error(problem: Problem) -> Problem {
+    match problem.code() {
+        ErrorCode::InvalidRequest => problem.with_detail(
+            "a product of this group would close before it opens; send a `closes_at` after `opens_at`, or \
+             null",
+        ),
+        _ => explain_group_not_found(problem),
+    }
+}

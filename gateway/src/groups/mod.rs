@@ -1,0 +1,9 @@
+//! Groups of products: their schedule, settings, quotas, report and cancellation.
+
+pub(crate) mod cancellation;
+pub(crate) mod changes;
+pub(crate) mod quota_body;
+pub(crate) mod quotas;
+pub(crate) mod report;
+pub(crate) mod settings;
+mod settings_body;

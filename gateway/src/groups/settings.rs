@@ -1,0 +1,99 @@
+//! Routes that read and change the settings of a group's sale.
+
+use std::time::Instant;
+
+use api_model::SaleJson;
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::limits::PRODUCTS_PER_SHARD;
+use engine::sale::{SaleView, SetSale};
+use engine::{Command, Currency, GroupId, ProductFilter, ProductId, ProductStatus, Query};
+
+use super::changes::{explain_group_not_found, reject_preconditions};
+use super::settings_body::{SaleContext, SalePatch};
+use crate::backend_api::SubmitError;
+use crate::handler::api_request::ApiRequest;
+use crate::handler::context::HandlerContext;
+use crate::handler::openapi::{AuthRequirement, ResponseObject, get, patch};
+use crate::handler::responses::{expect_sale, json_response};
+use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::http::identity::Role;
+use crate::http::path_id::PathId;
+use crate::http::problem::{ErrorCode, Problem};
+
+const PATH: &str = "/v1/groups/{group}";
+/// Fits the longest description with every character escaped.
+const BODY_BYTES_MAX: usize = 256 * 1024;
+/// How often a patch is merged again after a concurrent change.
+const MERGES_MAX: usize = 5;
+
+pub(crate) fn declare_routes(table: &mut RouteTable) {
+    get(PATH, "get_group", "Retrieve a group's settings")
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
+        .json_response::<SaleJson>(200, "Returns the settings.")
+        .register(table, RouteCategory::Operator, get_settings);
+    patch(PATH, "update_group", "Change a group's settings")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description("Repeating the request changes nothing. A hold keeps its charges until it is edited.")
+        .request_body::<SalePatch>()
+        .json_response::<SaleJson>(200, "Returns the new settings.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, update_settings);
+}
+
+impl ResponseObject for SaleJson {}
+
+async fn get_settings(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
+    let sale = read_settings(&context, &group, request.deadline).await?;
+    Ok(json_response(StatusCode::OK, &SaleJson::from(&sale)))
+}
+
+async fn update_settings(
+    PathId(group): PathId<GroupId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    request.raise_body_limit(BODY_BYTES_MAX);
+    let patch = request.parse_body::<SalePatch>().await?;
+    reject_preconditions(&request.headers)?;
+    let context = request.authorize()?;
+    let shard = context.shard_of(&ProductId::from(&group));
+    let deadline = request.deadline;
+    context.catch_up_shards(vec![shard], deadline).await?;
+    for _ in 0..MERGES_MAX {
+        let SaleView { revision, settings, .. } = read_settings(&context, &group, deadline).await?;
+        let currency = currency_of(&context, &group)?;
+        let amount_step =
+            context.backend.payment_provider.amount_limits(currency).map_or(1, |limits| limits.step);
+        let settings =
+            patch.apply(settings, &SaleContext { languages: &context.languages, currency, amount_step })?;
+        let command =
+            Command::SetSale(Box::new(SetSale { group: group.clone(), settings, if_revision: revision }));
+        match context.submit(shard, command, None, deadline).await {
+            Err(problem) if problem.code() == ErrorCode::PreconditionFailed => {}
+            result => {
+                return Ok(json_response(StatusCode::OK, &SaleJson::from(&expect_sale(result?.response)?)));
+            }
+        }
+    }
+    Err(Problem::new(ErrorCode::Conflict, "other requests keep changing these settings; repeat the request"))
+}
+
+async fn read_settings(
+    context: &HandlerContext,
+    group: &GroupId,
+    deadline: Instant,
+) -> Result<SaleView, Problem> {
+    let shard = context.shard_of(&ProductId::from(group));
+    expect_sale(
+        context.query(shard, Query::Sale(group.clone()), deadline).await.map_err(explain_group_not_found)?,
+    )
+}
+
+/// Returns the currency of one of the group's products. The shard checks that the others agree.
+fn currency_of(context: &HandlerContext, group: &GroupId) -> Result<Currency, Problem> {
+    let filter = ProductFilter { sku: None, group: Some(group.clone()) };
+    let products = context.backend.shard_client.cached_products(&filter, None, PRODUCTS_PER_SHARD);
+    let product = products.iter().min_by_key(|product| product.status == ProductStatus::Archived);
+    Ok(product.ok_or(SubmitError::Unavailable)?.terms.price.currency)
+}

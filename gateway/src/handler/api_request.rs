@@ -1,0 +1,191 @@
+//! The request type that handlers work with. A handler gets its [`HandlerContext`], and so the backend, only by passing
+//! the check that its route declares. It chooses the moment, because a malformed request is reported first.
+
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::time::Instant;
+
+use axum::body::Body;
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, Uri};
+use bytes::Bytes;
+use engine::UnixMillis;
+use hyper::body::Body as _;
+use serde::de::DeserializeOwned;
+
+use super::context::HandlerContext;
+use super::openapi::AuthRequirement;
+use crate::http::body::{self, BodyLimits, EmptyBody, JsonBody};
+use crate::http::identity::{ApiTokenCaller, Role};
+use crate::http::limits::ClientAddr;
+use crate::http::list_query::QueryParams;
+use crate::http::problem::Problem;
+
+/// The state that the route table gives a handler.
+#[derive(Clone)]
+pub(crate) struct Gate {
+    context: HandlerContext,
+    requirement: AuthRequirement,
+}
+
+impl Gate {
+    pub(crate) fn new(context: HandlerContext, requirement: AuthRequirement) -> Gate {
+        Gate { context, requirement }
+    }
+
+    /// Also returns the caller, if the route requires a role.
+    fn open(&self, headers: &HeaderMap) -> Result<(HandlerContext, Option<ApiTokenCaller>), Problem> {
+        let auth = &self.context.authenticator;
+        let with_role = |role| auth.authorize_role(headers, role).map(Some);
+        let caller = match self.requirement {
+            AuthRequirement::Public => Ok(None),
+            AuthRequirement::CatalogReader => auth.authorize_catalog_read(headers).map(|_| None),
+            AuthRequirement::Buyer => auth.authorize_buyer(headers).map(|_| None),
+            AuthRequirement::BuyerOrApiToken => auth.authorize_read(headers).map(|_| None),
+            AuthRequirement::BuyerOrService => auth.authorize_buyer_or_service(headers).map(|_| None),
+            AuthRequirement::ShopBackend => auth.authorize_batch(headers).map(|_| None),
+            AuthRequirement::Role(role) => with_role(role),
+            AuthRequirement::SupportOrService => {
+                with_role(Role::Support).or_else(|problem| with_role(Role::Service).or(Err(problem)))
+            }
+        }?;
+        Ok((self.context.clone(), caller))
+    }
+}
+
+/// An API request and its deadline.
+pub(crate) struct ApiRequest {
+    pub(crate) headers: HeaderMap,
+    pub(crate) deadline: Instant,
+    /// The address whose rate limit this request counts against, if any.
+    pub(crate) client_ip: Option<IpAddr>,
+    /// The last sign-out of all buyers before the request arrived.
+    pub(crate) last_sign_out: UnixMillis,
+    uri: Uri,
+    pub(crate) body: Body,
+    body_bytes_max: usize,
+    gate: Gate,
+}
+
+impl ApiRequest {
+    pub(crate) fn new(
+        gate: Gate,
+        client_ip: Option<IpAddr>,
+        request: Request,
+        arrived_at: Instant,
+    ) -> ApiRequest {
+        let (head, body) = request.into_parts();
+        let context = &gate.context;
+        let deadline = arrived_at + context.request_timeout;
+        ApiRequest {
+            headers: head.headers,
+            deadline,
+            client_ip,
+            last_sign_out: context.authenticator.last_sign_out(),
+            uri: head.uri,
+            body,
+            body_bytes_max: context.body_bytes_max,
+            gate,
+        }
+    }
+
+    /// Checks the route's requirement.
+    pub(crate) fn authorize(&self) -> Result<HandlerContext, Problem> {
+        Ok(self.gate.open(&self.headers)?.0)
+    }
+
+    /// Like [`ApiRequest::authorize`], on a route that requires a role.
+    pub(crate) fn authorize_operator(&self) -> Result<(HandlerContext, ApiTokenCaller), Problem> {
+        let (context, caller) = self.gate.open(&self.headers)?;
+        Ok((context, caller.ok_or_else(Problem::internal)?))
+    }
+
+    /// For what precedes or replaces the route's check: validation against the configuration, a buyer's rate limits, a
+    /// stream's ticket. The handler must still authorize the caller.
+    pub(crate) fn unchecked_context(&self) -> HandlerContext {
+        self.gate.context.clone()
+    }
+
+    /// Raises the body limit of an authorized request to at least `bytes`.
+    pub(crate) fn raise_body_limit(&mut self, bytes: usize) {
+        if self.authorize().is_ok() {
+            self.body_bytes_max = self.body_bytes_max.max(bytes);
+        }
+    }
+
+    /// Returns the length of the unread body, if the client declared it.
+    pub(crate) fn body_length(&self) -> Option<usize> {
+        self.body.size_hint().exact().and_then(|length| length.try_into().ok())
+    }
+
+    /// Buffers enough of the body to tell whether it has more than `bytes`.
+    pub(crate) async fn is_body_longer_than(&mut self, bytes: usize) -> Result<bool, Problem> {
+        body::exceeds(&mut self.body, BodyLimits { bytes_max: bytes, deadline: self.deadline }).await
+    }
+
+    /// Reads the body and deserializes it from JSON.
+    pub(crate) async fn parse_body<T: JsonBody + DeserializeOwned>(&mut self) -> Result<T, Problem> {
+        body::check_json_content_type(&self.headers)?;
+        body::parse(&body::read(&mut std::mem::take(&mut self.body), self.body_limits()).await?)
+    }
+
+    /// Like [`ApiRequest::parse_body`], but returns the default if there is no body.
+    pub(crate) async fn parse_optional_body<T: JsonBody + DeserializeOwned + Default>(
+        &mut self,
+    ) -> Result<T, Problem> {
+        let bytes = body::read(&mut std::mem::take(&mut self.body), self.body_limits()).await?;
+        if bytes.is_empty() {
+            return Ok(T::default());
+        }
+        body::check_json_content_type(&self.headers)?;
+        body::parse(&bytes)
+    }
+
+    /// Reads the body without parsing it. Fails if it exceeds `bytes_max`.
+    pub(crate) async fn read_raw_body(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
+        body::read(&mut std::mem::take(&mut self.body), BodyLimits { bytes_max, deadline: self.deadline })
+            .await
+    }
+
+    /// Checks that the body is absent or an empty JSON object.
+    pub(crate) async fn expect_empty_body(&mut self) -> Result<(), Problem> {
+        self.parse_optional_body().await.map(|EmptyBody {}| ())
+    }
+
+    /// Parses the query string, rejecting any parameter not in `allowed_names`.
+    pub(crate) fn parse_query(
+        &self,
+        allowed_names: &'static [&'static str],
+    ) -> Result<QueryParams<'_>, Problem> {
+        QueryParams::parse(self.uri.query().unwrap_or_default(), allowed_names)
+    }
+
+    /// Returns one parameter, for a route that was released as ignoring its query string.
+    pub(crate) fn query_param(&self, name: &str) -> Option<String> {
+        let mut params = form_urlencoded::parse(self.uri.query()?.as_bytes());
+        params.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
+    }
+
+    fn body_limits(&self) -> BodyLimits {
+        BodyLimits { bytes_max: self.body_bytes_max, deadline: self.deadline }
+    }
+}
+
+impl FromRequest<Gate> for ApiRequest {
+    type Rejection = Infallible;
+
+    async fn from_request(request: Request, gate: &Gate) -> Result<ApiRequest, Infallible> {
+        let client_ip = request.extensions().get().map(|&ClientAddr(client)| client);
+        Ok(ApiRequest::new(gate.clone(), client_ip, request, Instant::now()))
+    }
+}
+
+/// Checks the route's requirement at once, for a handler that has nothing to validate first.
+impl FromRequestParts<Gate> for HandlerContext {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, gate: &Gate) -> Result<HandlerContext, Problem> {
+        Ok(gate.open(&head.headers)?.0)
+    }
+}

@@ -1,0 +1,346 @@
+//! Identifies the caller of a request and checks its permissions.
+
+use std::borrow::Cow;
+
+use api_model::Role;
+use axum::http::HeaderMap;
+use engine::{BuyerId, SubmitError};
+
+use super::email_address::{BuyerAddress, NamedBuyer};
+use super::jwt::{JwtError, JwtVerifier};
+use super::sign_in_token::{EmailSignInConfig, SignInTokens};
+use super::token::{ApiTokens, bearer_token};
+use crate::http::header::{Headers, Known};
+use crate::http::problem::{ErrorCode, Problem};
+use crate::http::time;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Authenticator {
+    buyer_auth: BuyerAuth,
+    api_tokens: ApiTokens,
+    email_sign_in: Option<EmailSignInConfig>,
+}
+
+/// Caller authenticated by an API token of any role.
+#[derive(Clone, Debug)]
+pub(crate) struct ApiTokenCaller {
+    pub(crate) role: Role,
+    /// Buyer on whose behalf the caller acts, if any.
+    pub(crate) buyer: Option<BuyerId>,
+}
+
+impl ApiTokenCaller {
+    /// Returns the namespace of this caller's idempotency keys: the buyer's id, or else a name for the role.
+    pub(crate) fn idempotency_namespace(&self) -> &str {
+        self.buyer.as_deref().unwrap_or(self.role.idempotency_namespace())
+    }
+}
+
+/// What the caller of a read endpoint may see.
+#[derive(Clone, Debug)]
+pub(crate) struct ReadPermission {
+    /// Buyer to whose records the read is restricted; `None` allows all records.
+    pub(crate) buyer: Option<BuyerId>,
+    /// Whether reservations are rendered for their buyer or for a third party.
+    pub(crate) audience: ResponseAudience,
+}
+
+/// Credentials of a request: a role, a buyer, both or neither.
+struct Caller {
+    role: Option<Role>,
+    buyer: Option<BuyerId>,
+}
+
+impl Authenticator {
+    pub(crate) fn new(
+        buyer_auth: BuyerAuth,
+        api_tokens: ApiTokens,
+        email_sign_in: Option<EmailSignInConfig>,
+    ) -> Authenticator {
+        Authenticator { buyer_auth, api_tokens, email_sign_in }
+    }
+
+    pub(crate) fn email_sign_in(&self) -> Option<&EmailSignInConfig> {
+        self.email_sign_in.as_ref()
+    }
+
+    /// Returns the buyer who signs in with the address in `text`, which may have the prefix `email:`.
+    fn email_buyer(&self, text: &str) -> Option<NamedBuyer> {
+        self.email_sign_in()?;
+        Some(BuyerAddress::parse(text.strip_prefix(BuyerId::EMAIL_PREFIX).unwrap_or(text))?.buyer)
+    }
+
+    /// Returns the buyer that an operator means by `text`. A bare address stays as it is if it could be an
+    /// identity provider's id.
+    pub(crate) fn named_buyer(&self, text: &str) -> Option<NamedBuyer> {
+        let is_email =
+            |config: &EmailSignInConfig| !config.has_other_issuer || text.starts_with(BuyerId::EMAIL_PREFIX);
+        self.email_buyer(text)
+            .filter(|_| self.email_sign_in().is_some_and(is_email))
+            .or_else(|| Some(NamedBuyer { id: text.parse().ok()?, former_id: None }))
+    }
+
+    pub(crate) fn buyer_auth(&self) -> &BuyerAuth {
+        &self.buyer_auth
+    }
+
+    pub(crate) fn api_tokens(&self) -> &ApiTokens {
+        &self.api_tokens
+    }
+
+    /// Returns the buyer that a request is for: the caller, or the buyer named in `Buyer-Id` by a caller with
+    /// a service token.
+    pub(crate) fn authorize_buyer(&self, headers: &impl Headers) -> Result<BuyerId, Problem> {
+        let caller = self.authenticate_rejecting_erased_buyer(headers)?;
+        match (caller.role, caller.buyer) {
+            (None, None) => Err(self.missing_credentials_problem()),
+            (Some(role), _) if !self.can_act_as_buyer(role) => Err(role_required_problem(Role::Service)),
+            (Some(_), None) => Err(Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED)),
+            (_, Some(buyer)) => Ok(buyer),
+        }
+    }
+
+    /// Authorizes a batch request, in which the caller may act for any buyer. Returns the caller's role, if
+    /// any.
+    pub(crate) fn authorize_batch(&self, headers: &HeaderMap) -> Result<Option<Role>, Problem> {
+        match self.buyer_auth {
+            BuyerAuth::Open => Ok(self.authenticate_rejecting_erased_buyer(headers)?.role),
+            BuyerAuth::Service | BuyerAuth::Jwt(_) => {
+                Ok(Some(self.authorize_role(headers, Role::Service)?.role))
+            }
+        }
+    }
+
+    /// Authorizes a read. A buyer sees only their own records; an API token without `Buyer-Id` sees all
+    /// records.
+    pub(crate) fn authorize_read(&self, headers: &HeaderMap) -> Result<ReadPermission, Problem> {
+        let Caller { role, buyer } = self.authenticate(headers)?;
+        if buyer.as_ref().is_some_and(BuyerId::is_erased) {
+            // Erasing a buyer's data replaces their id with one shared placeholder. Operators may
+            // filter by that placeholder. A service token may not, because it relays ids from the shop's
+            // users, and a user with this id would see every erased buyer's records.
+            let is_operator = matches!(role, Some(Role::Viewer | Role::Support | Role::Admin));
+            return is_operator
+                .then_some(ReadPermission { buyer, audience: ResponseAudience::Observer })
+                .ok_or_else(erased_buyer_problem);
+        }
+        let acts_as_buyer = buyer.is_some() && role.is_none_or(|role| self.can_act_as_buyer(role));
+        match (role, acts_as_buyer) {
+            (_, true) => Ok(ReadPermission { buyer, audience: ResponseAudience::Buyer }),
+            (Some(_), false) => Ok(ReadPermission { buyer, audience: ResponseAudience::Observer }),
+            (None, false) => Err(self.missing_credentials_problem()),
+        }
+    }
+
+    /// Authorizes a change to a reservation. Returns the buyer that must own it, or `None` if the caller is a
+    /// service that may change any reservation.
+    pub(crate) fn authorize_buyer_or_service(&self, headers: &HeaderMap) -> Result<Option<BuyerId>, Problem> {
+        let Caller { role, buyer } = self.authenticate_rejecting_erased_buyer(headers)?;
+        match (role, buyer) {
+            (None, None) => Err(self.missing_credentials_problem()),
+            (Some(Role::Viewer | Role::Support), None) => Err(role_required_problem(Role::Service)),
+            (Some(role), Some(_)) if !self.can_act_as_buyer(role) => {
+                Err(role_required_problem(Role::Service))
+            }
+            (_, buyer) => Ok(buyer),
+        }
+    }
+
+    /// Authorizes reading products and stock. Requires credentials, except with [`BuyerAuth::Open`]. Returns
+    /// whether the caller has an API token, and so sees hidden products.
+    pub(crate) fn authorize_catalog_read(&self, headers: &HeaderMap) -> Result<bool, Problem> {
+        match (&self.buyer_auth, self.authenticate(headers)?) {
+            (BuyerAuth::Service | BuyerAuth::Jwt(_), Caller { role: None, buyer: None }) => {
+                Err(self.missing_credentials_problem())
+            }
+            (_, caller) => Ok(caller.role.is_some()),
+        }
+    }
+
+    /// Authorizes a caller whose role includes `required_role`.
+    pub(crate) fn authorize_role(
+        &self,
+        headers: &HeaderMap,
+        required_role: Role,
+    ) -> Result<ApiTokenCaller, Problem> {
+        // Erased buyers share one placeholder id. Viewer endpoints only read, so they may filter by that id.
+        let Caller { role, buyer } = if required_role == Role::Viewer {
+            self.authenticate(headers)
+        } else {
+            self.authenticate_rejecting_erased_buyer(headers)
+        }?;
+        match (role, &self.buyer_auth) {
+            (Some(role), _) if role.includes(required_role) => Ok(ApiTokenCaller { role, buyer }),
+            (Some(_), _) => Err(role_required_problem(required_role)),
+            (None, BuyerAuth::Jwt(_)) if buyer.is_some() => Err(role_required_problem(required_role)),
+            (None, _) => Err(unauthenticated_problem("a token is required")),
+        }
+    }
+
+    /// Requires any API token of this cluster. Ignores JWTs, because checking a signature is expensive and
+    /// the endpoints that call this have no rate limit.
+    pub(crate) fn require_api_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
+        let role = self.api_tokens.role_from_headers(headers);
+        role.map(|_| ()).ok_or_else(|| unauthenticated_problem("a token with the viewer role is required"))
+    }
+
+    /// Returns whether authenticating the request could cost a signature check.
+    pub(crate) fn needs_signature_check(&self, headers: &HeaderMap) -> bool {
+        let BuyerAuth::Jwt(jwt) = &self.buyer_auth else { return false };
+        unverified_bearer_token(headers)
+            .is_some_and(|token| !SignInTokens::is_sign_in_token(token) && !jwt.is_cached(token))
+    }
+
+    /// Returns whether the request has a JWT whose signature is known to be valid. The JWT may have expired.
+    pub(crate) fn has_verified_jwt(&self, headers: &HeaderMap) -> bool {
+        let BuyerAuth::Jwt(jwt) = &self.buyer_auth else { return false };
+        unverified_bearer_token(headers).is_some_and(|token| jwt.is_cached(token))
+    }
+
+    /// Returns whether `role` may act on behalf of a buyer. With [`BuyerAuth::Open`], every role may.
+    fn can_act_as_buyer(&self, role: Role) -> bool {
+        matches!(self.buyer_auth, BuyerAuth::Open) || role >= Role::Service
+    }
+
+    /// Authenticates the caller, and refuses the buyer id `[erased]`. That placeholder owns the records of
+    /// all buyers whose data was erased.
+    fn authenticate_rejecting_erased_buyer(&self, headers: &impl Headers) -> Result<Caller, Problem> {
+        let caller = self.authenticate(headers)?;
+        if caller.buyer.as_ref().is_some_and(BuyerId::is_erased) {
+            Err(erased_buyer_problem())
+        } else {
+            Ok(caller)
+        }
+    }
+
+    fn authenticate(&self, headers: &impl Headers) -> Result<Caller, Problem> {
+        // Parse `Buyer-Id` first, so that a malformed header is reported even if the credentials are bad too.
+        let claimed_buyer = parse_buyer_id_header(headers)?;
+        let Some(value) = headers.single(Known::Authorization, "Bearer and one token")? else {
+            if let Some(session) = self.api_tokens.session_signer().verify(headers) {
+                return Ok(Caller { role: Some(session.token.role), buyer: claimed_buyer });
+            }
+            // Only `BuyerAuth::Open` trusts a `Buyer-Id` without a token.
+            let buyer = claimed_buyer.filter(|_| matches!(self.buyer_auth, BuyerAuth::Open));
+            return Ok(Caller { role: None, buyer });
+        };
+        let token = bearer_token(value.as_bytes()).ok_or_else(|| {
+            unauthenticated_problem("the Authorization header must be Bearer followed by a token")
+        })?;
+        match (self.api_tokens.role_of(token), &self.buyer_auth) {
+            (role @ Some(_), _) => Ok(Caller { role, buyer: claimed_buyer }),
+            (None, BuyerAuth::Jwt(jwt)) => {
+                authenticate_buyer_token(jwt, self.email_sign_in(), token, claimed_buyer)
+            }
+            (None, _) => Err(unauthenticated_problem("unknown token, or it was revoked")),
+        }
+    }
+
+    /// Returns the error response for a request without credentials. It names the credentials that this
+    /// cluster accepts.
+    fn missing_credentials_problem(&self) -> Problem {
+        unauthenticated_problem(match self.buyer_auth {
+            BuyerAuth::Open => "a Buyer-Id header or a token is required",
+            BuyerAuth::Service => "a service token is required, with a Buyer-Id header to act for a buyer",
+            BuyerAuth::Jwt(_) => {
+                "the Authorization header must be Bearer followed by the buyer's JWT or a service token"
+            }
+        })
+    }
+}
+
+/// Authenticates a buyer by JWT or by a sign-in's token. A `Buyer-Id` header, if present, must match the subject.
+fn authenticate_buyer_token(
+    verifier: &JwtVerifier,
+    email_sign_in: Option<&EmailSignInConfig>,
+    token: &[u8],
+    claimed_buyer: Option<BuyerId>,
+) -> Result<Caller, Problem> {
+    let buyer = match email_sign_in {
+        Some(config) if SignInTokens::is_sign_in_token(token) => config.tokens.verify(token, time::now())?,
+        _ => {
+            let buyer = verifier.verify(token, time::now()).map_err(|error| match error {
+                JwtError::KeysUnavailable => {
+                    Problem::from(SubmitError::Unavailable).with_detail(JwtError::KEYS_UNAVAILABLE_MESSAGE)
+                }
+                error => unauthenticated_problem(error.to_string()),
+            })?;
+            if email_sign_in.is_some() && buyer.starts_with(BuyerId::EMAIL_PREFIX) {
+                return Err(unauthenticated_problem(
+                    "a JWT's `sub` cannot start with `email:`, which is reserved for buyers who sign in by email",
+                ));
+            }
+            buyer
+        }
+    };
+    if claimed_buyer.is_some_and(|claimed_buyer| claimed_buyer != buyer) {
+        let detail =
+            "Buyer-Id does not match the JWT's `sub`; acting for another buyer requires a service token";
+        return Err(Problem::new(ErrorCode::Forbidden, detail));
+    }
+    Ok(Caller { role: None, buyer: Some(buyer) })
+}
+
+/// Returns the request's bearer token, unverified.
+pub(crate) fn unverified_bearer_token(headers: &impl Headers) -> Option<&[u8]> {
+    bearer_token(headers.find(Known::Authorization).first?.as_bytes())
+}
+
+fn parse_buyer_id_header(headers: &impl Headers) -> Result<Option<BuyerId>, Problem> {
+    let Some(value) = headers.single(Known::BuyerId, BuyerId::EXPECTED)? else {
+        return Ok(None);
+    };
+    let buyer = value.to_str().ok().and_then(|buyer| BuyerId::new(buyer).ok());
+    buyer.map(Some).ok_or_else(|| Problem::invalid_field("Buyer-Id", BuyerId::EXPECTED))
+}
+
+/// Validates the `buyer_id` of one request in a batch. The id is trimmed as HTTP trims a header value.
+pub(crate) fn parse_buyer_id_field(text: Option<&str>) -> Result<BuyerId, Problem> {
+    let buyer = text.and_then(|buyer| BuyerId::new(buyer.trim_matches([' ', '\t'])).ok());
+    let buyer = buyer.ok_or_else(|| Problem::invalid_field("buyer_id", BuyerId::EXPECTED))?;
+    if buyer.is_erased() { Err(erased_buyer_problem()) } else { Ok(buyer) }
+}
+
+fn unauthenticated_problem(detail: impl Into<Cow<'static, str>>) -> Problem {
+    Problem::new(ErrorCode::Unauthenticated, detail)
+}
+
+fn erased_buyer_problem() -> Problem {
+    Problem::new(
+        ErrorCode::Forbidden,
+        "the buyer id `[erased]` is reserved for erased buyers; use another id",
+    )
+}
+
+fn role_required_problem(required_role: Role) -> Problem {
+    Problem::new(
+        ErrorCode::Forbidden,
+        format!("a token with the {} role is required", required_role.as_str()),
+    )
+}
+
+#[derive(Clone, Debug)]
+pub enum BuyerAuth {
+    /// The `Buyer-Id` header identifies the buyer and is not verified. Intended for local clusters.
+    Open,
+    /// The `Buyer-Id` header identifies the buyer and needs a service token. Intended for a shop's backend.
+    Service,
+    /// A JWT signed by the shop's identity provider. Service tokens also work, as in `Service`.
+    Jwt(JwtVerifier),
+}
+
+/// The kind of caller that a reservation is shown to. Only the buyer sees the data needed to continue paying.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ResponseAudience {
+    /// The buyer, or a shop acting for the buyer.
+    Buyer,
+    /// An operator or service that is not acting for the buyer.
+    Observer,
+}
+
+impl ResponseAudience {
+    /// Returns `Buyer` if the caller acts for a buyer, and `Observer` otherwise.
+    pub(crate) fn for_buyer(buyer: Option<&BuyerId>) -> ResponseAudience {
+        if buyer.is_some() { ResponseAudience::Buyer } else { ResponseAudience::Observer }
+    }
+}

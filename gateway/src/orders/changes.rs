@@ -1,0 +1,128 @@
+//! Routes with which an operator corrects an order or mails its confirmation again, and a buyer cancels a free one.
+
+use api_model::OrderJson;
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::command::CancelFreeOrder;
+use engine::{Command, OrderId, Query, ShardResponse};
+
+use crate::backend_api::ids;
+use crate::handler::api_request::ApiRequest;
+use crate::handler::context::CommandOutput;
+use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, patch, post};
+use crate::handler::responses::{json_response, with_replayed_header};
+use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::http::idempotency::IdempotencyKey;
+use crate::http::identity::Role;
+use crate::http::path_id::PathId;
+use crate::http::problem::{ErrorCode, Problem};
+use crate::reservations::patch_body::OrderPatch;
+use crate::reservations::requester::BuyerOrShop;
+use crate::reservations::steps::AdmittedBuyerRequest;
+
+/// Fits the largest metadata with every character escaped.
+const BODY_BYTES_MAX: usize = 256 * 1024;
+
+pub(crate) fn declare_routes(table: &mut RouteTable) {
+    patch("/v1/orders/{id}", "update_order", "Correct an order")
+        .requires_auth(AuthRequirement::Role(Role::Support))
+        .description("Merges `metadata` by key. The amounts do not change, even if the country does.")
+        .accepts_idempotency_key()
+        .request_body::<OrderPatch>()
+        .json_response::<OrderJson>(200, "Returns the corrected order.")
+        .response_headers(&[REPLAYED_HEADER_DOC])
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, update_order);
+    post("/v1/orders/{id}/confirmation", "resend_confirmation", "Send an order's confirmation again")
+        .requires_auth(AuthRequirement::Role(Role::Support))
+        .description(
+            "Mails the confirmation to `metadata.email`, or else to the address with which the buyer signed in. \
+             Returns 409 if mail is not configured.",
+        )
+        .accepts_idempotency_key()
+        .requires_empty_body()
+        .json_response::<OrderJson>(200, "Returns the order. The mail will be sent.")
+        .response_headers(&[REPLAYED_HEADER_DOC])
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, resend_confirmation);
+    post("/v1/orders/{id}/cancel", "cancel_order", "Cancel a free order")
+        .requires_auth(AuthRequirement::BuyerOrService)
+        .description(
+            "Puts the units back on sale, if the group has `buyers_cancel_free_orders`. Repeating the request \
+             changes nothing.",
+        )
+        .requires_empty_body()
+        .json_response::<OrderJson>(200, "Returns the order, with the status `refunded`.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Shop, cancel_order);
+}
+
+async fn update_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    request.raise_body_limit(BODY_BYTES_MAX);
+    let patch = request.parse_body::<OrderPatch>().await?.validate()?;
+    let (context, operator) = request.authorize_operator()?;
+    let key = IdempotencyKey::scoped_from_optional_header(
+        &request.headers,
+        operator.role.idempotency_namespace(),
+        format_args!("PATCH /v1/orders/{id}"),
+    )?;
+    let shard = context.check_shard_exists(id.shard())?;
+    order_response(
+        context.submit_for_order(shard, Command::EditOrder(id, patch), key, request.deadline).await?,
+    )
+}
+
+async fn resend_confirmation(
+    PathId(id): PathId<OrderId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    request.expect_empty_body().await?;
+    let (context, operator) = request.authorize_operator()?;
+    let key = IdempotencyKey::scoped_from_optional_header(
+        &request.headers,
+        operator.role.idempotency_namespace(),
+        format_args!("POST /v1/orders/{id}/confirmation"),
+    )?;
+    let shard = context.check_shard_exists(id.shard())?;
+    let response = context.query(shard, Query::Order(id, None), request.deadline).await?;
+    let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
+    if context.mail_interval.is_none() {
+        return Err(Problem::new(
+            ErrorCode::Conflict,
+            "this cluster sends no mail; add `[mail]` to its configuration",
+        ));
+    }
+    let is_signed_in = context.authenticator.email_sign_in().and(order.buyer.email_address()).is_some();
+    if !is_signed_in && order.metadata.get("email").and_then(catalog::email::parse_address).is_none() {
+        return Err(Problem::new(
+            ErrorCode::Conflict,
+            "the order has no email address; set its `metadata.email` first",
+        ));
+    }
+    match context.submit_for_order(shard, Command::ResendConfirmation(id), key, request.deadline).await {
+        Err(problem) if problem.code() == ErrorCode::Conflict => Err(problem.with_detail(
+            "an order has no confirmation while its capture is pending, or after it is refunded in full or it or its \
+             sale is cancelled; check its status",
+        )),
+        output => order_response(output?),
+    }
+}
+
+async fn cancel_order(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    request.expect_empty_body().await?;
+    let context = request.authorize()?;
+    let requester = BuyerOrShop::authorize(&context, &request.headers)?;
+    let shard = context.check_shard_exists(order.shard())?;
+    let _admission =
+        AdmittedBuyerRequest::admit(&context, shard, requester.direct_buyer(), request.client_ip)?;
+    let cancel = CancelFreeOrder { order, buyer: requester.buyer.clone(), refund: ids::new_refund_id(shard) };
+    let command = Command::CancelFreeOrder(Box::new(cancel));
+    order_response(context.submit_for_order(shard, command, None, request.deadline).await?)
+}
+
+pub(super) fn order_response(
+    CommandOutput { response, replayed }: CommandOutput,
+) -> Result<Response, Problem> {
+    let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
+    Ok(with_replayed_header(json_response(StatusCode::OK, &OrderJson::from(&*order)), replayed))
+}

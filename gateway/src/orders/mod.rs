@@ -1,0 +1,7 @@
+//! Orders, with their refunds, returns, withdrawals and exports.
+
+pub(crate) mod bodies;
+pub(crate) mod changes;
+pub(crate) mod exports;
+pub(crate) mod routes;
+pub(crate) mod withdrawals;

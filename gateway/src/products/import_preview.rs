@@ -1,0 +1,99 @@
+//! The JSON form of the plan for an import.
+
+use api_model::ImportColumn;
+use serde::Serialize;
+use serde_json::Value;
+use utoipa::ToSchema;
+use utoipa::openapi::schema::{OneOfBuilder, Schema};
+use utoipa::openapi::{Object, ObjectBuilder, Ref, Type};
+
+use super::patch_body::ProductPatch;
+use super::product_body::ProductBody;
+use super::stock_body::StockAdjustmentBody;
+
+/// The changes that importing a file would make.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub struct ImportPreview {
+    /// The detected set of columns: `plain`, `shopify`, `woocommerce`, `vendure` or `magento`.
+    pub layout: String,
+    /// The detected text encoding. Null for a workbook.
+    pub encoding: Option<String>,
+    /// The first 500 columns.
+    pub columns: Vec<ImportColumn>,
+    /// The columns that have values but are not imported.
+    pub ignored_columns: Vec<String>,
+    /// The warnings about rows that can be imported.
+    pub warnings: Vec<ImportWarning>,
+    /// The rows that cannot be imported, in order.
+    pub invalid: Vec<InvalidImportRow>,
+    /// One item for each valid row. The API requests of different rows can be sent in any order.
+    pub products: Vec<ImportRow>,
+}
+
+/// A warning and the rows that it applies to.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct ImportWarning {
+    pub message: String,
+    /// A stable name for the problem, if an option or a change to a product solves it.
+    pub code: Option<&'static str>,
+    pub rows: Vec<usize>,
+}
+
+/// A row that cannot be imported.
+#[derive(Debug, Serialize, ToSchema)]
+pub struct InvalidImportRow {
+    /// The row as a spreadsheet numbers it, or the line of a JSON Lines file.
+    pub row: usize,
+    /// The column's header, or the field's name if the file has no such column.
+    pub column: Option<String>,
+    /// What is wrong with the row, and how to fix it.
+    pub message: String,
+    /// A stable name for the problem, if an option or a change to a product solves it.
+    pub code: Option<&'static str>,
+}
+
+/// The API requests that would import a valid row.
+#[derive(Debug, Default, Serialize, ToSchema)]
+pub struct ImportRow {
+    /// The row as a spreadsheet numbers it, or the line of a JSON Lines file.
+    pub row: usize,
+    /// The ID of the product.
+    pub id: String,
+    pub sku: Option<String>,
+    #[schema(schema_with = action_schema)]
+    pub action: &'static str,
+    #[schema(schema_with = product_schema)]
+    pub product: Option<Value>,
+    /// For `update`, the revision to send in `If-Match` with `patch`.
+    pub revision: Option<u64>,
+    #[schema(schema_with = patch_schema)]
+    pub patch: Option<Value>,
+    #[schema(schema_with = adjustment_schema)]
+    pub adjustment: Option<Value>,
+    /// For `update`, a description of each changed field, with its old and new value.
+    pub changes: Vec<String>,
+}
+
+fn action_schema() -> Object {
+    ObjectBuilder::new()
+        .schema_type(Type::String)
+        .enum_values(Some(["create", "update", "unchanged"]))
+        .build()
+}
+
+fn product_schema() -> Schema {
+    body_or_null::<ProductBody>("For `create`, the body to `PUT` with `If-None-Match: *`.")
+}
+
+fn patch_schema() -> Schema {
+    body_or_null::<ProductPatch>("For `update`, the body of a `PATCH`. Null if only the stock changes.")
+}
+
+fn adjustment_schema() -> Schema {
+    body_or_null::<StockAdjustmentBody>("For `update`, the body of a stock adjustment to send after `patch`.")
+}
+
+fn body_or_null<T: ToSchema>(description: &str) -> Schema {
+    let choices = OneOfBuilder::new().item(Ref::from_schema_name(T::name()));
+    Schema::OneOf(choices.item(Object::with_type(Type::Null)).description(Some(description)).build())
+}

@@ -1,0 +1,181 @@
+//! The route that previews a product import: it reports what importing a product file would change.
+
+use std::num::NonZeroU16;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use api_model::{ProductJson, schemas};
+use axum::body::Body;
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::{ProductFilter, limits};
+use utoipa::openapi::path::Parameter;
+use utoipa::openapi::{Object, ObjectBuilder, Type};
+
+use super::import_preview::ImportPreview;
+use crate::backend_api::{
+    ImportError, ImportOptions, ImportRefusal, ImportTarget, ProductPages, SubmitError,
+};
+use crate::handler::api_request::ApiRequest;
+use crate::handler::context::{HandlerContext, with_deadline};
+use crate::handler::openapi::{AuthRequirement, ResponseObject, parameters, post};
+use crate::handler::responses;
+use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::http::identity::Role;
+use crate::http::problem::{Problem, ProblemExtension};
+
+pub(crate) const IMPORT_PREVIEW_PATH: &str = "/v1/product-imports/preview";
+const FILE_BYTES_MAX: usize = 16 << 20;
+/// Timeout for receiving the file, instead of the usual request timeout. It is long enough to upload the
+/// largest file at about 1 Mbit/s.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(120);
+/// Number of products per read of the product cache. A read locks the cache and occupies an HTTP thread, so
+/// it must be short.
+const PRODUCT_CACHE_PAGE_SIZE: usize = 100;
+
+pub(crate) fn declare_routes(table: &mut RouteTable) {
+    post(IMPORT_PREVIEW_PATH, "preview_product_import", "Preview the import of a product file")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "Compares a CSV, XLSX or JSON Lines file of up to 16 MiB and 20,000 rows with the existing \
+             products, and returns the requests that would import it. Changes nothing.",
+        )
+        .parameters(query_parameters())
+        .binary_body()
+        .json_response::<ImportPreview>(200, "Returns the planned action for each row.")
+        .register(table, RouteCategory::Operator, preview_import);
+}
+
+impl ResponseObject for ImportPreview {}
+
+fn query_parameters() -> [Parameter; 14] {
+    let text = || Object::with_type(Type::String);
+    let one_of = |values: &[&str]| ObjectBuilder::from(text()).enum_values(Some(values.to_vec())).build();
+    [
+        ("currency", text(), "The currency of prices, if the file has none."),
+        (
+            "payment",
+            one_of(&["provider", "external", "none"]),
+            "The payment mode of new products, if the file has none.",
+        ),
+        ("stock", schemas::integer(0, limits::STOCK_MAX), "The stock of new products, if the file has none."),
+        ("opens_at", text(), "When new products go on sale, if the file has no time. The default is now."),
+        ("timezone", text(), "The time zone of times without a UTC offset, such as `Europe/Berlin`."),
+        (
+            "stock_is",
+            one_of(&["total", "on_hand"]),
+            "Also sets the stock of existing products. `total` includes sold units, and `on_hand` does not.",
+        ),
+        (
+            "decimal_separator",
+            one_of(&["point", "comma"]),
+            "Needed only for ambiguous numbers such as 1.299.",
+        ),
+        ("encoding", text(), "The text encoding, such as `windows-1250`, if the detected one is wrong."),
+        ("sheet", text(), "The worksheet to read, if several have products."),
+        ("map", text(), "Columns to read as fields, such as `Unit cost=price`, one per line."),
+        ("ignore", text(), "The headers of columns not to read, one per line."),
+        ("group", text(), "The group for all products of the file. Each keeps its `article`."),
+        (
+            "sku_ids",
+            Object::with_type(Type::Boolean),
+            "Gives variants the id `SKU` instead of `ARTICLE.SKU`, unless the file has a group for them.",
+        ),
+        ("location", text(), "The locations whose stock is sold, one per line, if the file has several."),
+    ]
+    .map(|(name, schema, description)| parameters::optional_query_parameter(name, schema, description))
+}
+
+fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
+    let query = request.parse_query(&[
+        "currency",
+        "payment",
+        "stock",
+        "opens_at",
+        "timezone",
+        "stock_is",
+        "decimal_separator",
+        "encoding",
+        "sheet",
+        "map",
+        "ignore",
+        "location",
+        "group",
+        "sku_ids",
+    ])?;
+    // An HTML form also sends the fields that were left blank. Treat them as omitted.
+    let text = |name| query.get(name).filter(|value| !value.trim().is_empty()).map(str::to_owned);
+    let lines = |name| {
+        let lines = query.get(name).into_iter().flat_map(str::lines);
+        lines.filter(|line| !line.trim().is_empty()).map(str::to_owned).collect()
+    };
+    let stock = text("stock").map(|stock| stock.trim().parse()).transpose();
+    let sku_ids = text("sku_ids").map_or(Ok(false), |value| value.trim().parse());
+    Ok(ImportOptions {
+        currency: text("currency"),
+        payment_mode: text("payment"),
+        default_stock: stock.map_err(|_| Problem::invalid_field("stock", "a whole number of units"))?,
+        opens_at: text("opens_at"),
+        timezone: text("timezone"),
+        stock_column_meaning: text("stock_is"),
+        decimal_separator: text("decimal_separator"),
+        encoding: text("encoding"),
+        sheet: text("sheet"),
+        mapped_columns: lines("map"),
+        ignored_columns: lines("ignore"),
+        locations: lines("location"),
+        group: text("group"),
+        sku_ids: sku_ids.map_err(|_| Problem::invalid_field("sku_ids", "true or false"))?,
+    })
+}
+
+async fn preview_import(mut request: ApiRequest) -> Result<Response, Problem> {
+    let options = parse_options(&request)?;
+    // Unlike other routes, this one authorizes before reading the body, so that an unauthorized client cannot
+    // make the node buffer a large file.
+    let context = request.authorize()?;
+    let permit = with_deadline(request.deadline, Arc::clone(&context.import_permit).acquire_owned()).await;
+    let _permit = permit.and_then(Result::ok).ok_or_else(|| {
+        Problem::from(SubmitError::Overloaded)
+            .with_detail("this node is previewing another file; try again shortly")
+    })?;
+    request.deadline = Instant::now() + UPLOAD_TIMEOUT;
+    let file_bytes =
+        request.read_raw_body(FILE_BYTES_MAX).await.map_err(|problem| match problem.http_status() {
+            StatusCode::PAYLOAD_TOO_LARGE => problem
+                .with_detail("the file is larger than 16 MiB; split it, or use `flashsale product import`"),
+            _ => problem,
+        })?;
+    // Bring the product cache up to date. A stale cache could miss a SKU, and the import would then create a
+    // duplicate product.
+    context.catch_up_product_group(&request.headers, None, Instant::now() + context.request_timeout).await?;
+    let target = ImportTarget {
+        shard_count: NonZeroU16::new(context.backend.shard_client.shard_count()).unwrap_or(NonZeroU16::MIN),
+        has_payment_provider: context.backend.payment_provider.is_configured(),
+    };
+    let plan =
+        context.backend.import_planner.plan(file_bytes, options, target, product_pages(&context)).await;
+    match plan {
+        Ok(json) => Ok(responses::json_response(StatusCode::OK, &()).map(|_| Body::from(json))),
+        Err(ImportError::Refused(ImportRefusal { message, code, columns })) => {
+            let reason = code.map(|code| ProblemExtension::Reason(Box::new((code, columns))));
+            Err(Problem::invalid_request(message).with_extension(reason.unwrap_or(ProblemExtension::None)))
+        }
+        Err(error @ ImportError::Process(_)) => {
+            tracing::error!(%error, "failed to plan a product import");
+            Err(Problem::internal().with_detail(error.to_string()))
+        }
+    }
+}
+
+fn product_pages(context: &HandlerContext) -> ProductPages<'_> {
+    let shard_client = &context.backend.shard_client;
+    let no_filter = ProductFilter::default();
+    let mut after = None;
+    Box::new(std::iter::from_fn(move || {
+        let page = shard_client.cached_products(&no_filter, after.as_ref(), PRODUCT_CACHE_PAGE_SIZE);
+        after = Some(page.last()?.id.clone());
+        let products: Vec<_> = page.iter().map(|product| ProductJson::new(product, None)).collect();
+        Some(serde_json::to_vec(&products).expect("products are valid JSON"))
+    }))
+}

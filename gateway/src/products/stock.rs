@@ -1,0 +1,102 @@
+//! Routes that read, stream and adjust a product's stock.
+
+use api_model::{AdjustmentJson, StockJson};
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::command::{AdjustStock, ChangeStock, StockChange};
+use engine::{Command, ProductId, ShardResponse};
+
+use super::edits::required_revision;
+use super::reads;
+use super::stock_body::StockAdjustmentBody;
+use crate::backend_api::ids;
+use crate::handler::api_request::ApiRequest;
+use crate::handler::etag_precondition::Precondition;
+use crate::handler::openapi::{
+    AuthRequirement, EVENT_STREAM_MEDIA_TYPE, REPLAYED_HEADER_DOC, get, parameters, post,
+};
+use crate::handler::responses::{self, json_response};
+use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::http::idempotency::IdempotencyKey;
+use crate::http::identity::Role;
+use crate::http::path_id::PathId;
+use crate::http::problem::{ErrorCode, Problem};
+use crate::reservations::streams;
+
+pub(crate) fn declare_routes(table: &mut RouteTable) {
+    get("/v1/products/{id}/stock", "get_stock", "Retrieve a product's stock")
+        .requires_auth(AuthRequirement::CatalogReader)
+        .json_response::<StockJson>(
+            200,
+            "Returns the stock from this node's cache, which can be about a second out of date.",
+        )
+        .register(table, RouteCategory::SharedRead, get_stock);
+    get("/v1/products/{id}/stock/stream", "watch_stock", "Stream a product's stock")
+        .requires_auth(AuthRequirement::CatalogReader)
+        .description(
+            "Streams server-sent events named `stock`, each containing the stock object. The first \
+             event is sent immediately. After that, at most ten are sent per second, always with the \
+             latest values. In a browser, open the product's `stream_url`.",
+        )
+        .accepts_stream_ticket()
+        .raw_response(EVENT_STREAM_MEDIA_TYPE, "Returns an event stream.")
+        .register(table, RouteCategory::SharedRead, streams::stream_stock);
+    post("/v1/products/{id}/stock-adjustments", "adjust_stock", "Adjust a product's stock")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .requires_idempotency_key()
+        .parameters([parameters::if_match_header()])
+        .request_body::<StockAdjustmentBody>()
+        .json_response::<AdjustmentJson>(201, "Returns the adjustment and the resulting stock.")
+        .response_headers(&[REPLAYED_HEADER_DOC])
+        .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::StockCommitted, ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, adjust_stock);
+}
+
+async fn get_stock(PathId(id): PathId<ProductId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
+    let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
+    let stock = reads::read_stock(&context, &id, sees_hidden, request.deadline).await?;
+    Ok(json_response(StatusCode::OK, &stock))
+}
+
+/// Adds units to the stock, removes units from it, or sets it to a given number.
+async fn adjust_stock(
+    PathId(product): PathId<ProductId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    let (change, expected_sold, reason) = request.parse_body::<StockAdjustmentBody>().await?.validate()?;
+    let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
+    let precondition = Precondition::from_headers(&request.headers)?;
+    let (context, operator) = request.authorize_operator()?;
+    let scoped_key = idempotency_key.into_scoped(
+        operator.role.idempotency_namespace(),
+        format!("POST /v1/products/{product}/stock-adjustments"),
+    );
+    let if_revision = required_revision(&context, &product, request.deadline, &precondition).await?;
+    let id = ids::new_adjustment_id(context.shard_of(&product));
+    let command = match (change, expected_sold, if_revision) {
+        // Prefer the older `AdjustStock` command, because nodes that are not upgraded yet support it. Such a
+        // node may also have handled the first try of this request, and a retry matches the stored
+        // idempotency record only if it uses the same command.
+        (StockChange::Delta(delta), None, None) => {
+            Command::AdjustStock(AdjustStock { id, product: product.clone(), delta, reason })
+        }
+        _ => Command::ChangeStock(Box::new(ChangeStock {
+            id,
+            product: product.clone(),
+            change,
+            reason,
+            expected_sold,
+            if_revision,
+        })),
+    };
+    let output =
+        context.submit_stock_adjustment(&product, change, (command, scoped_key), request.deadline).await?;
+    let ShardResponse::Adjustment(adjustment) = output.response else {
+        return Err(Problem::unexpected_response(&output.response));
+    };
+    Ok(responses::with_replayed_header(
+        json_response(StatusCode::CREATED, &AdjustmentJson::from(&*adjustment)),
+        output.replayed,
+    ))
+}

@@ -1,0 +1,121 @@
+//! Purchases: reserving and paying in one request.
+
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse, Response};
+use engine::{BuyerId, PaymentMode, ProductId};
+
+use super::hold_body::PurchaseBody;
+use super::json::ReservationJson;
+use super::payment_body::PaymentDetails;
+use super::payments::payment_params;
+use super::requester::shop_role;
+use super::steps::{
+    self, AdmittedBuyerRequest, AttemptKind, ReservationAttempt, SUCCESS_HEADER_DOCS, record_and_respond,
+    submit_attempt,
+};
+use crate::handler::api_request::ApiRequest;
+use crate::handler::bot_challenge::ChallengeScope;
+use crate::handler::context::{CommandOutput, HandlerContext};
+use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::http::idempotency::IdempotencyKey;
+use crate::http::path_id::PathId;
+use crate::http::problem::{ErrorCode, Problem};
+
+pub(super) const CREATE_PURCHASE_PATH: &str = "/v1/products/{id}/purchases";
+
+pub(crate) fn declare_routes(table: &mut RouteTable) {
+    steps::attempt_operation(CREATE_PURCHASE_PATH, "purchase", "Reserve and pay in one request")
+        .description(
+            "If the product's `payment` is `provider`, `payment_method` or `confirmation_token` is \
+             required and the payment continues after the response. Poll or stream the reservation \
+             until its status is final.",
+        )
+        .request_body::<PurchaseBody>()
+        .json_response::<ReservationJson<'_>>(
+            201,
+            "Returns the reservation with the ID of its order. No payment was required.",
+        )
+        .response_headers(SUCCESS_HEADER_DOCS)
+        .json_response::<ReservationJson<'_>>(202, "Returns the reservation. The payment is in progress.")
+        .response_headers(SUCCESS_HEADER_DOCS)
+        .error_codes(&[ErrorCode::PreconditionFailed])
+        .register(table, RouteCategory::Shop, create_purchase);
+}
+
+/// Reserves units and pays by card, or creates the order immediately if the product needs no payment.
+async fn create_purchase(PathId(product): PathId<ProductId>, mut request: ApiRequest) -> Response {
+    let context = request.unchecked_context();
+    let buyer = context.authenticator.authorize_buyer(&request.headers);
+    let shard = context.shard_for_reservation(&product, buyer.as_ref().ok());
+    match AdmittedBuyerRequest::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
+        Ok(admission) => {
+            let result = submit_purchase(&context, product, buyer, &mut request, &admission).await;
+            admission.respond_with_quota_headers(record_and_respond(
+                &context,
+                || context.credential(&request),
+                result,
+            ))
+        }
+        Err(problem) => {
+            record_and_respond(&context, || context.credential(&request), Err(problem)).into_response()
+        }
+    }
+}
+
+async fn submit_purchase(
+    context: &HandlerContext,
+    product: ProductId,
+    buyer: Result<BuyerId, Problem>,
+    request: &mut ApiRequest,
+    admission: &AdmittedBuyerRequest<'_>,
+) -> Result<CommandOutput, Problem> {
+    let (reservation_fields, card) = request.parse_body::<PurchaseBody>().await?.validate()?;
+    let key = IdempotencyKey::from_required_header(&request.headers)?;
+    let buyer = buyer?;
+    let kind = attempt_kind(context, &request.headers, &product, &buyer, card)?;
+    let scope = ChallengeScope {
+        route: CREATE_PURCHASE_PATH,
+        buyer: &buyer,
+        product_or_group: &product,
+        idempotency_key: &key,
+    };
+    context
+        .challenge_enforcer
+        .enforce(
+            &*context.backend.shard_client,
+            &request.headers,
+            scope,
+            admission.suspicion_level,
+            reservation_fields.access_code.is_some(),
+        )
+        .await?;
+    let mut attempt =
+        ReservationAttempt { shard: admission.shard, product, buyer, fields: reservation_fields, kind };
+    attempt.trust_email_from_shop(context, || shop_role(context, &request.headers).is_some());
+    submit_attempt(context, attempt, key, request.client_ip, request.deadline).await
+}
+
+/// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no
+/// payment provider is configured. The cached product used here can be a second out of date. That is safe,
+/// because the shard checks the product's payment mode again when it applies the command.
+fn attempt_kind(
+    context: &HandlerContext,
+    headers: &HeaderMap,
+    product: &ProductId,
+    buyer: &BuyerId,
+    card: Option<PaymentDetails>,
+) -> Result<AttemptKind, Problem> {
+    let Some(card) = card.filter(|_| context.backend.payment_provider.is_configured()) else {
+        return Ok(AttemptKind::Order);
+    };
+    let product = context.backend.shard_client.cached_product(product);
+    let free_product = product.filter(|product| product.terms.payment_mode == PaymentMode::None);
+    match free_product {
+        None => payment_params(context, headers, buyer, card).map(Box::new).map(AttemptKind::Payment),
+        // A hidden product must fail as an unknown one does.
+        Some(product) if *product.details.requires_code => {
+            payment_params(context, headers, buyer, card).map(|_| AttemptKind::Order)
+        }
+        Some(_) => Ok(AttemptKind::Order),
+    }
+}

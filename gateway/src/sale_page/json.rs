@@ -1,0 +1,165 @@
+//! The JSON responses behind the sale page, the storefront that this server hosts for a product group. They
+//! are public, so they contain no SKUs or metadata.
+
+use std::sync::Arc;
+
+use api_model::{
+    ApiEnum, DrawJson, ProductStockJson, SaleJson, SalePageProductJson, SalePageStockJson, optional_opens_at,
+    schemas, time_text,
+};
+use engine::ProductStatus;
+use engine::access::{AccessModeKind, AccessView};
+use engine::sale::SaleView;
+use engine::view::ProductView;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::{CaptchaWidget, Messages, PaymentFormKind, SalePageConfig, ShopProfile};
+use crate::handler::context::HandlerContext;
+use crate::handler::queue_progress::queue_status_json;
+use crate::http::html::LinkPreview;
+use crate::http::identity::BuyerAuth;
+use crate::http::time;
+
+/// The settings and products of a group's sale page.
+#[derive(Serialize, ToSchema)]
+#[schema(as = SalePage)]
+pub(crate) struct SalePageJson<'a> {
+    #[schema(schema_with = schemas::product_group_id)]
+    group: &'a str,
+    shop: &'a ShopProfile,
+    #[schema(inline)]
+    identity: BuyerIdentityMode,
+    /// Null without a payment provider.
+    #[schema(schema_with = schemas::enum_or_null::<PaymentFormKind>, required)]
+    payment_form: Option<&'static str>,
+    /// Null if challenges are proofs of work.
+    #[schema(required)]
+    captcha: Option<&'a CaptchaWidget>,
+    products: Vec<SalePageProductJson>,
+    sale: SaleJson,
+    /// Whether buyers can sign in by email.
+    email_sign_in: bool,
+    /// The kinds of mail that the shop sends, such as `offer`.
+    mails: &'a [&'a str],
+    language: &'a str,
+    /// The page's texts that differ from the built-in English ones.
+    #[schema(value_type = BTreeMap<String, String>)]
+    messages: &'a Messages,
+}
+
+/// The shop's front page.
+#[derive(Serialize, ToSchema)]
+#[schema(as = FrontPage)]
+pub(crate) struct FrontPageJson<'a> {
+    pub(crate) shop: &'a ShopProfile,
+    pub(crate) language: &'a str,
+    /// The page's texts that differ from the built-in English ones.
+    #[schema(value_type = BTreeMap<String, String>)]
+    pub(crate) messages: &'a Messages,
+    pub(crate) sales: Vec<ListedSaleJson>,
+}
+
+/// A sale on the front page.
+#[derive(Serialize, ToSchema)]
+#[schema(as = ListedSale)]
+pub(crate) struct ListedSaleJson {
+    group: String,
+    title: String,
+    #[schema(required)]
+    image_url: Option<String>,
+    /// The lowest price, in the smallest currency unit.
+    amount: u64,
+    currency: String,
+    /// Whether some products cost more.
+    prices_vary: bool,
+    /// The status of the product that is closest to being on sale.
+    #[schema(schema_with = schemas::enum_of::<ProductStatus>)]
+    status: &'static str,
+    /// Whether no unit is available or held.
+    sold_out: bool,
+    #[schema(schema_with = schemas::time_or_null, required)]
+    opens_at: Option<String>,
+}
+
+impl ListedSaleJson {
+    /// Returns `None` without products.
+    pub(crate) fn new(sale: &SaleView, products: &[Arc<ProductView>]) -> Option<ListedSaleJson> {
+        let price = products.iter().map(|product| product.terms.price).min_by_key(|price| price.amount)?;
+        let lead = products.iter().min_by_key(|product| {
+            (
+                product.status != ProductStatus::Open,
+                product.status == ProductStatus::Closed,
+                product.terms.opens_at,
+            )
+        })?;
+        let preview = LinkPreview::new(sale, products);
+        Some(ListedSaleJson {
+            group: sale.group.to_string(),
+            title: preview.title.to_owned(),
+            image_url: preview.image_url.map(str::to_owned),
+            amount: price.amount,
+            currency: price.currency.to_string(),
+            prices_vary: products.iter().any(|product| product.terms.price != price),
+            status: lead.status.api_name(),
+            sold_out: products.iter().all(|product| product.room().unsold == 0),
+            opens_at: optional_opens_at(lead.terms.opens_at),
+        })
+    }
+}
+
+/// The way that a buyer is identified: by a JWT, or by an unverified `Buyer-Id` header.
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[schema(as = Identity)]
+enum BuyerIdentityMode {
+    Jwt,
+    Test,
+}
+
+impl<'a> SalePageJson<'a> {
+    pub(crate) fn new(
+        sale: &'a SaleView,
+        config: &'a SalePageConfig,
+        context: &HandlerContext,
+        products: &'a [Arc<ProductView>],
+    ) -> SalePageJson<'a> {
+        let (language, messages) = config.messages(sale.settings.language.as_ref());
+        SalePageJson {
+            group: &sale.group,
+            sale: sale.into(),
+            email_sign_in: context.authenticator.email_sign_in().is_some(),
+            mails: &config.mails,
+            language,
+            messages,
+            shop: &config.profile,
+            identity: if matches!(context.authenticator.buyer_auth(), BuyerAuth::Open) {
+                BuyerIdentityMode::Test
+            } else {
+                BuyerIdentityMode::Jwt
+            },
+            payment_form: config.payment_form.map(ApiEnum::api_name),
+            captcha: config.captcha.as_ref(),
+            products: products.iter().map(|product| SalePageProductJson::new(product)).collect(),
+        }
+    }
+}
+
+pub(crate) fn page_stock_json(
+    (access, unsold_units): (&AccessView, u64),
+    sale_revision: u64,
+    products: &[Arc<ProductView>],
+    poll_after_seconds: u64,
+) -> SalePageStockJson {
+    let products = products.iter().map(|product| ProductStockJson::new(product));
+    SalePageStockJson {
+        now: time_text(time::now()),
+        mode: access.mode.into(),
+        products: products.collect(),
+        sale_revision,
+        has_codes: None,
+        queue: access.queue.is_some().then(|| queue_status_json(access, unsold_units)),
+        draw: access.draw.as_ref().filter(|_| access.mode == AccessModeKind::Draw).map(DrawJson::from),
+        poll_after_seconds: Some(poll_after_seconds),
+    }
+}
