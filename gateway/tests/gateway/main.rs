@@ -32,6 +32,7 @@ mod health_and_metrics;
 mod idempotency;
 mod import_preview;
 mod jwt;
+mod layers;
 mod list_endpoints;
 mod openapi;
 mod operator_sessions;
