@@ -146,3 +146,39 @@ fn held_line_json(line: &Line) -> Value {
 fn charges_json(charges: &[ExtraChargeLine], tax: Option<Tax>) -> String {
     json!(ChargeJson::from_lines(charges, tax)).to_string()
 }
+
+#[cfg(test)]
+mod tests {
+    use api_model::OrderJson;
+    use utoipa::PartialSchema;
+
+    use super::*;
+
+    const NOT_IN_EXPORTS: [(&str, &str); 2] = [
+        ("charges", "each kind has a column for its total"),
+        ("dispute", "`dispute_status` is what a packer needs"),
+    ];
+    const NOT_IN_POSTGRES: [(&str, &str); 4] = [
+        ("buyer_name", "it follows from `metadata`"),
+        ("dispute", "its fields are the `dispute_` columns"),
+        ("number", "it is the end of `id`"),
+        (
+            "withdrawal_requested_at",
+            "a request changes nothing until its refund, and `/v1/withdrawals` lists it",
+        ),
+    ];
+
+    #[test]
+    fn each_order_field_is_in_exports_and_postgres_or_exempt() {
+        let schema = json!(OrderJson::schema());
+        let mut fields = Vec::from_iter(schema["properties"].as_object().expect("an object").keys());
+        fields.sort();
+        let not_exported = fields.iter().copied().filter(|field| export::parse_column(field).is_err());
+        assert_eq!(Vec::from_iter(not_exported), NOT_IN_EXPORTS.map(|(field, _)| field));
+
+        for Text(name, _) | Cast(name, ..) | Number(name, _) | Time(name, _) in OrderView::COLUMNS {
+            fields.retain(|field| field != name);
+        }
+        assert_eq!(fields, NOT_IN_POSTGRES.map(|(field, _)| field));
+    }
+}
