@@ -65,5 +65,5 @@ async fn withdraw_from_draw(
     PathId(group): PathId<GroupId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    entries::remove_own_entry(&request.authorize()?, AccessListName::Draw(group), request).await
+    entries::remove_own_entry(AccessListName::Draw(group), request).await
 }

@@ -59,7 +59,7 @@ impl<'c> AcceptedJoinRequest<'c> {
         shard: ShardId,
         api_request: &ApiRequest,
     ) -> Result<AcceptedJoinRequest<'c>, Problem> {
-        let buyer = context.authenticator.authorize_buyer(&api_request.headers);
+        let buyer = api_request.authorize_buyer().map(|(_, buyer)| buyer);
         let admission =
             AdmittedBuyerRequest::admit(context, shard, buyer.as_ref().ok(), api_request.client_ip)?;
         Ok(AcceptedJoinRequest { context, buyer, admission })
@@ -149,12 +149,11 @@ async fn submit_join(
 
 /// Removes the calling buyer's entry from `list`.
 pub(super) async fn remove_own_entry(
-    context: &HandlerContext,
     list: AccessListName,
     api_request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let buyer = context.authenticator.authorize_buyer(&api_request.headers)?;
-    remove_entry(context, list, buyer.clone(), &buyer, api_request).await
+    let (context, buyer) = api_request.authorize_buyer()?;
+    remove_entry(&context, list, buyer.clone(), &buyer, api_request).await
 }
 
 /// Removes the entry of `buyer` at the request of `principal`, who owns the idempotency key.

@@ -73,7 +73,7 @@ fn authorize_poll(context: &HandlerContext, request: &ApiRequest) -> Result<Buye
     if let Some(secs) = wait_secs.filter(|_| context.authenticator.needs_signature_check(&request.headers)) {
         return Err(poll_limits.refusal_problem(secs));
     }
-    context.authenticator.authorize_buyer(&request.headers).map_err(|problem| match wait_secs {
+    request.authorize_buyer().map(|(_, buyer)| buyer).map_err(|problem| match wait_secs {
         // A JWT that passed verification earlier may have expired while its buyer waited. Rejecting it needs
         // no signature check, so do not count it against the IP address.
         _ if context.authenticator.has_verified_jwt(&request.headers) => problem,

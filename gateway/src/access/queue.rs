@@ -71,5 +71,5 @@ fn place_response(context: &HandlerContext, group: &GroupId, entry: &EntryView) 
 }
 
 async fn leave_queue(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
-    entries::remove_own_entry(&request.authorize()?, AccessListName::Queue(group), request).await
+    entries::remove_own_entry(AccessListName::Queue(group), request).await
 }

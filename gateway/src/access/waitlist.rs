@@ -78,7 +78,7 @@ async fn leave_waitlist(
     PathId(product): PathId<ProductId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    entries::remove_own_entry(&request.authorize()?, AccessListName::Waitlist(product), request).await
+    entries::remove_own_entry(AccessListName::Waitlist(product), request).await
 }
 
 async fn clear_waitlist(

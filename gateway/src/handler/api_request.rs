@@ -1,5 +1,6 @@
-//! The request type that handlers work with. A handler gets its [`HandlerContext`], and so the backend, only by passing
-//! the check that its route declares. It chooses the moment, because a malformed request is reported first.
+//! The request type that handlers work with. A handler gets its [`HandlerContext`], and so the backend, by passing the
+//! check that its route declares, or by asking for an exception. It chooses the moment, because a malformed request is
+//! reported first. A handler that expects another kind of requirement than the declared one admits nobody.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -10,14 +11,14 @@ use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Uri};
 use bytes::Bytes;
-use engine::UnixMillis;
+use engine::{BuyerId, UnixMillis};
 use hyper::body::Body as _;
 use serde::de::DeserializeOwned;
 
 use super::context::HandlerContext;
 use super::openapi::AuthRequirement;
 use crate::http::body::{self, BodyLimits, EmptyBody, JsonBody};
-use crate::http::identity::{ApiTokenCaller, Role};
+use crate::http::identity::{ApiTokenCaller, ReadPermission, Role};
 use crate::http::limits::ClientAddr;
 use crate::http::list_query::QueryParams;
 use crate::http::problem::Problem;
@@ -34,25 +35,19 @@ impl Gate {
         Gate { context, requirement }
     }
 
-    /// Also returns the caller, if the route requires a role.
-    fn open(&self, headers: &HeaderMap) -> Result<(HandlerContext, Option<ApiTokenCaller>), Problem> {
-        let auth = &self.context.authenticator;
-        let with_role = |role| auth.authorize_role(headers, role).map(Some);
-        let caller = match self.requirement {
-            AuthRequirement::Public => Ok(None),
-            AuthRequirement::CatalogReader => auth.authorize_catalog_read(headers).map(|_| None),
-            AuthRequirement::Buyer => auth.authorize_buyer(headers).map(|_| None),
-            AuthRequirement::BuyerOrApiToken => auth.authorize_read(headers).map(|_| None),
-            AuthRequirement::BuyerOrService => auth.authorize_buyer_or_service(headers).map(|_| None),
-            AuthRequirement::ShopBackend => auth.authorize_batch(headers).map(|_| None),
-            AuthRequirement::Role(role) => with_role(role),
-            AuthRequirement::SupportOrService => {
-                with_role(Role::Support).or_else(|problem| with_role(Role::Service).or(Err(problem)))
-            }
-        }?;
-        Ok((self.context.clone(), caller))
+    /// Fails unless the route declares `expected`.
+    fn context_for(&self, expected: AuthRequirement) -> Result<HandlerContext, Problem> {
+        if self.requirement == expected { Ok(self.context.clone()) } else { Err(self.mismatch()) }
+    }
+
+    fn mismatch(&self) -> Problem {
+        tracing::error!(declared = ?self.requirement, "a handler does not check its route's requirement");
+        Problem::internal()
     }
 }
+
+/// A handler's context, and what its route's check has learned about the caller.
+pub(crate) type Authorized<T> = Result<(HandlerContext, T), Problem>;
 
 /// An API request and its deadline.
 pub(crate) struct ApiRequest {
@@ -90,15 +85,46 @@ impl ApiRequest {
         }
     }
 
-    /// Checks the route's requirement.
+    /// Checks the role that the route declares.
     pub(crate) fn authorize(&self) -> Result<HandlerContext, Problem> {
-        Ok(self.gate.open(&self.headers)?.0)
+        Ok(self.authorize_operator()?.0)
     }
 
-    /// Like [`ApiRequest::authorize`], on a route that requires a role.
-    pub(crate) fn authorize_operator(&self) -> Result<(HandlerContext, ApiTokenCaller), Problem> {
-        let (context, caller) = self.gate.open(&self.headers)?;
-        Ok((context, caller.ok_or_else(Problem::internal)?))
+    pub(crate) fn authorize_operator(&self) -> Authorized<ApiTokenCaller> {
+        let with_role = |role| self.gate.context.authenticator.authorize_role(&self.headers, role);
+        let caller = match self.gate.requirement {
+            AuthRequirement::Role(role) => with_role(role),
+            AuthRequirement::SupportOrService => {
+                with_role(Role::Support).or_else(|problem| with_role(Role::Service).or(Err(problem)))
+            }
+            _ => Err(self.gate.mismatch()),
+        }?;
+        Ok((self.gate.context.clone(), caller))
+    }
+
+    pub(crate) fn authorize_buyer(&self) -> Authorized<BuyerId> {
+        let context = self.gate.context_for(AuthRequirement::Buyer)?;
+        context.authenticator.authorize_buyer(&self.headers).map(|caller| (context, caller))
+    }
+
+    pub(crate) fn authorize_read(&self) -> Authorized<ReadPermission> {
+        let context = self.gate.context_for(AuthRequirement::BuyerOrApiToken)?;
+        context.authenticator.authorize_read(&self.headers).map(|caller| (context, caller))
+    }
+
+    pub(crate) fn authorize_buyer_or_service(&self) -> Authorized<Option<BuyerId>> {
+        let context = self.gate.context_for(AuthRequirement::BuyerOrService)?;
+        context.authenticator.authorize_buyer_or_service(&self.headers).map(|caller| (context, caller))
+    }
+
+    pub(crate) fn authorize_catalog_read(&self) -> Authorized<bool> {
+        let context = self.gate.context_for(AuthRequirement::CatalogReader)?;
+        context.authenticator.authorize_catalog_read(&self.headers).map(|caller| (context, caller))
+    }
+
+    pub(crate) fn authorize_batch(&self) -> Authorized<Option<Role>> {
+        let context = self.gate.context_for(AuthRequirement::ShopBackend)?;
+        context.authenticator.authorize_batch(&self.headers).map(|caller| (context, caller))
     }
 
     /// For what precedes or replaces the route's check: validation against the configuration, a buyer's rate limits, a
@@ -181,11 +207,11 @@ impl FromRequest<Gate> for ApiRequest {
     }
 }
 
-/// Checks the route's requirement at once, for a handler that has nothing to validate first.
+/// The context of a public route.
 impl FromRequestParts<Gate> for HandlerContext {
     type Rejection = Problem;
 
-    async fn from_request_parts(head: &mut Parts, gate: &Gate) -> Result<HandlerContext, Problem> {
-        Ok(gate.open(&head.headers)?.0)
+    async fn from_request_parts(_: &mut Parts, gate: &Gate) -> Result<HandlerContext, Problem> {
+        gate.context_for(AuthRequirement::Public)
     }
 }

@@ -110,8 +110,7 @@ async fn resend_confirmation(
 
 async fn cancel_order(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    let context = request.authorize()?;
-    let requester = BuyerOrShop::authorize(&context, &request.headers)?;
+    let (context, requester) = BuyerOrShop::authorize(&request)?;
     let shard = context.check_shard_exists(order.shard())?;
     let _admission =
         AdmittedBuyerRequest::admit(&context, shard, requester.direct_buyer(), request.client_ip)?;

@@ -14,7 +14,7 @@ use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, get, paramet
 use crate::handler::responses::{self, json_response};
 use crate::handler::route_table::{RouteCategory, RouteTable};
 use crate::http::idempotency::IdempotencyKey;
-use crate::http::identity::Role;
+use crate::http::identity::{ReadPermission, Role};
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
 use crate::reservations::lists::{list_for_buyer, skip_shards_parameter};
@@ -79,8 +79,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 
 /// Returns an order, read linearizably.
 async fn get_order(PathId(id): PathId<OrderId>, request: ApiRequest) -> Result<Response, Problem> {
-    let context = request.authorize()?;
-    let buyer = context.authenticator.authorize_read(&request.headers)?.buyer;
+    let (context, ReadPermission { buyer, .. }) = request.authorize_read()?;
     let shard = context.check_shard_exists(id.shard())?;
     let response = context.query(shard, Query::Order(id, buyer), request.deadline).await?;
     let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };

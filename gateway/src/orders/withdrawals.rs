@@ -40,8 +40,7 @@ async fn request_withdrawal(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
-    let context = request.authorize()?;
-    let requester = BuyerOrShop::authorize(&context, &request.headers)?;
+    let (context, requester) = BuyerOrShop::authorize(&request)?;
     let shard = context.check_shard_exists(id.shard())?;
     let is_offered = context.sale_page().config().is_ok_and(|config| config.profile.withdrawal_url.is_some());
     if requester.direct_buyer().is_some() && !is_offered {

@@ -54,8 +54,7 @@ async fn list_products(request: ApiRequest) -> Result<Response, Problem> {
     let filter = ProductFilter { sku: query.parse_param("sku", Sku::EXPECTED)?, group: query.group()? };
     let consistent = query.wants_consistent_read()?;
     let search = ProductSearch::parse(&request, &query)?;
-    let context = request.authorize()?;
-    let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
+    let (context, sees_hidden) = request.authorize_catalog_read()?;
     if consistent {
         context
             .catch_up_product_group(
@@ -95,8 +94,7 @@ async fn list_products(request: ApiRequest) -> Result<Response, Problem> {
 
 /// Returns a product, read linearizably.
 async fn get_product(PathId(id): PathId<ProductId>, request: ApiRequest) -> Result<Response, Problem> {
-    let context = request.authorize()?;
-    let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
+    let (context, sees_hidden) = request.authorize_catalog_read()?;
     let product = context.read_product(&id, request.deadline).await?;
     check_visible(&product, sees_hidden)?;
     Ok(responses::product_response(

@@ -53,8 +53,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 }
 
 async fn get_stock(PathId(id): PathId<ProductId>, request: ApiRequest) -> Result<Response, Problem> {
-    let context = request.authorize()?;
-    let sees_hidden = context.authenticator.authorize_catalog_read(&request.headers)?;
+    let (context, sees_hidden) = request.authorize_catalog_read()?;
     let stock = reads::read_stock(&context, &id, sees_hidden, request.deadline).await?;
     Ok(json_response(StatusCode::OK, &stock))
 }

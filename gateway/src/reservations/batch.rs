@@ -57,8 +57,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 
 async fn reserve_batch(mut request: ApiRequest) -> Result<Response, Problem> {
     // Unlike the non-batch endpoint, authorize before reading the body, because the body is large.
-    let context = request.authorize()?;
-    let role = context.authenticator.authorize_batch(&request.headers)?;
+    let (context, role) = request.authorize_batch()?;
     let problem_style = match request.parse_query(&["problems"])?.get("problems") {
         None | Some("compact") => ProblemVerbosity::Compact,
         Some("full") => ProblemVerbosity::Full,

@@ -34,7 +34,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 
 async fn reserve_cart(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Response {
     let context = request.unchecked_context();
-    let buyer = context.authenticator.authorize_buyer(&request.headers);
+    let buyer = request.authorize_buyer().map(|(_, buyer)| buyer);
     let shard = context.shard_of(&ProductId::from(&group));
     match AdmittedBuyerRequest::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
         Ok(admission) => {

@@ -44,8 +44,7 @@ async fn update_reservation(
 ) -> Result<Response, Problem> {
     let changes = request.parse_body::<ReservationPatch>().await?.validate()?;
     let client_idempotency_key = IdempotencyKey::from_optional_header(&request.headers)?;
-    let context = request.authorize()?;
-    let requester = BuyerOrShop::authorize(&context, &request.headers)?;
+    let (context, requester) = BuyerOrShop::authorize(&request)?;
     let shard = context.check_shard_exists(reservation.shard())?;
     // Every change that a buyer sends directly is rate limited, because each one is written to the Raft log.
     // A change that the shop's backend sends for a buyer is limited only if it sets the quantity. Such a

@@ -149,8 +149,7 @@ async fn get_reservation(
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let context = request.authorize()?;
-    let read_permission = context.authenticator.authorize_read(&request.headers)?;
+    let (context, read_permission) = request.authorize_read()?;
     let shard = context.check_shard_exists(id.shard())?;
     let response =
         context.query(shard, Query::Reservation(id, read_permission.buyer), request.deadline).await?;
@@ -168,8 +167,7 @@ async fn cancel_reservation(
     PathId(id): PathId<ReservationId>,
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let context = request.authorize()?;
-    let buyer = context.authenticator.authorize_buyer_or_service(&request.headers)?;
+    let (context, buyer) = request.authorize_buyer_or_service()?;
     let shard = context.check_shard_exists(id.shard())?;
     let audience = ResponseAudience::for_buyer(buyer.as_ref());
     let command = Command::Cancel(Cancel { reservation: id, buyer });

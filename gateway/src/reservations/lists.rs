@@ -210,8 +210,7 @@ pub(crate) async fn list_for_buyer<T: ListItem>(request: ApiRequest) -> Result<R
     let consistent = query.wants_consistent_read()?;
     let product_group = query.group()?;
     let search = search::parse_order_search(&request, &query)?;
-    let context = request.authorize()?;
-    let ReadPermission { buyer, audience } = context.authenticator.authorize_read(&request.headers)?;
+    let (context, ReadPermission { buyer, audience }) = request.authorize_read()?;
     if consistent {
         let product = product_group.as_ref().map(ProductId::from);
         catch_up(&context, &request.headers, product, &skipped_shards, request.deadline).await?;

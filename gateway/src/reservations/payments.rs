@@ -80,8 +80,7 @@ struct PaymentConfigJson<'a> {
 impl ResponseObject for PaymentConfigJson<'_> {}
 
 async fn get_payment_config(request: ApiRequest) -> Result<Response, Problem> {
-    let context = request.authorize()?;
-    let buyer = context.authenticator.authorize_buyer(&request.headers)?;
+    let (context, buyer) = request.authorize_buyer()?;
     let account = account_for(&context, &buyer)?;
     let body = PaymentConfigJson { account: &account.name, publishable_key: &account.publishable_key };
     Ok(json_response(StatusCode::OK, &body))
@@ -93,8 +92,7 @@ async fn pay_reservation(
 ) -> Result<Response, Problem> {
     let payment_details = request.parse_body::<PaymentDetailsBody>().await?.validate()?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
-    let context = request.authorize()?;
-    let buyer = context.authenticator.authorize_buyer(&request.headers)?;
+    let (context, buyer) = request.authorize_buyer()?;
     let shard = context.check_shard_exists(reservation.shard())?;
     let params = payment_params(&context, &request.headers, &buyer, payment_details)?;
     let scoped_key = key.into_scoped(&buyer, format!("POST /v1/reservations/{reservation}/payment"));
@@ -119,8 +117,7 @@ async fn abandon_payment(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     let key = IdempotencyKey::from_optional_header(&request.headers)?;
-    let context = request.authorize()?;
-    let requester = BuyerOrShop::authorize(&context, &request.headers)?;
+    let (context, requester) = BuyerOrShop::authorize(&request)?;
     let shard = context.check_shard_exists(reservation.shard())?;
     if !context.backend.payment_provider.is_configured() {
         return Err(no_provider_problem());

@@ -45,7 +45,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 /// Reserves units and pays by card, or creates the order immediately if the product needs no payment.
 async fn create_purchase(PathId(product): PathId<ProductId>, mut request: ApiRequest) -> Response {
     let context = request.unchecked_context();
-    let buyer = context.authenticator.authorize_buyer(&request.headers);
+    let buyer = request.authorize_buyer().map(|(_, buyer)| buyer);
     let shard = context.shard_for_reservation(&product, buyer.as_ref().ok());
     match AdmittedBuyerRequest::admit(&context, shard, buyer.as_ref().ok(), request.client_ip) {
         Ok(admission) => {

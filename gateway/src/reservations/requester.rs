@@ -4,10 +4,10 @@
 use axum::http::HeaderMap;
 use engine::{BuyerId, ScopedIdempotencyKey};
 
+use crate::handler::api_request::{ApiRequest, Authorized};
 use crate::handler::context::HandlerContext;
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::identity::{ResponseAudience, Role};
-use crate::http::problem::Problem;
 
 /// An authorized buyer, the shop, or the shop acting for a buyer.
 pub(crate) struct BuyerOrShop {
@@ -17,9 +17,10 @@ pub(crate) struct BuyerOrShop {
 }
 
 impl BuyerOrShop {
-    pub(crate) fn authorize(context: &HandlerContext, headers: &HeaderMap) -> Result<BuyerOrShop, Problem> {
-        let buyer = context.authenticator.authorize_buyer_or_service(headers)?;
-        Ok(BuyerOrShop { buyer, shop_role: shop_role(context, headers) })
+    pub(crate) fn authorize(request: &ApiRequest) -> Authorized<BuyerOrShop> {
+        let (context, buyer) = request.authorize_buyer_or_service()?;
+        let shop_role = shop_role(&context, &request.headers);
+        Ok((context, BuyerOrShop { buyer, shop_role }))
     }
 
     /// Returns the buyer if they sent the request themselves, not through the shop's backend.

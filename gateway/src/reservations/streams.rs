@@ -26,7 +26,7 @@ pub(crate) async fn stream_stock(
     let subject = StreamTicketSubject::Stock(&id);
     let grant =
         verify_tickets(&context, presented_tickets(&request)?, context.shard_of(&id), subject).await?;
-    let sees_hidden = grant.is_some() || context.authenticator.authorize_catalog_read(&request.headers)?;
+    let sees_hidden = grant.is_some() || request.authorize_catalog_read()?.1;
     let credential = grant.map_or_else(|| context.credential(&request), |grant| grant.credential);
     let stock = read_stock(&context, &id, sees_hidden, request.deadline).await?;
     let shard_client = &*context.backend.shard_client;
@@ -57,7 +57,7 @@ pub(super) async fn stream_reservation(
     let grant = verify_tickets(&context, presented_tickets(&request)?, id.shard(), subject).await?;
     let read_permission = match grant {
         Some(Grant { audience, .. }) => ReadPermission { buyer: None, audience },
-        None => context.authenticator.authorize_read(&request.headers)?,
+        None => request.authorize_read()?.1,
     };
     context.check_shard_exists(id.shard())?;
     let credential = grant.map_or_else(|| context.credential(&request), |grant| grant.credential);

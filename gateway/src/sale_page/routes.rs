@@ -151,8 +151,7 @@ async fn put_contact(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let contact = request.parse_body::<ContactBody>().await?.validate()?;
-    let context = request.authorize()?;
-    let buyer = context.authenticator.authorize_buyer(&request.headers)?;
+    let (context, buyer) = request.authorize_buyer()?;
     context.sale_page().config()?;
     let shard = context.check_shard_exists(reservation_id.shard())?;
     let admission =
