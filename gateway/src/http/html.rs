@@ -2,13 +2,10 @@
 //! security policy can forbid both.
 
 use std::fmt;
-use std::sync::Arc;
 
 use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::sale::SaleView;
-use engine::view::ProductView;
 
 use super::assets::Assets;
 
@@ -71,30 +68,14 @@ pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
 
-/// What a messenger or search engine shows for a link to a sale. They read it without running the page's script.
+/// What a messenger or search engine shows for a link to a page. They read it without running the page's script.
 pub(crate) struct LinkPreview<'a> {
     pub(crate) title: &'a str,
     pub(crate) description: Option<&'a str>,
     pub(crate) image_url: Option<&'a str>,
 }
 
-impl<'a> LinkPreview<'a> {
-    /// Takes what the sale's settings lack from its first product.
-    pub(crate) fn new(sale: &'a SaleView, products: &'a [Arc<ProductView>]) -> LinkPreview<'a> {
-        let settings = &sale.settings;
-        let first = products.first();
-        let product_image = || products.iter().find_map(|product| product.details.image_url.as_deref());
-        LinkPreview {
-            title: settings
-                .title
-                .as_deref()
-                .or(first.map(|product| &*product.terms.name))
-                .unwrap_or(&sale.group),
-            description: settings.description.as_deref().or_else(|| first?.details.description.as_deref()),
-            image_url: settings.image_url.as_deref().or_else(product_image),
-        }
-    }
-
+impl LinkPreview<'_> {
     fn meta_tags(&self) -> String {
         let summary: Option<String> =
             self.description.map(|text| text.chars().take(PREVIEW_CHARACTERS_MAX).collect());

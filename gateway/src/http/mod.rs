@@ -1,4 +1,4 @@
-//! HTTP without knowledge of sales: connections, identity, limits, problems, headers and bodies.
+//! The lowest layer, which cannot reach a shard: connections, identity, limits, problems, headers and bodies.
 
 pub(crate) mod assets;
 pub(crate) mod body;

@@ -93,7 +93,7 @@ impl ListedSaleJson {
                 product.terms.opens_at,
             )
         })?;
-        let preview = LinkPreview::new(sale, products);
+        let preview = link_preview(sale, products);
         Some(ListedSaleJson {
             group: sale.group.to_string(),
             title: preview.title.to_owned(),
@@ -161,5 +161,17 @@ pub(crate) fn page_stock_json(
         queue: access.queue.is_some().then(|| queue_status_json(access, unsold_units)),
         draw: access.draw.as_ref().filter(|_| access.mode == AccessModeKind::Draw).map(DrawJson::from),
         poll_after_seconds: Some(poll_after_seconds),
+    }
+}
+
+/// Takes what the sale's settings lack from its first product.
+pub(super) fn link_preview<'a>(sale: &'a SaleView, products: &'a [Arc<ProductView>]) -> LinkPreview<'a> {
+    let settings = &sale.settings;
+    let first = products.first();
+    let product_image = || products.iter().find_map(|product| product.details.image_url.as_deref());
+    LinkPreview {
+        title: settings.title.as_deref().or(first.map(|product| &*product.terms.name)).unwrap_or(&sale.group),
+        description: settings.description.as_deref().or_else(|| first?.details.description.as_deref()),
+        image_url: settings.image_url.as_deref().or_else(product_image),
     }
 }

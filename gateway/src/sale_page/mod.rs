@@ -25,7 +25,7 @@ use crate::backend_api::SubmitError;
 use crate::handler::context::HandlerContext;
 use crate::handler::group_status_cache::PublicGroupStatus;
 use crate::http::assets::Assets;
-use crate::http::html::{self, ContentSecurityPolicy, HtmlPage, LinkPreview, PageHead};
+use crate::http::html::{self, ContentSecurityPolicy, HtmlPage, PageHead};
 use crate::http::json::to_json_bytes;
 use crate::http::problem::{ErrorCode, Problem};
 
@@ -200,7 +200,7 @@ impl HandlerContext {
                         .or(config.profile.name.as_deref())
                         .unwrap_or("Sale"),
                     language: config.messages(sale.settings.language.as_ref()).0,
-                    preview: Some(LinkPreview::new(sale, &products)),
+                    preview: Some(json::link_preview(sale, &products)),
                 };
                 let page = html::render_app_shell(&self.assets, head, "shop", &self.sale_page().csp);
                 (to_json_bytes(&SalePageJson::new(sale, config, self, &products)), page)
