@@ -4,7 +4,7 @@ use engine::access::{AccessListName, EntryStatus, EntryView, ListedEntry, QueueS
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{Word, schemas, time_text};
+use crate::{EntryWord, Word, schemas, time_text};
 
 /// A buyer's entry in a queue, waitlist or draw.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -12,7 +12,8 @@ use crate::{Word, schemas, time_text};
 pub struct ListedEntryJson {
     pub buyer_id: String,
     /// The `status` that the buyer sees in the `Place`, `WaitlistEntry` or `DrawEntry`.
-    pub status: String,
+    #[schema(value_type = String)]
+    pub status: Word<EntryWord>,
     /// Null unless the entry is waiting in a waitlist or a shuffled queue.
     #[schema(required)]
     pub position: Option<u32>,
@@ -34,22 +35,22 @@ pub struct ListedEntryJson {
 impl ListedEntryJson {
     pub fn new(list: &AccessListName, ListedEntry { buyer, entry, .. }: &ListedEntry) -> Self {
         let status = match (entry.status, list) {
-            (EntryStatus::Waiting, AccessListName::Draw(_)) => "entered",
-            (EntryStatus::Waiting, _) => "waiting",
-            (EntryStatus::Done, AccessListName::Waitlist(_)) => "purchased",
-            (EntryStatus::Done, _) => "done",
-            (EntryStatus::Admitted, _) => "admitted",
-            (EntryStatus::Expired, _) => "expired",
-            (EntryStatus::Offered, _) => "offered",
-            (EntryStatus::Declined, _) => "declined",
-            (EntryStatus::LimitReached, _) => "limit_reached",
-            (EntryStatus::SaleEnded, _) => "sale_ended",
-            (EntryStatus::Won, _) => "won",
-            (EntryStatus::Lost, _) => "lost",
+            (EntryStatus::Waiting, AccessListName::Draw(_)) => EntryWord::Entered,
+            (EntryStatus::Waiting, _) => EntryWord::Waiting,
+            (EntryStatus::Done, AccessListName::Waitlist(_)) => EntryWord::Purchased,
+            (EntryStatus::Done, _) => EntryWord::Done,
+            (EntryStatus::Admitted, _) => EntryWord::Admitted,
+            (EntryStatus::Expired, _) => EntryWord::Expired,
+            (EntryStatus::Offered, _) => EntryWord::Offered,
+            (EntryStatus::Declined, _) => EntryWord::Declined,
+            (EntryStatus::LimitReached, _) => EntryWord::LimitReached,
+            (EntryStatus::SaleEnded, _) => EntryWord::SaleEnded,
+            (EntryStatus::Won, _) => EntryWord::Won,
+            (EntryStatus::Lost, _) => EntryWord::Lost,
         };
         ListedEntryJson {
             buyer_id: buyer.to_string(),
-            status: status.to_string(),
+            status: status.into(),
             position: entry.entries_ahead.map(|ahead| ahead + 1),
             product_id: entry.product_and_quantity.as_ref().map(|(product, _)| product.to_string()),
             quantity: entry.product_and_quantity.as_ref().map(|&(_, quantity)| quantity),
@@ -68,7 +69,7 @@ pub struct QueuePlaceJson {
     #[schema(schema_with = schemas::product_group_id, required)]
     pub group: String,
     #[schema(schema_with = schemas::queue_entry_status)]
-    pub status: String,
+    pub status: Word<EntryWord>,
     /// `ahead` plus one.
     #[schema(required)]
     pub position: Option<u32>,
@@ -107,7 +108,7 @@ pub struct WaitlistEntryJson {
     pub product_id: String,
     pub quantity: u32,
     #[schema(schema_with = schemas::waitlist_status)]
-    pub status: String,
+    pub status: Word<EntryWord>,
     /// `ahead` plus one.
     #[schema(required)]
     pub position: Option<u32>,
@@ -125,19 +126,19 @@ impl WaitlistEntryJson {
     pub fn new(entry: &EntryView) -> Option<WaitlistEntryJson> {
         let (product, quantity) = entry.product_and_quantity.as_ref()?;
         let status = match entry.status {
-            EntryStatus::Waiting => "waiting",
-            EntryStatus::Offered => "offered",
-            EntryStatus::Done => "purchased",
-            EntryStatus::Declined => "declined",
-            EntryStatus::Expired => "expired",
-            EntryStatus::LimitReached => "limit_reached",
-            EntryStatus::SaleEnded => "sale_ended",
+            EntryStatus::Waiting => EntryWord::Waiting,
+            EntryStatus::Offered => EntryWord::Offered,
+            EntryStatus::Done => EntryWord::Purchased,
+            EntryStatus::Declined => EntryWord::Declined,
+            EntryStatus::Expired => EntryWord::Expired,
+            EntryStatus::LimitReached => EntryWord::LimitReached,
+            EntryStatus::SaleEnded => EntryWord::SaleEnded,
             EntryStatus::Admitted | EntryStatus::Won | EntryStatus::Lost => return None,
         };
         Some(WaitlistEntryJson {
             product_id: product.to_string(),
             quantity: *quantity,
-            status: status.to_string(),
+            status: status.into(),
             position: entry.entries_ahead.map(|ahead| ahead + 1),
             ahead: entry.entries_ahead,
             reservation_id: entry.reservation.as_ref().map(ToString::to_string),
@@ -158,7 +159,7 @@ pub struct DrawEntryJson {
     pub product_id: String,
     pub quantity: u32,
     #[schema(schema_with = schemas::draw_entry_status)]
-    pub status: String,
+    pub status: Word<EntryWord>,
     #[schema(schema_with = schemas::uuid_or_null, required)]
     pub reservation_id: Option<String>,
     #[schema(schema_with = schemas::time_or_null, required)]
@@ -170,9 +171,9 @@ impl DrawEntryJson {
     pub fn new(entry: &EntryView) -> Option<DrawEntryJson> {
         let (product, quantity) = entry.product_and_quantity.as_ref()?;
         let status = match entry.status {
-            EntryStatus::Waiting => "entered",
-            EntryStatus::Won => "won",
-            EntryStatus::Lost => "lost",
+            EntryStatus::Waiting => EntryWord::Entered,
+            EntryStatus::Won => EntryWord::Won,
+            EntryStatus::Lost => EntryWord::Lost,
             _ => return None,
         };
         Some(DrawEntryJson {
@@ -180,7 +181,7 @@ impl DrawEntryJson {
             ticket: hex::encode(entry.ticket?),
             product_id: product.to_string(),
             quantity: *quantity,
-            status: status.to_string(),
+            status: status.into(),
             reservation_id: entry.reservation.as_ref().map(ToString::to_string),
             expires_at: entry.expires_at.map(time_text),
         })

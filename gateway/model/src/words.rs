@@ -115,6 +115,38 @@ api_enum!(CancellationStatus {
     Finished => "finished",
 });
 
+/// The status of an entry in a queue, waitlist or draw. Each of them uses some of these words.
+#[derive(Clone, Copy, Debug)]
+pub enum EntryWord {
+    Waiting,
+    Entered,
+    Admitted,
+    Offered,
+    Purchased,
+    Done,
+    Declined,
+    Expired,
+    LimitReached,
+    SaleEnded,
+    Won,
+    Lost,
+}
+
+api_enum!(EntryWord {
+    Waiting => "waiting",
+    Entered => "entered",
+    Admitted => "admitted",
+    Offered => "offered",
+    Purchased => "purchased",
+    Done => "done",
+    Declined => "declined",
+    Expired => "expired",
+    LimitReached => "limit_reached",
+    SaleEnded => "sale_ended",
+    Won => "won",
+    Lost => "lost",
+});
+
 api_enum!(AttentionReason {
     Disputed => "disputed",
     PaidExternally => "paid_externally",

@@ -1,16 +1,16 @@
 //! What waiting buyers learn about a queue, and when they should poll again.
 
-use api_model::{QueuePlaceJson, QueueStatusJson, time_text};
+use api_model::{EntryWord, QueuePlaceJson, QueueStatusJson, time_text};
 use engine::access::{AccessView, EntryStatus, EntryView, QueueState, QueueView};
 
 /// Returns `None` if `entry` is not a place in a queue.
 pub(crate) fn place_json(group: &str, entry: &EntryView, unsold_units: u64) -> Option<QueuePlaceJson> {
     let queue = entry.queue.as_ref()?;
     let status = match entry.status {
-        EntryStatus::Waiting => "waiting",
-        EntryStatus::Admitted => "admitted",
-        EntryStatus::Expired => "expired",
-        EntryStatus::Done => "done",
+        EntryStatus::Waiting => EntryWord::Waiting,
+        EntryStatus::Admitted => EntryWord::Admitted,
+        EntryStatus::Expired => EntryWord::Expired,
+        EntryStatus::Done => EntryWord::Done,
         _ => return None,
     };
     let wait = entry.entries_ahead.and_then(|ahead| queue.estimated_wait(ahead));
@@ -19,7 +19,7 @@ pub(crate) fn place_json(group: &str, entry: &EntryView, unsold_units: u64) -> O
     let can_change = matches!(entry.status, EntryStatus::Waiting | EntryStatus::Admitted);
     Some(QueuePlaceJson {
         group: group.to_string(),
-        status: status.to_string(),
+        status: status.into(),
         position: entry.entries_ahead.map(|ahead| ahead + 1),
         ahead: entry.entries_ahead,
         estimated_wait_seconds: wait.map(|wait| wait.0.div_ceil(1_000)),

@@ -287,9 +287,9 @@ fn unreachable_warning(
 
 /// Formats a shard's members, with the role of each member that is not a plain voter.
 fn format_members(shard: &ShardStatus) -> String {
-    let member = |MemberStatus { node, role }: &MemberStatus| match &**role {
-        "voter" => node.to_string(),
-        role => format!("{node} ({role})"),
+    let member = |MemberStatus { node, role }: &MemberStatus| match role.known() {
+        Some(MemberRole::Voter) => node.to_string(),
+        _ => format!("{node} ({role})"),
     };
     shard.members.iter().map(member).collect::<Vec<_>>().join(", ")
 }

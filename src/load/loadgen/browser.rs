@@ -9,7 +9,7 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use api_model::{QueuePlaceJson, SalePageStockJson};
+use api_model::{EntryWord, QueuePlaceJson, SalePageStockJson};
 use cli::admin_client::NodeEndpoint;
 use cli::output;
 use engine::access::QueueState;
@@ -252,7 +252,7 @@ impl Browser {
         let mut place: QueuePlaceJson = self.read(&join).await?;
         let mut stock_at = Instant::now() + poll_delay(&stock);
         let mut place_at = next_poll(&place);
-        while place.status == "waiting" && has_units(&stock) {
+        while place.status == EntryWord::Waiting && has_units(&stock) {
             if stock_at <= place_at || can_follow(&place, &stock) {
                 sleep_until(stock_at.into()).await;
                 stock = self.read(&[self.stock_fetch()]).await?;
@@ -263,7 +263,7 @@ impl Browser {
                 place_at = next_poll(&place);
             }
         }
-        Some(place.status == "admitted")
+        Some(place.status == EntryWord::Admitted)
     }
 
     async fn reserve(&self) {

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use serde::Deserialize;
+use api_model::{DrawEntryJson, EntryWord, QueuePlaceJson, WaitlistEntryJson};
+use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::buyer::BuyerAttempt;
@@ -40,16 +41,6 @@ pub(crate) struct EntrantRecord {
     pub(crate) has_waitlist_reservation: bool,
 }
 
-/// The fields that a buyer reads from a place in a queue, or from an entry in a waitlist or draw.
-#[derive(Deserialize)]
-struct EntryResponse {
-    status: String,
-    ahead: Option<u64>,
-    poll_after_seconds: Option<f64>,
-    ticket: Option<String>,
-    reservation_id: Option<String>,
-}
-
 /// A buyer who goes through a queue or draw. Their URLs take a product group id. The load generator's product
 /// is its own group, so the product id is used there.
 ///
@@ -73,23 +64,22 @@ impl QueueOrDrawBuyer {
     /// the waitlist.
     pub(crate) async fn buy_via_queue(mut self) -> Option<()> {
         let path = format!("/v1/groups/{}/queue", self.generator.workload.product);
-        let mut place = self.join(&path, "{}").await?;
+        let mut place: QueuePlaceJson = self.join(&path, "{}").await?;
         self.record_join(None);
-        while place.status == "waiting" {
-            let is_sale_on = self
-                .sleep_unless_sale_ends(Duration::try_from_secs_f64(place.poll_after_seconds?).ok()?)
-                .await;
+        while place.status == EntryWord::Waiting {
+            let is_sale_on =
+                self.sleep_unless_sale_ends(Duration::from_secs(place.poll_after_seconds?)).await;
             place = self.poll(&path).await?;
             is_sale_on.then_some(())?;
         }
-        (place.status == "admitted")
+        (place.status == EntryWord::Admitted)
             .then(|| self.update_entrant_record(|buyer| buyer.was_admitted_or_won = true))?;
         loop {
             let response = reservation::reserve(&self.generator, self.attempt).await?;
             (response.str_field("code") == Some("sold_out")).then_some(())?;
             self.attempt = self.attempt.next_attempt()?;
             // The waitlist refuses a buyer if a unit has just become available. Then try to reserve again.
-            if self.join(&self.waitlist_path(), "{}").await.is_some() {
+            if self.join::<WaitlistEntryJson>(&self.waitlist_path(), "{}").await.is_some() {
                 return self.await_waitlist_reservation().await;
             }
         }
@@ -99,16 +89,16 @@ impl QueueOrDrawBuyer {
     pub(crate) async fn buy_via_draw(mut self, draw_done: impl Future<Output = ()>) -> Option<()> {
         let product = &self.generator.workload.product;
         let path = format!("/v1/groups/{product}/draw/entries");
-        let mut entry = self.join(&path, &format!("{{\"product_id\":\"{product}\"}}")).await?;
-        self.record_join(entry.ticket);
+        let mut entry: DrawEntryJson = self.join(&path, &format!("{{\"product_id\":\"{product}\"}}")).await?;
+        self.record_join(Some(entry.ticket));
         draw_done.await;
         entry = self.poll(&path).await?;
         // Keep polling, because the node that responds may lag behind the node that reported the draw's end.
-        while entry.status == "entered" {
+        while entry.status == EntryWord::Entered {
             self.sleep_unless_sale_ends(POLL_INTERVAL).await.then_some(())?;
             entry = self.poll(&path).await?;
         }
-        if entry.status != "won" {
+        if entry.status != EntryWord::Won {
             self.attempt = self.attempt.next_attempt()?;
             return self.await_waitlist_reservation().await;
         }
@@ -127,7 +117,7 @@ impl QueueOrDrawBuyer {
     async fn await_waitlist_reservation(&self) -> Option<()> {
         let mut is_sale_on = true;
         loop {
-            let entry = self.poll(&self.waitlist_path()).await?;
+            let entry: WaitlistEntryJson = self.poll(&self.waitlist_path()).await?;
             if let Some(reservation) = entry.reservation_id {
                 self.update_entrant_record(|buyer| buyer.has_waitlist_reservation = true);
                 reservation::start_checkout(&self.generator, self.attempt, &reservation);
@@ -135,7 +125,7 @@ impl QueueOrDrawBuyer {
             }
             is_sale_on.then_some(())?;
             // Buyers further back poll less often, which bounds the total rate.
-            let stock_quarters_ahead = entry.ahead? * 4 / self.generator.workload.initial_stock;
+            let stock_quarters_ahead = u64::from(entry.ahead?) * 4 / self.generator.workload.initial_stock;
             is_sale_on = self
                 .sleep_unless_sale_ends(POLL_INTERVAL * u32::try_from(1 + stock_quarters_ahead).ok()?)
                 .await;
@@ -151,20 +141,20 @@ impl QueueOrDrawBuyer {
         timeout(duration, self.generator.sale_ended.cancelled()).await.is_err()
     }
 
-    async fn join(&self, path: &str, body: &str) -> Option<EntryResponse> {
+    async fn join<T: DeserializeOwned>(&self, path: &str, body: &str) -> Option<T> {
         self.send("POST", path, body).await.ok()
     }
 
     /// Reads the buyer's entry in a queue, waitlist or draw. The cluster has acknowledged the entry, so a
     /// failure is recorded as a violation.
-    async fn poll(&self, path: &str) -> Option<EntryResponse> {
+    async fn poll<T: DeserializeOwned>(&self, path: &str) -> Option<T> {
         let result = self.send("GET", path, "").await;
         let stats = &mut self.generator.stats.borrow_mut().queue_or_draw_stats;
         stats.poll_count += 1;
         result.map_err(|reason| stats.violations.push(format!("GET {path} for {}: {reason}", self.id))).ok()
     }
 
-    async fn send(&self, method: &str, path: &str, body: &str) -> Result<EntryResponse, String> {
+    async fn send<T: DeserializeOwned>(&self, method: &str, path: &str, body: &str) -> Result<T, String> {
         let LoadGenerator { reservation_pool, request_factory, .. } = &*self.generator;
         let result =
             reservation_pool.send(|| request_factory.json_request(method, path, &self.id, body), true).await;

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use api_model::Word;
+use engine::view::ReservationStatus;
 use hdrhistogram::Histogram;
 
 use super::browser::BrowserReport;
@@ -160,13 +162,15 @@ pub(super) enum HoldOutcome {
 
 impl HoldOutcome {
     /// Returns whether the `status` and `order` reported by the cluster are consistent with this outcome.
-    pub(super) fn is_consistent_with(&self, status: &str, order: Option<&str>) -> bool {
+    pub(super) fn is_consistent_with(&self, status: &Word<ReservationStatus>, order: Option<&str>) -> bool {
         match self {
             HoldOutcome::Expired | HoldOutcome::ExpiredBeforeBuyerActed => {
-                status == "expired" && order.is_none()
+                *status == ReservationStatus::Expired && order.is_none()
             }
-            HoldOutcome::Cancelled => status == "cancelled" && order.is_none(),
-            HoldOutcome::Paid { order: expected } => status == "paid" && order == Some(expected),
+            HoldOutcome::Cancelled => *status == ReservationStatus::Cancelled && order.is_none(),
+            HoldOutcome::Paid { order: expected } => {
+                *status == ReservationStatus::Paid && order == Some(expected)
+            }
             HoldOutcome::Unknown => true,
         }
     }
