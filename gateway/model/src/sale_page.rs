@@ -3,7 +3,7 @@
 use engine::access::AccessModeKind;
 use engine::quota::QuotaRoom;
 use engine::view::ProductView;
-use engine::{PaymentMode, ProductStatus};
+use engine::{PaymentMode, ProductDetails, ProductStatus, SaleTerms};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -39,24 +39,58 @@ pub struct SalePageProductJson {
 
 impl SalePageProductJson {
     pub fn new(product: &ProductView) -> SalePageProductJson {
-        let terms = &product.terms;
-        let details = &product.details;
+        let &ProductView {
+            ref id,
+            ref terms,
+            ref details,
+            revision,
+            lane: _,
+            status: _,
+            quota_room: _,
+            stock: _,
+            created_at: _,
+        } = product;
+        let &SaleTerms {
+            ref name,
+            price,
+            stock: _,
+            max_per_buyer,
+            max_per_buyer_in_group,
+            hold_duration,
+            opens_at,
+            closes_at,
+            payment_mode,
+            lane_count: _,
+        } = terms;
+        let ProductDetails {
+            sku: _,
+            ref description,
+            ref article,
+            ref image_url,
+            metadata: _,
+            requires_code: _,
+            buyer_can_edit: _,
+            require_charges,
+            has_waitlist,
+            offer_duration: _,
+        } = **details;
+
         SalePageProductJson {
-            id: product.id.to_string(),
-            name: terms.name.to_string(),
-            article: details.article.as_deref().map(String::from),
-            description: details.description.as_deref().map(String::from),
-            image_url: details.image_url.as_deref().map(String::from),
-            price: PriceJson { amount: terms.price.amount, currency: terms.price.currency.to_string() },
-            max_per_buyer: terms.max_per_buyer,
-            max_per_buyer_in_group: terms.max_per_buyer_in_group,
-            hold_seconds: terms.hold_duration.0 / 1_000,
-            payment: terms.payment_mode.into(),
-            waitlist: details.has_waitlist,
-            require_charges: details.require_charges,
-            opens_at: optional_opens_at(terms.opens_at),
-            closes_at: terms.closes_at.map(time_text),
-            revision: product.revision,
+            id: id.to_string(),
+            name: name.to_string(),
+            article: article.as_deref().map(String::from),
+            description: description.as_deref().map(String::from),
+            image_url: image_url.as_deref().map(String::from),
+            price: PriceJson { amount: price.amount, currency: price.currency.to_string() },
+            max_per_buyer,
+            max_per_buyer_in_group,
+            hold_seconds: hold_duration.0 / 1_000,
+            payment: payment_mode.into(),
+            waitlist: has_waitlist,
+            require_charges,
+            opens_at: optional_opens_at(opens_at),
+            closes_at: closes_at.map(time_text),
+            revision,
         }
     }
 }

@@ -5,7 +5,7 @@ use api_model::{ApiEnum, ChargeJson, OrderLineJson};
 use engine::cart::Line;
 use engine::sale::Tax;
 use engine::view::{CaptureStatus, OrderView, ProductView, RefundView, ReservationView};
-use engine::{ExtraChargeLine, Metadata, ProductStatus, UnixMillis};
+use engine::{ExtraChargeLine, Metadata, ProductDetails, ProductStatus, SaleTerms, UnixMillis};
 use serde_json::{Value, json};
 
 use self::Column::{Cast, Number, Text, Time};
@@ -24,6 +24,69 @@ pub(super) trait TableRow: Sized + 'static {
     const TABLE_NAME: &str;
     const COLUMNS: &[Column<Self>];
 }
+
+// Each column reads its own field, so these patterns make the compiler ask whether a new field needs one.
+const _: fn(&ProductView) = |view| {
+    let ProductView {
+        id: _,
+        terms: _,
+        details: _,
+        revision: _,
+        lane: _,
+        status: _,
+        quota_room: _,
+        stock: _,
+        created_at: _,
+    } = view;
+};
+const _: fn(&SaleTerms) = |view| {
+    let SaleTerms {
+        name: _,
+        price: _,
+        stock: _,
+        max_per_buyer: _,
+        max_per_buyer_in_group: _,
+        hold_duration: _,
+        opens_at: _,
+        closes_at: _,
+        payment_mode: _,
+        lane_count: _,
+    } = view;
+};
+const _: fn(&ProductDetails) = |view| {
+    let ProductDetails {
+        sku: _,
+        description: _,
+        article: _,
+        image_url: _,
+        metadata: _,
+        requires_code: _,
+        buyer_can_edit: _,
+        require_charges: _,
+        has_waitlist: _,
+        offer_duration: _,
+    } = view;
+};
+const _: fn(&ReservationView) = |view| {
+    let ReservationView {
+        id: _,
+        product: _,
+        more_lines: _,
+        buyer: _,
+        charges: _,
+        quantity: _,
+        tax: _,
+        price: _,
+        metadata: _,
+        reference: _,
+        status: _,
+        created_at: _,
+        expires_at: _,
+        order: _,
+        pay_by: _,
+        payment: _,
+    } = view;
+};
 
 impl TableRow for ProductView {
     const TABLE_NAME: &str = "products";
