@@ -239,12 +239,6 @@ pub(super) fn any_step() -> impl Strategy<Value = Step> {
 
 #[test]
 fn carts_quotas_and_codes_match_model() {
-    #[cfg(feature = "injected-bugs")]
-    if let Some(bug) = std::env::var_os("MODEL_BUG") {
-        engine::injected_bugs::inject(
-            engine::injected_bugs::Bug::from_name(&bug.to_string_lossy()).expect("a known bug"),
-        );
-    }
     check(any_step(), |steps| {
         let (mut subject, mut model) = (set_up(), Model::default());
         for (number, (step, reloads)) in (100..).zip(steps) {
@@ -263,10 +257,10 @@ fn carts_quotas_and_codes_match_model() {
 fn model_detects_injected_bugs() {
     for bug in ["quota-per-line", "partial-cart", "code-use-uncounted"] {
         let output = std::process::Command::new(std::env::current_exe().expect("this binary"))
-            .arg("carts_quotas_and_codes_match_model")
+            .args(["carts_quotas_and_codes_match_model", "features_keep_their_invariants_together"])
             .envs([("MODEL_BUG", bug), ("PROPTEST_MAX_SHRINK_ITERS", "0"), ("RUST_BACKTRACE", "0")])
             .output();
-        assert!(String::from_utf8_lossy(&output.expect("it starts").stdout).contains("1 failed"), "{bug}");
+        assert!(String::from_utf8_lossy(&output.expect("it starts").stdout).contains("2 failed"), "{bug}");
     }
 }
 
