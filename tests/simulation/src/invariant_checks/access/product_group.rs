@@ -125,7 +125,19 @@ impl ProductGroupModel {
                 queue.settings = new.clone();
                 return Ok(());
             }
-            (AccessMode::Draw(new), _, Some(draw)) if self.is_in_draw_mode && draw.settings == *new => {
+            (AccessMode::Draw(new), _, Some(draw))
+                if self.is_in_draw_mode
+                    && new.closes_at == draw.settings.closes_at
+                    && new.beacon_round == draw.settings.beacon_round
+                    && (draw.settings.opens_at > Some(now) || new.opens_at <= Some(now)) =>
+            {
+                if new.offer_duration != draw.settings.offer_duration
+                    && now >= new.closes_at
+                    && !draw.is_done()
+                {
+                    return Err("the winners' time to pay changed during the draw".to_owned());
+                }
+                draw.settings = new.clone();
                 return Ok(());
             }
             (AccessMode::Draw(new), _, Some(draw))
