@@ -35,5 +35,5 @@ pub use types::{
     Refusal, ReservationId, ReturnId, ReturnUrl, Revenue, SaleTerms, SalesStats, ScopedIdempotencyKey,
     ShardId, ShardResponse, SignInId, SignInSecret, Sku, Stock, SubmitError, UnixMillis, access, access_code,
     archive, cancellation, cart, command, command_policy, lane, limits, operator, quota, report, saga, sale,
-    sign_in, view,
+    sign_in, storefront, view,
 };

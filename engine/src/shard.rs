@@ -25,6 +25,7 @@ mod responses;
 mod saga;
 mod sale_settings;
 mod sign_in;
+mod storefront;
 #[cfg(test)]
 mod tests;
 mod views;
@@ -58,6 +59,7 @@ use crate::state::sale_settings::Sales;
 use crate::state::sales_stats::StatsByProduct;
 use crate::state::sign_ins::SignIns;
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
+use crate::state::storefront::Storefront;
 use crate::state::timers::ReservationTimers;
 use crate::types::command::CasRegister;
 use crate::types::view::ProductView;
@@ -118,6 +120,7 @@ pub struct Shard {
     pub(crate) activity: ActivityLog,
     pub(crate) revocations: Revocations,
     pub(crate) reports: Reports,
+    pub(crate) storefront: Storefront,
     pub(crate) stats: StatsByProduct,
     /// The sum of the hashes of all stored objects, used in the state hash. When a product changes, its hash
     /// is updated only at the end of the batch.
@@ -161,6 +164,7 @@ impl Shard {
             activity: ActivityLog::default(),
             revocations: Revocations::default(),
             reports: Reports::default(),
+            storefront: Storefront::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),
         }

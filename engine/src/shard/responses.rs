@@ -1,6 +1,7 @@
 //! Builds a shard's responses to commands and queries.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use super::Shard;
 use super::commands::erase_buyer;
@@ -185,6 +186,14 @@ impl Shard {
                 ShardResponse::Activity(history.map(|history| history.activity.clone()).unwrap_or_default())
             }),
             Query::Revocations => Some(ShardResponse::Revocations(self.revocations.to_vec())),
+            Query::Storefront(known) if self.storefront.view().revision <= *known => {
+                Some(ShardResponse::Empty)
+            }
+            Query::Storefront(_) => Some(ShardResponse::Storefront(Arc::clone(self.storefront.view()))),
+            Query::ImagePart(image, index) => self
+                .storefront
+                .part(*image, *index)
+                .map(|part| ShardResponse::ImagePart(Arc::clone(&part.bytes))),
             Query::Report(group, after) => {
                 self.report_view(group, after.as_ref()).map(Box::new).map(ShardResponse::Report)
             }

@@ -68,6 +68,8 @@ impl StateSnapshot {
         let revocations = self.revocations.to_vec();
         let reports = Vec::from_iter(self.reports.iter().cloned());
         let code_sets = self.codes.sets.iter().map(|(&id, set)| (id, (**set).clone())).collect();
+        let storefront = Arc::clone(self.storefront.view());
+        let image_parts = Vec::from_iter(self.storefront.parts().cloned());
         let header = SnapshotSection::Header(self.header());
         let footer = SnapshotSection::Footer(self.footer());
         let stored_results =
@@ -153,6 +155,8 @@ impl StateSnapshot {
                     .into_iter()
                     .map(|report| SnapshotSection::Report(Box::new(Arc::unwrap_or_clone(report)))),
             )
+            .chain((storefront.revision > 0).then_some(SnapshotSection::Storefront(storefront)))
+            .chain(image_parts.into_iter().map(SnapshotSection::ImagePart))
             .chain(iter::once(footer))
             .map(|section| codec::encode_with_capacity(&section, CHUNK_CAPACITY_BYTES))
     }

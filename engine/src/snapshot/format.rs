@@ -10,6 +10,8 @@
 //! variant and its write order here, a `chain` in `encode.rs`, an arm in `load.rs`, and a digest in
 //! `state_snapshot.rs`. State at its default value must write no section and have the digest 0.
 
+use std::sync::Arc;
+
 use bincode::{Decode, Encode};
 
 use crate::codec::OmittedIfDefault;
@@ -33,6 +35,7 @@ use crate::types::archive::ArchiveFile;
 use crate::types::command::CasRegister;
 use crate::types::operator::{Activity, Revocation};
 use crate::types::sale::SaleView;
+use crate::types::storefront::{ImagePart, StorefrontView};
 use crate::types::view::{OrderStatus, ReservationStatus};
 use crate::types::{
     AccountName, BuyerId, CommandSuccess, ConsumerName, IdempotencyFingerprint, MerchantReference, Metadata,
@@ -94,6 +97,8 @@ pub(super) enum SnapshotSection {
     Revocations(Vec<Revocation>),
     /// Follows the orders, so that loading them counts no tax.
     Report(Box<Report>),
+    Storefront(Arc<StorefrontView>),
+    ImagePart(ImagePart),
 }
 
 /// The shard's scalar fields.
@@ -270,6 +275,8 @@ impl SnapshotSection {
             SnapshotSection::Activity(_) => 3200,
             SnapshotSection::Revocations(_) => 3300,
             SnapshotSection::Report(_) => 3400,
+            SnapshotSection::Storefront(_) => 3500,
+            SnapshotSection::ImagePart(_) => 3600,
             SnapshotSection::Footer(_) => u16::MAX,
         }
     }

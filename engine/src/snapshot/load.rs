@@ -167,6 +167,14 @@ impl SnapshotLoader {
                 self.shard.revocations.set(rows, &mut self.shard.digest);
                 Ok(())
             }
+            SnapshotSection::Storefront(view) => {
+                self.shard.storefront.set_view(view, &mut self.shard.digest);
+                Ok(())
+            }
+            SnapshotSection::ImagePart(part) => {
+                self.shard.storefront.put_part(part, &mut self.shard.digest);
+                Ok(())
+            }
             SnapshotSection::Report(report) => {
                 if self.shard.reports.add(*report, &mut self.shard.digest) {
                     Err(Error::DuplicateId)

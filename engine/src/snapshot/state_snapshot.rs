@@ -24,6 +24,7 @@ use crate::state::saga::Saga;
 use crate::state::sale_settings::{self, Sales};
 use crate::state::sign_ins::{self, SignIn};
 use crate::state::state_hash::{self, DigestSum};
+use crate::state::storefront::Storefront;
 use crate::state::{NO_SLOT, StorageSlot, activity, hashing};
 use crate::types::command::CasRegister;
 use crate::types::operator::Activity;
@@ -67,6 +68,7 @@ pub struct StateSnapshot {
     pub(super) cancellations: CancellationRecords,
     pub(super) activity: SlabSnapshot<Activity>,
     pub(super) revocations: Revocations,
+    pub(super) storefront: Storefront,
     pub(super) reports: SlabSnapshot<Arc<Report>>,
 }
 
@@ -105,6 +107,7 @@ impl Shard {
             cancellations: Arc::clone(&self.cancellations.records),
             activity: self.activity.snapshot(),
             revocations: self.revocations.clone(),
+            storefront: self.storefront.clone(),
             reports: self.reports.snapshot(),
         }
     }
@@ -191,6 +194,7 @@ impl StateSnapshot {
             digest.add(activity::digest(entry));
         }
         digest.add(self.revocations.digest());
+        digest.add(self.storefront.digest());
         for report in self.reports.iter() {
             digest.add(report.digest());
         }

@@ -42,6 +42,7 @@ pub(crate) mod slot_lists;
 pub(crate) mod state_hash;
 pub(crate) mod stock;
 pub(crate) mod stock_lane;
+pub(crate) mod storefront;
 pub(crate) mod timers;
 pub(crate) mod waiting_buyers;
 

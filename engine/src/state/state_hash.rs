@@ -53,6 +53,8 @@ pub(crate) enum DigestKind {
     Revocation,
     Cancellation,
     Report,
+    Storefront,
+    ImagePart,
 }
 
 /// Returns the digest of the shard's compare-and-set value (opaque bytes that the server stores in the

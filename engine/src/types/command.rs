@@ -17,6 +17,7 @@ use super::reservation_edit::{EditReservation, ExtraChargeLine, MetadataPatch};
 use super::saga::{PaymentParams, PaymentTaskReport};
 use super::sale::SetSale;
 use super::sign_in::SignInCommand;
+use super::storefront::StorefrontCommand;
 use super::text::{
     AccountName, AdjustmentReason, BuyerId, ConsumerName, GroupId, IntentId, MerchantReference,
     PaymentReference, ProductId, ProviderEventId, state_machine_version_for_id,
@@ -124,6 +125,7 @@ pub enum Command {
     CountRefusals(Vec<(ProductId, u64)>),
     /// Requests that an order's confirmation be mailed again.
     ResendConfirmation(OrderId),
+    Storefront(Box<StorefrontCommand>),
 }
 
 /// A request to reserve units, either on its own or as the first half of a [`Purchase`].

@@ -16,6 +16,7 @@ use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, SignIn
 use super::limits::{HOLD_DURATION_MAX, LANES_MAX};
 use super::product::SaleTerms;
 use super::sign_in::SignInCommand;
+use super::storefront::StorefrontCommand;
 use super::text::{AccountName, BuyerId, state_machine_version_for_id};
 
 /// How a command is treated by the shard's leader and by the router that forwards and retries requests.
@@ -141,7 +142,7 @@ impl Command {
             | Command::CountRefusals(_)
             | Command::SignIn(_) => 3,
             Command::Recorded(recorded) => recorded.command.required_state_machine_version().max(3),
-            Command::ResendConfirmation(_) => 4,
+            Command::Storefront(_) | Command::ResendConfirmation(_) => 4,
             Command::AcknowledgeEvents(acknowledge) => {
                 if *acknowledge.replay_count == 0 {
                     1
@@ -220,6 +221,10 @@ impl Command {
             Command::EditOrder(order, _) | Command::ResendConfirmation(order) => {
                 CommandPolicy { required_object: Some(RequiredObject::Order(*order)), ..default_policy }
             }
+            Command::Storefront(command) => CommandPolicy {
+                is_idempotent: matches!(**command, StorefrontCommand::Upload { .. }),
+                ..default_policy
+            },
             Command::Recorded(recorded) => recorded.command.policy(),
             Command::Refund(refund) => {
                 CommandPolicy { required_object: Some(RequiredObject::Order(refund.order)), ..default_policy }
@@ -374,6 +379,7 @@ impl Command {
             | Command::Revoke(..)
             | Command::CountRefusals(_)
             | Command::ResendConfirmation(_)
+            | Command::Storefront(_)
             | Command::EraseBuyer(_) => {}
         }
         command

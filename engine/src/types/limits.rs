@@ -165,3 +165,14 @@ pub const CANCELLED_FREE_ORDERS_MAX: usize = 10;
 pub const TIMELINE_POINTS_MAX: usize = 200;
 /// Maximum products in one reply with a report.
 pub const REPORT_PRODUCTS_PER_PAGE: usize = 250;
+
+/// An image is written in parts of this size, so that no log entry delays a sale.
+pub const IMAGE_PART_BYTES: u32 = 32 << 10;
+pub const IMAGE_BYTES_MAX: u32 = 2 << 20;
+/// Every node keeps all images in memory.
+pub const ALL_IMAGES_BYTES_MAX: u64 = 128 << 20;
+/// Maximum images, and separately their uses as photos, so that the list of both fits in one reply.
+pub const IMAGES_MAX: usize = 1_000;
+pub const PHOTOS_PER_ARTICLE: usize = 8;
+/// How long an upload is kept for its first use.
+pub const UNUSED_IMAGE_RETENTION: DurationMillis = DurationMillis::from_secs(10 * 60);

@@ -31,6 +31,7 @@ pub mod saga;
 pub mod sale;
 pub mod sign_in;
 pub mod stats;
+pub mod storefront;
 pub mod text;
 pub mod time;
 pub mod view;

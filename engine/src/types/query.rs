@@ -1,5 +1,7 @@
 //! Read-only queries to a shard, and the shard's responses to queries and commands.
 
+use std::sync::Arc;
+
 use bincode::{Decode, Encode};
 
 use super::access::{AccessListName, AccessView, EntryCursor, EntryView, ListedEntry};
@@ -15,6 +17,7 @@ use super::recovery::Recovery;
 use super::report::ReportView;
 use super::sale::SaleView;
 use super::sign_in::SignInOutcome;
+use super::storefront::{ImageId, StorefrontView};
 use super::text::{BuyerId, GroupId, ProductId, state_machine_version_for_id};
 use super::time::UnixMillis;
 use super::view::{
@@ -98,6 +101,9 @@ pub enum Query {
     /// A gate with its passes.
     Gate(GroupId),
     GatePlace(GroupId, BuyerId),
+    /// The storefront if its revision is above this one. Otherwise the response is empty.
+    Storefront(u64),
+    ImagePart(ImageId, u32),
 }
 
 impl Query {
@@ -133,7 +139,12 @@ impl Query {
             | Query::Revocations
             | Query::Report(..)
             | Query::SignInRevocation => 3,
-            Query::KnownBuyers(_) | Query::Gates | Query::Gate(_) | Query::GatePlace(..) => 4,
+            Query::KnownBuyers(_)
+            | Query::Gates
+            | Query::Gate(_)
+            | Query::GatePlace(..)
+            | Query::Storefront(_)
+            | Query::ImagePart(..) => 4,
         }
     }
 }
@@ -182,4 +193,6 @@ pub enum ShardResponse {
     /// passes.
     Gate(Box<GateView>, Vec<(u32, UnixMillis)>),
     GatePlace(Box<GatePlace>),
+    Storefront(Arc<StorefrontView>),
+    ImagePart(Arc<[u8]>),
 }

@@ -205,6 +205,9 @@ pub enum ConflictingStatus {
     TooManyCancellations,
     /// The payment of a late confirmation already has another order of the same product.
     PaymentUsed,
+    /// An image to use is not complete, or a part does not continue an upload.
+    ImageMissing,
+    ImagesFull,
 }
 
 /// The invalid field in a [`Refusal::Invalid`].

@@ -10,6 +10,7 @@ use super::{
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::shard::{
     access, access_codes, cancellation, operators, quotas, recovery, reports, sale_settings, sign_in,
+    storefront,
 };
 use crate::types::command::{Command, StatusChange};
 
@@ -78,5 +79,6 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::Revoke(credential, expires_at) => operators::revoke(ctx, *credential, *expires_at),
         Command::CountRefusals(counts) => reports::count_refusals(ctx, counts),
         Command::ResendConfirmation(order) => resend_confirmation::run(ctx, *order),
+        Command::Storefront(command) => storefront::run(ctx, command),
     }
 }

@@ -325,6 +325,15 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
                 "too many tokens or sessions are revoked; remove the token from the configuration instead";
             return Problem::new(ErrorCode::Conflict, detail);
         }
+        ConflictingStatus::ImageMissing => {
+            let detail = "an image is not stored, or was deleted because nothing used it; upload it again";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
+        ConflictingStatus::ImagesFull => {
+            let detail = "a cluster holds up to 128 MiB of images and 1,000 photos; remove the photos of \
+                          earlier sales, which `flashsale photo list` shows";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
         ConflictingStatus::Address(problem) => return address_problem(problem),
         ConflictingStatus::SignIn(conflict) => return sign_in_problem(conflict),
         ConflictingStatus::Access(conflict) => return access::conflict_problem(conflict),
