@@ -1,6 +1,7 @@
 //! Builds the HTTP services of a node from its configuration and backend.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use axum::http::Extensions;
 use futures_util::future::BoxFuture;
@@ -30,6 +31,11 @@ use crate::http::server::ConnectionConfig;
 use crate::reservations::attempt_counters::ReservationAttemptCounters;
 use crate::reservations::webhooks::CONCURRENT_WEBHOOKS_MAX;
 use crate::sale_page::SalePageState;
+use crate::storefront::brand::DefaultBrand;
+use crate::storefront::local::LocalStorefront;
+
+/// How often a node updates its copies of what shard 0 holds for the whole cluster.
+const COPY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The HTTP API of a node.
 pub struct Gateway {
@@ -58,6 +64,9 @@ impl Gateway {
         let has_sale_page = config.sale_page.is_some();
         let mut resources = Extensions::new();
         resources.insert(Arc::new(LocalGates::default()));
+        let profile = &config.waiting_page.profile;
+        resources.insert(DefaultBrand { logo_url: profile.logo_url.clone(), color: profile.color.clone() });
+        resources.insert(Arc::new(Mutex::new(LocalStorefront::default())));
         resources.insert(WaitingPages::new(&config.waiting_page, &config.assets));
         resources.insert(Arc::new(SalePageState::new(config.sale_page, &config.assets)));
         let context = HandlerContext::new(HandlerState {
@@ -121,11 +130,19 @@ impl Gateway {
         ReservationAttemptCounters(self.context.metrics.clone())
     }
 
-    /// Keeps this node's copies of the gates current, until the future is dropped. Without it, no pass is renewed or
-    /// ends.
-    pub fn follow_gates(&self) -> BoxFuture<'static, ()> {
+    /// Keeps this node's copies of the shards' state current, until the future is dropped. Without it, no gate's pass
+    /// is renewed or ends.
+    pub fn follow_shards(&self) -> BoxFuture<'static, ()> {
         let context = self.context.clone();
-        Box::pin(async move { sync::follow_gates(&context).await })
+        Box::pin(async move {
+            let storefront = async {
+                loop {
+                    context.copy_storefront().await;
+                    tokio::time::sleep(COPY_INTERVAL).await;
+                }
+            };
+            tokio::join!(sync::follow_gates(&context), storefront);
+        })
     }
 
     pub fn api_tokens(&self) -> &ApiTokens {

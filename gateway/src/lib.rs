@@ -20,6 +20,7 @@ mod orders;
 mod products;
 mod reservations;
 mod sale_page;
+mod storefront;
 
 pub use app::App;
 pub use app::accept::{DrainReport, serve};
@@ -41,3 +42,5 @@ pub use reservations::attempt_counters::ReservationAttemptCounters;
 pub use sale_page::{
     CaptchaService, CaptchaWidget, ContactDetails, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
 };
+pub use storefront::brand::{format_color, parse_color};
+pub use storefront::image_file::{InvalidImage, identify_image};

@@ -239,24 +239,5 @@ fn deserialize_web_url<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Str
 }
 
 fn deserialize_color<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error> {
-    deserialize_optional_text(input, parse_color)
-}
-
-/// Converts `#rrggbb` or `#rgb`, with or without `#`, or `rgb(r, g, b)` to `#rrggbb`.
-fn parse_color(text: &str) -> Option<String> {
-    let text = text.to_ascii_lowercase();
-    let channels: Vec<u8> = match text.strip_prefix("rgb(").and_then(|rest| rest.strip_suffix(')')) {
-        Some(list) => {
-            let numbers = list.split([',', ' ']).filter(|number| !number.is_empty());
-            numbers.map(|number| number.parse().ok()).collect::<Option<_>>()?
-        }
-        None => match text.strip_prefix('#').unwrap_or(&text) {
-            short if short.len() == 3 => {
-                hex::decode(short.bytes().flat_map(|digit| [digit; 2]).collect::<Vec<_>>())
-            }
-            digits => hex::decode(digits),
-        }
-        .ok()?,
-    };
-    (channels.len() == 3).then(|| format!("#{}", hex::encode(channels)))
+    deserialize_optional_text(input, |text| gateway::parse_color(text).map(gateway::format_color))
 }

@@ -208,7 +208,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let remote_read_server = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&list_cache)));
     let backups = shutdown.run_until_cancelled(Box::pin(backups.run(&node, &shutdown)));
     let revocations = shutdown.run_until_cancelled(Box::pin(revocations));
-    let gates = shutdown.run_until_cancelled(gateway.follow_gates());
+    let copies = shutdown.run_until_cancelled(gateway.follow_shards());
     let refusal_counts = Box::pin(gateway_sync::submit_refusal_counts(&node, &shutdown));
     let (_drained, (), (), (), _, _, _, _, _, (), eviction_reason) = tokio::join!(
         public_server,
@@ -217,7 +217,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
         certificate_task,
         memory_monitor,
         remote_read_server,
-        gates,
+        copies,
         backups,
         revocations,
         refusal_counts,

@@ -96,7 +96,12 @@ pub struct CodeJson {
 }
 
 impl CodeJson {
-    pub fn new(code: &CodeView, products: &[Arc<ProductView>], shows_set: bool) -> CodeJson {
+    pub fn new(
+        code: &CodeView,
+        products: &[Arc<ProductView>],
+        shows_set: bool,
+        to_json: impl Fn(&ProductView) -> SalePageProductJson,
+    ) -> CodeJson {
         let terms = &code.set.terms;
         CodeJson {
             problem: code.problem.map(Word::from),
@@ -105,7 +110,7 @@ impl CodeJson {
             uses_left: terms.max_uses.map(|max| max.saturating_sub(code.use_count)),
             valid_from: terms.valid_from.map(time_text),
             valid_until: terms.valid_until.map(time_text),
-            products: products.iter().map(|product| SalePageProductJson::new(product)).collect(),
+            products: products.iter().map(|product| to_json(product)).collect(),
             stock: products.iter().map(|product| ProductStockJson::new(product)).collect(),
         }
     }

@@ -24,6 +24,7 @@ mod reservation;
 mod sale_page;
 pub mod schemas;
 mod sink;
+mod storefront;
 mod words;
 
 use std::collections::BTreeMap;
@@ -49,6 +50,7 @@ pub use reservation::*;
 pub use sale_page::*;
 use serde::{Deserialize, Serialize};
 pub use sink::*;
+pub use storefront::*;
 pub use words::*;
 
 /// A page of a list.

@@ -21,6 +21,9 @@ pub struct SalePageProductJson {
     pub description: Option<String>,
     #[schema(required)]
     pub image_url: Option<String>,
+    /// The paths of the article's uploaded photos. Omitted if it has none.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub photos: Vec<String>,
     pub price: PriceJson,
     pub max_per_buyer: u32,
     #[schema(required)]
@@ -38,7 +41,7 @@ pub struct SalePageProductJson {
 }
 
 impl SalePageProductJson {
-    pub fn new(product: &ProductView) -> SalePageProductJson {
+    pub fn new(product: &ProductView, photos: Vec<String>) -> SalePageProductJson {
         let &ProductView {
             ref id,
             ref terms,
@@ -82,6 +85,7 @@ impl SalePageProductJson {
             article: article.as_deref().map(String::from),
             description: description.as_deref().map(String::from),
             image_url: image_url.as_deref().map(String::from),
+            photos,
             price: PriceJson { amount: price.amount, currency: price.currency.to_string() },
             max_per_buyer,
             max_per_buyer_in_group,

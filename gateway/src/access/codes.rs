@@ -18,6 +18,7 @@ use crate::http::identity::Role;
 use crate::http::limits::Guesser;
 use crate::http::path_id::{PathId, PathIds};
 use crate::http::problem::{ErrorCode, Problem};
+use crate::storefront::photos::GroupPhotos;
 
 const SET_PATH: &str = "/v1/groups/{group}/code-sets/{name}";
 
@@ -146,7 +147,9 @@ async fn check_code(
     let products = unlocked.filter_map(|id| context.backend.shard_client.cached_product(id));
     let products: Vec<_> =
         products.filter(|it| *it.details.requires_code && it.status != ProductStatus::Archived).collect();
-    Ok(json_response(StatusCode::OK, &CodeJson::new(&code, &products, has_api_token)))
+    let photos = GroupPhotos::new(&context, product.group());
+    let code = CodeJson::new(&code, &products, has_api_token, |product| photos.product_json(product));
+    Ok(json_response(StatusCode::OK, &code))
 }
 
 async fn read_hashes(group: &GroupId, request: &mut ApiRequest) -> Result<Vec<CodeHash>, Problem> {

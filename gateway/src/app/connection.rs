@@ -41,6 +41,7 @@ use crate::http::server::split_body::SplitBody;
 use crate::http::server::tls::{HttpsAcceptor, is_http2};
 use crate::http::server::{http1, is_sse_response};
 use crate::products::imports::IMPORT_PREVIEW_PATH;
+use crate::storefront::photos::IMAGES_PATH;
 
 /// At shutdown, the time that an unused connection gets to send its first request. Clients open connections
 /// in advance, and such connections would otherwise delay shutdown until the drain deadline.
@@ -132,8 +133,10 @@ impl Connection {
         let service = service_fn(|request: Request<Incoming>| {
             self.has_received_request.store(true, Ordering::Relaxed);
             self.activity.set_busy();
-            streaming
-                .set(request.uri().path() == IMPORT_PREVIEW_PATH || is_export_path(request.uri().path()));
+            streaming.set(
+                matches!(request.uri().path(), IMPORT_PREVIEW_PATH | IMAGES_PATH)
+                    || is_export_path(request.uri().path()),
+            );
             let is_last_request = self.should_close_after(&request);
             let date_us = self.dates.date_request();
             let (head, body) = request.into_parts();

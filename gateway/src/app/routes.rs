@@ -5,7 +5,9 @@ use axum::Router;
 
 use crate::handler::context::HandlerContext;
 use crate::handler::route_table::{RouteSet, RouteTable};
-use crate::{access, accounts, cluster, events, gates, groups, orders, products, reservations, sale_page};
+use crate::{
+    access, accounts, cluster, events, gates, groups, orders, products, reservations, sale_page, storefront,
+};
 
 /// Builds the router for a set of routes. The sections of the OpenAPI document are declared in the same order
 /// as in `docs/reference/api.md`.
@@ -26,6 +28,8 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     groups::cancellation::declare_routes(&mut table);
     groups::quotas::declare_routes(&mut table);
     products::imports::declare_routes(&mut table);
+    storefront::photos::declare_routes(&mut table);
+    storefront::brand::declare_routes(&mut table);
 
     table.start_section(
         "Reservations",

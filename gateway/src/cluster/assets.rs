@@ -4,6 +4,7 @@ use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, RawQuery};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use engine::storefront::{ImageFormat, ImageId};
 use utoipa::openapi::{self, Content, Object, ResponseBuilder, Type};
 
 use crate::handler::context::HandlerContext;
@@ -25,6 +26,7 @@ pub(crate) fn asset_operation(path: &'static str, id: &'static str, summary: &'s
     let string_schema = || Object::with_type(Type::String);
     let file_response = ["text/javascript", "text/css", "text/plain", "image/svg+xml"]
         .into_iter()
+        .chain(ImageFormat::ALL.map(ImageFormat::media_type))
         .fold(ResponseBuilder::new().description("Returns the file."), |response, content_type| {
             response.content(content_type, Content::new(Some(string_schema())))
         });
@@ -44,6 +46,7 @@ pub(crate) fn asset_operation(path: &'static str, id: &'static str, summary: &'s
 /// Returns whether `path` is an asset of the page on which buyers shop.
 pub(crate) fn is_sale_page_asset(path: &str) -> bool {
     matches!(path, "/assets/shop.js" | "/assets/shop.css" | "/assets/icon.svg")
+        || path.strip_prefix("/assets/").is_some_and(|name| name.parse::<ImageId>().is_ok())
 }
 
 async fn get_console_page(context: HandlerContext) -> HtmlPage {
@@ -61,15 +64,18 @@ async fn get_asset(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    asset_response(&context, name.ok().map(|Path(name)| name).as_deref(), query, &headers)
+    asset_response(&context, name.ok().map(|Path(name)| name).as_deref(), query, &headers).await
 }
 
-pub(crate) fn asset_response(
+pub(crate) async fn asset_response(
     context: &HandlerContext,
     name: Option<&str>,
     query: Option<String>,
     headers: &HeaderMap,
 ) -> Result<Response, Problem> {
+    if let Some(image) = name.and_then(|name| name.parse().ok()) {
+        return context.image_response(image).await;
+    }
     let asset = name.and_then(|name| context.assets.get(name));
     let asset = asset.ok_or_else(|| Problem::not_found().with_detail("no asset has this name"))?;
     // During a rolling upgrade, a page can request an asset version that this node does not have. The node

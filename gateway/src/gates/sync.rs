@@ -57,7 +57,7 @@ fn deadline() -> std::time::Instant {
 }
 
 async fn discover(context: &HandlerContext, shard: ShardId) {
-    if context.backend.shard_client.state_machine_version(shard) >= 4
+    if context.has_rules_4(shard)
         && let Some(ShardResponse::Gates(gates)) = local_query(context, shard, Query::Gates).await
     {
         for gate in gates {

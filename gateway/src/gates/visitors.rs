@@ -11,6 +11,7 @@ use axum::http::header::SET_COOKIE;
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use engine::access::{AccessCommand, EntryStatus, QueueState};
+use engine::storefront::ImageId;
 use engine::types::access_code::EXPECTED_CODE;
 use engine::types::gate::{Entrance, GateAction, GatePlace};
 use engine::{BuyerId, Command, GroupId, ProductId, Query, ShardResponse};
@@ -236,9 +237,10 @@ async fn get_asset(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    let name =
-        path.ok().map(|Path((_, name))| name).filter(|name| name.starts_with("gate.") || name == "icon.svg");
-    asset_response(&context, name.as_deref(), query, &headers)
+    let is_on_page =
+        |name: &String| name.starts_with("gate.") || name == "icon.svg" || name.parse::<ImageId>().is_ok();
+    let name = path.ok().map(|Path((_, name))| name).filter(is_on_page);
+    asset_response(&context, name.as_deref(), query, &headers).await
 }
 
 fn pass_of(&GatePlace { ref entry, number, clock }: &GatePlace) -> Option<Pass> {

@@ -116,6 +116,10 @@ impl HandlerContext {
         product.shard(self.backend.shard_client.shard_count())
     }
 
+    pub(crate) fn has_rules_4(&self, shard: ShardId) -> bool {
+        self.backend.shard_client.state_machine_version(shard) >= 4
+    }
+
     /// Returns `shard` if it exists, and a 404 problem otherwise. Use it for a shard number taken from an id.
     pub(crate) fn check_shard_exists(&self, shard: ShardId) -> Result<ShardId, Problem> {
         if shard.0 < self.backend.shard_client.shard_count() { Ok(shard) } else { Err(Problem::not_found()) }
@@ -352,8 +356,7 @@ impl HandlerContext {
     }
 
     pub(crate) fn stream_url_signer(&self, credential: Credential) -> StreamUrlSigner<'_> {
-        let has_rules_4 = self.backend.shard_client.state_machine_version(ShardId(0)) >= 4;
-        self.stream_ticket_keys.url_signer(time::now(), credential, has_rules_4)
+        self.stream_ticket_keys.url_signer(time::now(), credential, self.has_rules_4(ShardId(0)))
     }
 
     /// Returns the credential of a request that was authorized by its headers.

@@ -53,7 +53,7 @@ type ReadResult = Result<Arc<PublicGroupStatus>, Problem>;
 pub(crate) struct GroupStatusCache {
     /// Contains only groups that exist.
     groups: RwLock<HashMap<GroupId, Arc<CachedGroup>>>,
-    /// Rate limit of [`HandlerContext::group_status_from_leader`].
+    /// Rate limit of [`HandlerContext::admit_anonymous_read`].
     leader_read_limiter: DefaultDirectRateLimiter,
 }
 
@@ -163,9 +163,16 @@ impl HandlerContext {
     /// result, because the data may not have been replicated here yet. The call is rate limited, because
     /// anonymous clients can trigger it. Calls beyond [`LEADER_READS_PER_SECOND`] fail with `not_found`.
     pub(crate) async fn group_status_from_leader(&self, group: &GroupId, deadline: Instant) -> ReadResult {
-        self.group_status_cache.leader_read_limiter.check().map_err(|_| Problem::not_found())?;
+        if !self.admit_anonymous_read() {
+            return Err(Problem::not_found());
+        }
         let view = self.access_from_leader(group, deadline).await?;
         PublicGroupStatus::render(view, self.read_sale(group, deadline).await, self)
+    }
+
+    /// Returns whether this node may now ask a leader on behalf of an anonymous client.
+    pub(crate) fn admit_anonymous_read(&self) -> bool {
+        self.group_status_cache.leader_read_limiter.check().is_ok()
     }
 
     pub(crate) async fn access_from_leader(

@@ -9,7 +9,8 @@ use axum::RequestExt;
 use axum::extract::{RawPathParams, Request};
 use axum::response::Response;
 use engine::operator::{Activity, RecordedCommand};
-use engine::{ActivityId, ActivityText, Command, MetadataPatch};
+use engine::storefront::StorefrontCommand;
+use engine::{ActivityId, ActivityText, Command, MetadataPatch, Query, ShardResponse};
 
 use super::context::{HandlerContext, with_deadline};
 use super::openapi::ApiOperation;
@@ -97,6 +98,15 @@ impl Action {
 }
 
 impl HandlerContext {
+    /// Asks a replica, which may lag, for state that rules 4 have added. An older node could not decode the query.
+    pub(crate) async fn poll_operator_shard(&self, query: Query) -> Option<ShardResponse> {
+        if !self.has_rules_4(OPERATOR_SHARD) {
+            return None;
+        }
+        let deadline = Instant::now() + OPERATOR_SHARD_TIMEOUT;
+        with_deadline(deadline, self.backend.access.local_query(OPERATOR_SHARD, query)).await??.ok()
+    }
+
     /// Learns of every revocation so far. If that fails, this node's own copy has to do.
     pub(crate) async fn refresh_revocations(&self) {
         let deadline = Instant::now() + OPERATOR_SHARD_TIMEOUT;
@@ -123,6 +133,9 @@ pub(crate) fn describe(detail: &'static str) {
 pub(crate) fn record(command: Command) -> Command {
     // Lanes are reported before the change itself, which may then be refused.
     if matches!(command, Command::ReportLanes(..) | Command::RecordActivity(_)) {
+        return command;
+    }
+    if matches!(&command, Command::Storefront(it) if matches!(**it, StorefrontCommand::Upload { .. })) {
         return command;
     }
     let Ok(mut activity) = CHANGE.try_with(|change| change.activity.clone()) else { return command };

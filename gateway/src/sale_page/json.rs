@@ -20,6 +20,7 @@ use crate::handler::queue_progress::queue_status_json;
 use crate::http::html::LinkPreview;
 use crate::http::identity::BuyerAuth;
 use crate::http::time;
+use crate::storefront::photos::GroupPhotos;
 
 /// The settings and products of a group's sale page.
 #[derive(Serialize, ToSchema)]
@@ -125,6 +126,7 @@ impl<'a> SalePageJson<'a> {
         products: &'a [Arc<ProductView>],
     ) -> SalePageJson<'a> {
         let (language, messages) = config.messages(sale.settings.language.as_ref());
+        let photos = GroupPhotos::new(context, &sale.group);
         SalePageJson {
             group: &sale.group,
             sale: sale.into(),
@@ -140,7 +142,7 @@ impl<'a> SalePageJson<'a> {
             },
             payment_form: config.payment_form.map(ApiEnum::api_name),
             captcha: config.captcha.as_ref(),
-            products: products.iter().map(|product| SalePageProductJson::new(product)).collect(),
+            products: products.iter().map(|product| photos.product_json(product)).collect(),
         }
     }
 }

@@ -56,6 +56,7 @@ pub(crate) struct SalePageState {
 pub(crate) struct SalePageData {
     pub(crate) page: HtmlPage,
     sale_revision: u64,
+    storefront_revision: u64,
     pub(crate) catalog_json: Bytes,
     stock_json: Bytes,
     poll_after_secs: u64,
@@ -181,12 +182,15 @@ impl HandlerContext {
         previous_data: Option<&SalePageData>,
     ) -> Result<SalePageData, Problem> {
         let (products, has_hidden_products) = self.products_on_page(group)?;
+        let storefront_revision = self.storefront().revision;
         let product_revisions: Vec<_> =
             products.iter().map(|product| (product.id.clone(), product.revision)).collect();
         // Reuse the serialized catalog if nothing in it has changed. Descriptions can be long, and they rarely
         // change.
         let is_current = |old: &&SalePageData| {
-            old.product_revisions == product_revisions && old.sale_revision == sale.revision
+            old.product_revisions == product_revisions
+                && old.sale_revision == sale.revision
+                && old.storefront_revision == storefront_revision
         };
         let (catalog, page) = match previous_data.filter(is_current) {
             Some(old) => (Ok(old.catalog_json.clone()), old.page.clone()),
@@ -216,6 +220,7 @@ impl HandlerContext {
             poll_after_secs,
             page,
             sale_revision: sale.revision,
+            storefront_revision,
             catalog_json: catalog.map_err(|_| Problem::internal())?,
             stock_json: to_json_bytes(&stock).map_err(|_| Problem::internal())?,
             has_products: has_hidden_products || !products.is_empty(),

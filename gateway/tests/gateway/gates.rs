@@ -33,7 +33,7 @@ async fn status(node: &GatewayFixture) -> Value {
 }
 
 async fn sync(node: &GatewayFixture) {
-    tokio::time::timeout(Duration::from_millis(2_500), node.gateway.follow_gates())
+    tokio::time::timeout(Duration::from_millis(2_500), node.gateway.follow_shards())
         .await
         .expect_err("it never ends");
 }

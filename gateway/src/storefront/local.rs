@@ -1,0 +1,116 @@
+//! A node's copy of the storefront, from which it serves pages and images without asking a shard. On a node with a
+//! replica, the copy shares the images' memory with it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use axum::body::Body;
+use axum::http::header;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use engine::storefront::{ImageId, StorefrontCommand, StorefrontView};
+use engine::{Command, Query, ShardResponse};
+use futures_util::stream;
+
+use crate::backend_api::{OPERATOR_SHARD, SubmitError};
+use crate::handler::context::HandlerContext;
+use crate::http::problem::Problem;
+
+#[derive(Default)]
+pub(crate) struct LocalStorefront {
+    view: Arc<StorefrontView>,
+    parts_by_image: BTreeMap<ImageId, Vec<Bytes>>,
+}
+
+impl HandlerContext {
+    fn local_storefront(&self) -> MutexGuard<'_, LocalStorefront> {
+        let local = self.resources.get::<Arc<Mutex<LocalStorefront>>>().expect("the gateway adds it");
+        local.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The result can be about a second out of date.
+    pub(crate) fn storefront(&self) -> Arc<StorefrontView> {
+        Arc::clone(&self.local_storefront().view)
+    }
+
+    /// Returns the storefront with every acknowledged change.
+    pub(super) async fn current_storefront(&self, deadline: Instant) -> Result<Arc<StorefrontView>, Problem> {
+        if self.has_rules_4(OPERATOR_SHARD) {
+            let query = Query::Storefront(self.storefront().revision);
+            self.adopt_storefront(self.query(OPERATOR_SHARD, query, deadline).await?);
+        }
+        Ok(self.storefront())
+    }
+
+    pub(super) async fn change_storefront(&self, command: StorefrontCommand) -> Result<(), Problem> {
+        let deadline = Instant::now() + self.request_timeout;
+        self.submit(OPERATOR_SHARD, Command::Storefront(Box::new(command)), None, deadline).await.map(drop)
+    }
+
+    fn adopt_storefront(&self, response: ShardResponse) {
+        let mut local = self.local_storefront();
+        if let ShardResponse::Storefront(view) = response
+            && view.revision > local.view.revision
+        {
+            local.parts_by_image.retain(|id, _| view.images.contains_key(id));
+            local.view = view;
+        }
+    }
+
+    /// Brings the copy up to date, if a replica answers.
+    pub(crate) async fn copy_storefront(&self) {
+        let Some(response) = self.poll_operator_shard(Query::Storefront(self.storefront().revision)).await
+        else {
+            return;
+        };
+        self.adopt_storefront(response);
+        for (&id, _) in self.storefront().images.iter().filter(|(_, image)| image.is_complete) {
+            let is_copied = self.local_storefront().parts_by_image.contains_key(&id);
+            if !is_copied && self.copy_image(id, Instant::now() + self.request_timeout).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    async fn copy_image(&self, id: ImageId, deadline: Instant) -> Result<Vec<Bytes>, Problem> {
+        let image = self.storefront().images.get(&id).copied().filter(|image| image.is_complete);
+        let mut parts = Vec::new();
+        for index in 0..image.ok_or_else(Problem::not_found)?.part_count() {
+            match self.query_nearest(OPERATOR_SHARD, Query::ImagePart(id, index), deadline).await? {
+                ShardResponse::ImagePart(bytes) => parts.push(Bytes::from_owner(bytes)),
+                other => return Err(Problem::unexpected_response(&other)),
+            }
+        }
+        let mut local = self.local_storefront();
+        if local.view.images.contains_key(&id) {
+            local.parts_by_image.insert(id, parts.clone());
+        }
+        Ok(parts)
+    }
+
+    pub(crate) async fn image_response(&self, id: ImageId) -> Result<Response, Problem> {
+        let copied = self.local_storefront().parts_by_image.get(&id).cloned();
+        let parts = match copied {
+            Some(parts) => parts,
+            // It may just have been uploaded to another node.
+            None if self.admit_anonymous_read() => {
+                let deadline = Instant::now() + self.request_timeout;
+                self.current_storefront(deadline).await?;
+                self.copy_image(id, deadline).await?
+            }
+            // A CDN could keep a 404.
+            None if self.storefront().images.contains_key(&id) => return Err(SubmitError::Overloaded.into()),
+            None => return Err(Problem::not_found()),
+        };
+        let length = parts.iter().map(Bytes::len).sum::<usize>().to_string();
+        let headers = [
+            (header::CONTENT_TYPE, id.format.media_type()),
+            (header::CONTENT_LENGTH, &*length),
+            (header::CACHE_CONTROL, "public, max-age=31536000, immutable"),
+            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        ];
+        let body = Body::from_stream(stream::iter(parts.into_iter().map(Ok::<_, axum::Error>)));
+        Ok((headers, body).into_response())
+    }
+}

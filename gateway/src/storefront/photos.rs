@@ -1,0 +1,201 @@
+//! Routes that upload images and set an article's photos.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use api_model::{ImageJson, ImageUsageJson, PhotosJson, SalePageProductJson, image_path};
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::limits::{ALL_IMAGES_BYTES_MAX, IMAGE_BYTES_MAX, IMAGE_PART_BYTES, PHOTOS_PER_ARTICLE};
+use engine::storefront::{ImageId, ImagePart, StorefrontCommand};
+use engine::view::ProductView;
+use engine::{ProductFilter, ProductId, ProductStatus};
+use serde::Deserialize;
+use tokio::sync::Semaphore;
+use utoipa::ToSchema;
+
+use super::image_file::{InvalidImage, identify_image};
+use crate::backend_api::SubmitError;
+use crate::handler::api_request::ApiRequest;
+use crate::handler::context::HandlerContext;
+use crate::handler::openapi::{AuthRequirement, ResponseObject, get, post, put};
+use crate::handler::operator_change;
+use crate::handler::responses::json_response;
+use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::http::body::{FieldSpec, JsonBody};
+use crate::http::identity::Role;
+use crate::http::path_id::PathId;
+use crate::http::problem::{ErrorCode, Problem};
+
+pub(crate) const IMAGES_PATH: &str = "/v1/images";
+const PHOTOS_PATH: &str = "/v1/products/{id}/photos";
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
+/// How many of a group's products are read to learn whether it names articles. The sale page reads no more.
+const GROUP_PRODUCTS_MAX: usize = 5_000;
+
+/// Bounds the files in memory, and the parts in one log entry.
+static UPLOAD_PERMITS: Semaphore = Semaphore::const_new(4);
+
+pub(crate) fn declare_routes(table: &mut RouteTable) {
+    post(IMAGES_PATH, "upload_image", "Upload an image")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "Stores a JPEG, PNG or WebP file of up to 2 MiB as it is, and makes it public. Use it as a photo or \
+             logo within 10 minutes. The same file always gets the same id.",
+        )
+        .binary_body()
+        .json_response::<ImageJson>(200, "Returns the image.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, upload_image);
+    get(IMAGES_PATH, "list_images", "List the photos of all articles")
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
+        .json_response::<ImageUsageJson>(200, "Returns the photos, also those of archived products.")
+        .register(table, RouteCategory::Operator, list_images);
+    get(PHOTOS_PATH, "get_photos", "Retrieve an article's photos")
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
+        .json_response::<PhotosJson>(200, "Returns the photos of the product's article.")
+        .register(table, RouteCategory::Operator, get_photos);
+    put(PHOTOS_PATH, "put_photos", "Set an article's photos")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "Applies to all products of the group that have this product's `article`, or to the whole group if \
+             none has an `article`. An image is deleted with its last use.",
+        )
+        .request_body::<PhotosBody>()
+        .json_response::<PhotosJson>(200, "Returns the photos.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, put_photos);
+}
+
+impl ResponseObject for ImageJson {}
+impl ResponseObject for ImageUsageJson {}
+impl ResponseObject for PhotosJson {}
+
+/// An article's photos, in the order in which the sale page shows them.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = PhotosRequest)]
+#[serde(deny_unknown_fields)]
+struct PhotosBody {
+    /// The ids of uploaded images. A repeated one counts once.
+    #[schema(max_items = 8)]
+    photos: Vec<String>,
+}
+
+impl JsonBody for PhotosBody {
+    const FIELDS: &'static [FieldSpec] = &[("photos", "a list of up to 8 ids from POST /v1/images")];
+}
+
+impl PhotosBody {
+    fn validate(self) -> Result<Vec<ImageId>, Problem> {
+        Self::check_field("photos", self.photos.len() <= PHOTOS_PER_ARTICLE)?;
+        let mut photos = Vec::new();
+        for text in &self.photos {
+            let id = Self::parse_field("photos", text)?;
+            if !photos.contains(&id) {
+                photos.push(id);
+            }
+        }
+        Ok(photos)
+    }
+}
+
+/// The photos of one group's articles.
+pub(crate) struct GroupPhotos {
+    has_articles: bool,
+    /// The products under which photos are stored.
+    holders: Vec<(Arc<ProductView>, Vec<ImageId>)>,
+}
+
+impl GroupPhotos {
+    pub(crate) fn new(context: &HandlerContext, group: &str) -> GroupPhotos {
+        let client = &context.backend.shard_client;
+        let storefront = context.storefront();
+        let of_group = storefront.photos.iter().filter(|(id, _)| id.group() == group);
+        let holders = Vec::from_iter(
+            of_group.filter_map(|(id, photos)| Some((client.cached_product(id)?, photos.clone()))),
+        );
+        let filter = ProductFilter { sku: None, group: group.parse().ok() };
+        let names_article =
+            |it: &Arc<ProductView>| it.details.article.is_some() && it.status != ProductStatus::Archived;
+        let has_articles = !holders.is_empty()
+            && client.cached_products(&filter, None, GROUP_PRODUCTS_MAX).iter().any(names_article);
+        GroupPhotos { has_articles, holders }
+    }
+
+    /// An article has several holders if it was merged from several.
+    fn holders_for(&self, product: &ProductView) -> impl Iterator<Item = &(Arc<ProductView>, Vec<ImageId>)> {
+        let article = &product.details.article;
+        let has_variants = article.is_some() || !self.has_articles;
+        self.holders.iter().filter(move |(holder, _)| {
+            holder.id == product.id || (has_variants && holder.details.article == *article)
+        })
+    }
+
+    pub(crate) fn of(&self, product: &ProductView) -> &[ImageId] {
+        self.holders_for(product).next().map_or(&[], |(_, photos)| photos)
+    }
+
+    pub(crate) fn product_json(&self, product: &ProductView) -> SalePageProductJson {
+        SalePageProductJson::new(product, self.of(product).iter().map(image_path).collect())
+    }
+}
+
+async fn upload_image(mut request: ApiRequest) -> Result<Response, Problem> {
+    // An unauthorized client must not make the node buffer a file.
+    let context = request.authorize()?;
+    // The log records an image's use instead.
+    operator_change::skip_record();
+    let permit = tokio::time::timeout_at(request.deadline.into(), UPLOAD_PERMITS.acquire()).await;
+    let _permit = permit.map_err(|_| SubmitError::Overloaded)?;
+    request.deadline = Instant::now() + UPLOAD_TIMEOUT;
+    let file = request.read_raw_body(IMAGE_BYTES_MAX as usize).await.map_err(|problem| {
+        match problem.http_status() {
+            StatusCode::PAYLOAD_TOO_LARGE => problem.with_detail(InvalidImage::TooLarge.to_string()),
+            _ => problem,
+        }
+    })?;
+    let image = identify_image(&file).map_err(|error| Problem::invalid_request(error.to_string()))?;
+    let image_bytes = u32::try_from(file.len()).map_err(|_| Problem::internal())?;
+    for (index, bytes) in (0..).zip(file.chunks(IMAGE_PART_BYTES as usize)) {
+        let part = ImagePart { image, index, bytes: bytes.into() };
+        context.change_storefront(StorefrontCommand::Upload { image_bytes, part }).await?;
+    }
+    Ok(json_response(StatusCode::OK, &ImageJson::from(&image)))
+}
+
+async fn list_images(request: ApiRequest) -> Result<Response, Problem> {
+    let storefront = request.authorize()?.current_storefront(request.deadline).await?;
+    let usage = ImageUsageJson {
+        used_bytes: storefront.used_bytes(),
+        max_bytes: ALL_IMAGES_BYTES_MAX,
+        articles: storefront.photos.iter().map(|(id, photos)| PhotosJson::new(id, photos)).collect(),
+    };
+    Ok(json_response(StatusCode::OK, &usage))
+}
+
+async fn get_photos(PathId(id): PathId<ProductId>, request: ApiRequest) -> Result<Response, Problem> {
+    let (product, group) = read_current(&request.authorize()?, &id, request.deadline).await?;
+    Ok(json_response(StatusCode::OK, &PhotosJson::new(&id, group.of(&product))))
+}
+
+async fn put_photos(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> Result<Response, Problem> {
+    let photos = request.parse_body::<PhotosBody>().await?.validate()?;
+    let context = request.authorize()?;
+    let (product, group) = read_current(&context, &id, request.deadline).await?;
+    let other_variants = group.holders_for(&product).map(|(holder, _)| holder.id.clone()).collect();
+    let response = json_response(StatusCode::OK, &PhotosJson::new(&id, &photos));
+    context.change_storefront(StorefrontCommand::SetPhotos { product: id, other_variants, photos }).await?;
+    context.current_storefront(request.deadline).await.map_err(|_| SubmitError::OutcomeUnknown)?;
+    Ok(response)
+}
+
+async fn read_current(
+    context: &HandlerContext,
+    id: &ProductId,
+    deadline: Instant,
+) -> Result<(Arc<ProductView>, GroupPhotos), Problem> {
+    context.catch_up_shards(vec![context.shard_of(id)], deadline).await?;
+    context.current_storefront(deadline).await?;
+    let product = context.backend.shard_client.cached_product(id).ok_or_else(Problem::not_found)?;
+    Ok((product, GroupPhotos::new(context, id.group())))
+}
