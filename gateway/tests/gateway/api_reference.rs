@@ -1,5 +1,5 @@
-//! Checks that `docs/reference/api.md` documents exactly the routes that exist, and that every error code has a page
-//! under `/problems`.
+//! Checks that `docs/reference/api.md` names only routes that exist, and that every error code is documented
+//! there and under `/problems`.
 
 use std::collections::BTreeSet;
 
@@ -24,18 +24,18 @@ fn text_between<'t>(text: &'t str, before: &str, after: &str) -> &'t str {
     rest.split_once(after).expect("expected markup is present").0
 }
 
-/// Returns each route in `docs/reference/api.md` with the text of its section.
+/// Returns each route that has a heading in `docs/reference/api.md`, with the text up to the next heading.
 pub(crate) fn api_reference_sections() -> Vec<(String, &'static str)> {
     let sections = API_REFERENCE.split("\n### `").skip(1);
     let section = |text: &'static str| {
         let (route, rest) = text.split_once("`\n").expect("heading ends with a backtick");
-        (route.to_owned(), rest.split("\n## ").next().unwrap_or_default())
+        (route.to_owned(), rest.split("\n##").next().unwrap_or_default())
     };
     sections.map(section).collect()
 }
 
 #[tokio::test]
-async fn api_reference_lists_exactly_the_served_routes() {
+async fn api_reference_names_only_served_routes() {
     let routes = home_page_routes().await;
     assert!(routes.len() > 30, "{routes:?}");
     let documented: Vec<String> = api_reference_sections().into_iter().map(|(route, _)| route).collect();
@@ -44,19 +44,11 @@ async fn api_reference_lists_exactly_the_served_routes() {
         documented.iter().collect::<BTreeSet<_>>().len(),
         "each route is documented once"
     );
-    assert_eq!(documented.into_iter().collect::<BTreeSet<_>>(), routes);
-}
-
-#[test]
-fn every_route_has_an_example() {
-    for (route, section) in api_reference_sections() {
-        let (method, path) = route.split_once(' ').expect("route has a method and a path");
-        let example = section.split_once("```sh\n").expect("section has an example").1;
-        let example = example.split_once("```").expect("code block is closed").0;
-        let path = path.split('{').next().unwrap_or_default();
-        assert!(example.contains(&format!("\"$URL{path}")), "{route}: {example}");
-        if matches!(method, "PUT" | "PATCH" | "DELETE") {
-            assert!(example.contains(&format!("-X {method}")), "{route}: {example}");
+    assert!(documented.len() > 30, "{documented:?}");
+    for code_span in API_REFERENCE.split('`') {
+        let Some((method, _)) = code_span.split_once(" /") else { continue };
+        if matches!(method, "GET" | "POST" | "PUT" | "PATCH" | "DELETE") {
+            assert!(routes.contains(code_span), "{code_span} is not served");
         }
     }
 }

@@ -100,6 +100,15 @@ fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
     problems.flatten().filter_map(|code| code.as_str().map(str::to_owned)).collect()
 }
 
+/// Most of these bodies need a real signature, token, node or sink.
+const ROUTES_WITHOUT_EXAMPLE: [&str; 5] = [
+    "POST /v1/buyers/erase",
+    "POST /v1/groups/{group}/draw/beacon",
+    "POST /v1/session",
+    "POST /v1/sinks/{name}/replay",
+    "PUT /v1/cluster/nodes/{id}/replacement",
+];
+
 /// Sends each example request body in the document to its route, and checks that the body passes validation.
 /// A route validates the body first, so a 404 or 409 also shows that the body is valid.
 #[tokio::test]
@@ -115,7 +124,11 @@ async fn request_examples_are_accepted() {
     for (route, operation) in operations(&document) {
         let schema = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
         let example = schema.and_then(|schema| document.pointer(&format!("{}/examples/0", &schema[1..])));
-        let Some(example) = example else { continue };
+        let Some(example) = example else {
+            let is_exempt = schema.is_none() || ROUTES_WITHOUT_EXAMPLE.contains(&route.as_str());
+            assert!(is_exempt, "add an example for {route} to handler/openapi/examples.rs");
+            continue;
+        };
         let buyer = format!("buyer-{checked_count}");
         let reservation = fixture.reserve("boot", &buyer).await;
         let (method, path) = route.split_once(' ').expect("route has a method and a path");
