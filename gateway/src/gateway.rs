@@ -15,7 +15,7 @@ use crate::backend_api::backend::Backend;
 use crate::config::{Config, OperatorListener};
 use crate::gates::local::LocalGates;
 use crate::gates::sync;
-use crate::gates::visitors::WaitingPages;
+use crate::gates::waiting_page::WaitingPages;
 use crate::handler::bot_challenge::ChallengeEnforcer;
 use crate::handler::context::{DrainFlag, HandlerContext, HandlerState};
 use crate::handler::download::Downloads;
@@ -67,7 +67,7 @@ impl Gateway {
         let profile = &config.waiting_page.profile;
         resources.insert(DefaultBrand { logo_url: profile.logo_url.clone(), color: profile.color.clone() });
         resources.insert(Arc::new(Mutex::new(LocalStorefront::default())));
-        resources.insert(WaitingPages::new(&config.waiting_page, &config.assets));
+        resources.insert(Arc::new(WaitingPages::new(config.waiting_page)));
         resources.insert(Arc::new(SalePageState::new(config.sale_page, &config.assets)));
         let context = HandlerContext::new(HandlerState {
             cluster_name: config.cluster_name,

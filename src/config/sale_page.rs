@@ -168,6 +168,7 @@ pub(super) fn read_waiting_page(settings: &RawSettings, config: &Config) -> Resu
         Some(CaptchaWidget { service, action: verifier.action.clone() })
     };
     Ok(SalePageConfig {
+        url: config.shop.url.clone(),
         profile: config.shop.profile.clone(),
         language: Some(config.shop.language.clone()),
         messages: messages::page_overrides(&config.shop.messages),

@@ -1,6 +1,5 @@
 //! The routes that a proxy serves under `/_flashsale/` on the site's origin: the waiting page and a visitor's place.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -17,13 +16,11 @@ use engine::types::gate::{Entrance, GateAction, GatePlace};
 use engine::{BuyerId, Command, GroupId, ProductId, Query, ShardResponse};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use utoipa::{ToSchema, openapi};
 
 use super::check::{NO_STORE, redirect, waiting_url};
 use super::cookie::{Pass, Visitor, VisitorId};
 use super::local::LocalGate;
-use crate::SalePageConfig;
 use crate::access::polls::query_replica_or_leader;
 use crate::backend_api::SubmitError;
 use crate::cluster::assets::{asset_operation, asset_response};
@@ -34,9 +31,7 @@ use crate::handler::openapi::{ResponseObject, get, parameters, post};
 use crate::handler::queue_progress::poll_after_secs;
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::http::assets::Assets;
 use crate::http::body::json_body::{FieldSpec, JsonBody};
-use crate::http::html::{self, HtmlPage, PageHead};
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::limits::Guesser;
 use crate::http::path_id::PathId;
@@ -46,8 +41,6 @@ use crate::reservations::steps::challenge_solution_header;
 
 const WAIT_PATH: &str = "/v1/gates/{name}/_flashsale/wait";
 const PLACE_PATH: &str = "/v1/gates/{name}/_flashsale/place";
-/// The texts that the waiting page uses.
-const MESSAGE_PREFIXES: [&str; 7] = ["gate.", "captcha.", "code.", "legal.", "page.", "queue.", "time."];
 
 pub(crate) fn declare_routes(table: &mut RouteTable) {
     let target =
@@ -101,35 +94,6 @@ pub(crate) fn is_visitor_path(path: &str) -> bool {
     route.is_some_and(|(_, route)| route == "check" || route.starts_with("_flashsale/"))
 }
 
-/// The waiting page of all gates, after a link and after a form.
-#[derive(Clone)]
-pub(crate) struct WaitingPages([HtmlPage; 2]);
-
-impl WaitingPages {
-    pub(crate) fn new(config: &SalePageConfig, assets: &Assets) -> WaitingPages {
-        let (language, messages) = config.messages(None);
-        let messages = BTreeMap::from_iter(
-            messages.iter().filter(|(key, _)| MESSAGE_PREFIXES.iter().any(|it| key.starts_with(it))),
-        );
-        // Sending a form again follows the site's redirects, which can lead anywhere.
-        let policy = config.content_security_policy().without("form-action");
-        WaitingPages([false, true].map(|has_unsent_form| {
-            let data = json!({
-                "shop": config.profile,
-                "captcha": config.captcha,
-                "messages": messages,
-                "unsent_form": has_unsent_form,
-            });
-            let head = PageHead {
-                title: config.profile.name.as_deref().unwrap_or("Waiting room"),
-                language,
-                preview: None,
-            };
-            html::render_proxied_app(assets, &head, "gate", &data.to_string(), &policy)
-        }))
-    }
-}
-
 /// A request of a visitor who has returned the cookie.
 struct VisitorRequest {
     context: HandlerContext,
@@ -156,10 +120,10 @@ async fn enter(
         &format!("{origin}{}", utf8_percent_encode(&target, const { &CONTROLS.add(b' ') })),
         is_form,
     );
-    let pages = context.resources.get::<WaitingPages>().expect("the gateway has added it");
+
     // The sender of a form or a callback must not take the page for a success.
     let status = if is_form { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::OK };
-    let page = (status, [NO_STORE], [("x-robots-tag", "noindex")], pages.0[usize::from(is_form)].clone());
+    let page = (status, [NO_STORE], [("x-robots-tag", "noindex")], context.waiting_page(is_form));
     if gate.is_off() {
         return Ok(to_site);
     }

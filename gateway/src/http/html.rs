@@ -77,7 +77,7 @@ pub(crate) fn escape(text: &str) -> String {
 pub(crate) struct LinkPreview<'a> {
     pub(crate) title: &'a str,
     pub(crate) description: Option<&'a str>,
-    pub(crate) image_url: Option<&'a str>,
+    pub(crate) image_url: Option<String>,
 }
 
 impl LinkPreview<'_> {
@@ -89,8 +89,8 @@ impl LinkPreview<'_> {
             ("property=\"og:title\"", Some(self.title)),
             ("property=\"og:description\"", summary.as_deref()),
             ("name=\"description\"", summary.as_deref()),
-            ("property=\"og:image\"", self.image_url),
-            ("name=\"twitter:card\"", self.image_url.map(|_| "summary_large_image")),
+            ("property=\"og:image\"", self.image_url.as_deref()),
+            ("name=\"twitter:card\"", self.image_url.as_ref().map(|_| "summary_large_image")),
         ];
         let render =
             |(name, text): (_, Option<&str>)| Some(format!("<meta {name} content=\"{}\">\n", escape(text?)));

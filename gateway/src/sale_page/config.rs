@@ -3,16 +3,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_model::image_path;
+use engine::storefront::Brand;
 use engine::{GroupId, Language};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::http::html::ContentSecurityPolicy;
+use crate::storefront::brand::format_color;
 
 #[derive(Clone, Debug, Default)]
 pub struct SalePageConfig {
     /// The product groups that have a sale page, or `None` if all do.
     pub product_groups: Option<BTreeSet<GroupId>>,
+    /// The shop's public origin, if it is configured.
+    pub url: Option<String>,
     pub profile: ShopProfile,
     /// `None` if no payment provider is configured.
     pub payment_form: Option<PaymentFormKind>,
@@ -61,6 +66,17 @@ pub struct ShopProfile {
     /// The withdrawal policy. If it is set, a buyer can ask to withdraw from an order.
     #[schema(required)]
     pub withdrawal_url: Option<String>,
+}
+
+impl ShopProfile {
+    /// Returns the profile with the logo and color that an operator has set. `base` precedes the logo's path.
+    #[must_use]
+    pub fn with_brand(&self, Brand { logo, color }: Brand, base: &str) -> ShopProfile {
+        let mut profile = self.clone();
+        profile.logo_url = logo.map(|id| format!("{base}{}", image_path(&id))).or(profile.logo_url);
+        profile.color = color.map(format_color).or(profile.color);
+        profile
+    }
 }
 
 /// The contact details that a buyer enters.

@@ -43,10 +43,11 @@ impl HandlerContext {
         sales.sort_by(|a, b| a.group.cmp(&b.group));
         let sales = sales
             .iter()
-            .filter_map(|sale| ListedSaleJson::new(sale, &self.products_on_page(&sale.group).ok()?.0));
+            .filter_map(|sale| ListedSaleJson::new(self, sale, &self.products_on_page(&sale.group).ok()?.0));
         let config = self.sale_page().config()?;
         let (language, messages) = config.messages(None);
-        to_json_bytes(&FrontPageJson { shop: &config.profile, language, messages, sales: sales.collect() })
+        let shop = config.profile.with_brand(self.storefront().brand, "");
+        to_json_bytes(&FrontPageJson { shop, language, messages, sales: sales.collect() })
             .map_err(|_| Problem::internal())
     }
 }

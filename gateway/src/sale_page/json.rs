@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use api_model::{
-    ApiEnum, DrawJson, ProductStockJson, SaleJson, SalePageProductJson, SalePageStockJson, optional_opens_at,
-    schemas, time_text,
+    ApiEnum, DrawJson, ProductStockJson, SaleJson, SalePageProductJson, SalePageStockJson, image_path,
+    optional_opens_at, schemas, time_text,
 };
 use engine::ProductStatus;
 use engine::access::{AccessModeKind, AccessView};
@@ -28,7 +28,7 @@ use crate::storefront::photos::GroupPhotos;
 pub(crate) struct SalePageJson<'a> {
     #[schema(schema_with = schemas::product_group_id)]
     group: &'a str,
-    shop: &'a ShopProfile,
+    shop: ShopProfile,
     #[schema(inline)]
     identity: BuyerIdentityMode,
     /// Null without a payment provider.
@@ -53,7 +53,7 @@ pub(crate) struct SalePageJson<'a> {
 #[derive(Serialize, ToSchema)]
 #[schema(as = FrontPage)]
 pub(crate) struct FrontPageJson<'a> {
-    pub(crate) shop: &'a ShopProfile,
+    pub(crate) shop: ShopProfile,
     pub(crate) language: &'a str,
     /// The page's texts that differ from the built-in English ones.
     #[schema(value_type = BTreeMap<String, String>)]
@@ -85,7 +85,11 @@ pub(crate) struct ListedSaleJson {
 
 impl ListedSaleJson {
     /// Returns `None` without products.
-    pub(crate) fn new(sale: &SaleView, products: &[Arc<ProductView>]) -> Option<ListedSaleJson> {
+    pub(crate) fn new(
+        context: &HandlerContext,
+        sale: &SaleView,
+        products: &[Arc<ProductView>],
+    ) -> Option<ListedSaleJson> {
         let price = products.iter().map(|product| product.terms.price).min_by_key(|price| price.amount)?;
         let lead = products.iter().min_by_key(|product| {
             (
@@ -94,11 +98,11 @@ impl ListedSaleJson {
                 product.terms.opens_at,
             )
         })?;
-        let preview = link_preview(sale, products);
+        let preview = link_preview(context, sale, products);
         Some(ListedSaleJson {
             group: sale.group.to_string(),
             title: preview.title.to_owned(),
-            image_url: preview.image_url.map(str::to_owned),
+            image_url: preview.image_url,
             amount: price.amount,
             currency: price.currency.to_string(),
             prices_vary: products.iter().any(|product| product.terms.price != price),
@@ -134,7 +138,7 @@ impl<'a> SalePageJson<'a> {
             mails: &config.mails,
             language,
             messages,
-            shop: &config.profile,
+            shop: config.profile.with_brand(context.storefront().brand, ""),
             identity: if matches!(context.authenticator.buyer_auth(), BuyerAuth::Open) {
                 BuyerIdentityMode::Test
             } else {
@@ -167,13 +171,27 @@ pub(crate) fn page_stock_json(
 }
 
 /// Takes what the sale's settings lack from its first product.
-pub(super) fn link_preview<'a>(sale: &'a SaleView, products: &'a [Arc<ProductView>]) -> LinkPreview<'a> {
+pub(super) fn link_preview<'a>(
+    context: &HandlerContext,
+    sale: &'a SaleView,
+    products: &'a [Arc<ProductView>],
+) -> LinkPreview<'a> {
     let settings = &sale.settings;
     let first = products.first();
-    let product_image = || products.iter().find_map(|product| product.details.image_url.as_deref());
+    let photos = GroupPhotos::new(context, &sale.group);
+    // A messenger needs an absolute URL.
+    let origin = context.sale_page().origin();
+    let image_of = |product: &Arc<ProductView>| match photos.of(product).first() {
+        Some(photo) => Some(format!("{origin}{}", image_path(photo))),
+        None => product.details.image_url.as_deref().map(String::from),
+    };
     LinkPreview {
         title: settings.title.as_deref().or(first.map(|product| &*product.terms.name)).unwrap_or(&sale.group),
         description: settings.description.as_deref().or_else(|| first?.details.description.as_deref()),
-        image_url: settings.image_url.as_deref().or_else(product_image),
+        image_url: settings
+            .image_url
+            .as_deref()
+            .map(String::from)
+            .or_else(|| products.iter().find_map(image_of)),
     }
 }

@@ -97,6 +97,11 @@ impl SalePageState {
         if is_listed { Ok(()) } else { Err(no_sale_page_problem()) }
     }
 
+    /// Returns `shop.url`, or an empty text if it is not set.
+    pub(crate) fn origin(&self) -> &str {
+        self.config.as_ref().and_then(|config| config.url.as_deref()).unwrap_or_default()
+    }
+
     /// Counts a page's poll, and returns the response body.
     pub(crate) fn poll_stock(&self, data: &SalePageData) -> Bytes {
         self.crowd.record_poll(data.poll_after_secs);
@@ -204,7 +209,7 @@ impl HandlerContext {
                         .or(config.profile.name.as_deref())
                         .unwrap_or("Sale"),
                     language: config.messages(sale.settings.language.as_ref()).0,
-                    preview: Some(json::link_preview(sale, &products)),
+                    preview: Some(json::link_preview(self, sale, &products)),
                 };
                 let page = html::render_app_shell(&self.assets, head, "shop", &self.sale_page().csp);
                 (to_json_bytes(&SalePageJson::new(sale, config, self, &products)), page)

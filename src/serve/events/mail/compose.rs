@@ -1,14 +1,18 @@
 //! Chooses a mail's address, texts and link.
 
+use std::sync::{Arc, Mutex, PoisonError};
+
 use catalog::email::parse_address;
 use config::{Config, MailConfig, ShopConfig, fill};
 use engine::sale::{DELIVERY_KEY, PICKUP, SaleView, percent};
 use engine::sign_in::SignInMail;
+use engine::storefront::StorefrontView;
 use engine::view::{OrderView, RefundView};
 use engine::{
     BuyerId, Currency, DurationMillis, ExtraChargeKind, GroupId, ProductId, Query, ShardResponse, UnixMillis,
 };
-use gateway::{Messages, SalePageConfig, SignInTokens};
+use gateway::backend_api::OPERATOR_SHARD;
+use gateway::{Messages, SalePageConfig, ShopProfile, SignInTokens};
 use jiff::Timestamp;
 use node::Node;
 use sinks::mail::{Content, Kind, Mail, Row};
@@ -40,6 +44,8 @@ pub(super) struct Composer {
     sale_page: Option<SalePageConfig>,
     /// `None` without sign-in by email, where an id that starts with `email:` proves nothing.
     tokens: Option<SignInTokens>,
+    /// The latest that this node has seen, so that mail keeps its brand while shard 0 has no quorum.
+    storefront: Mutex<Arc<StorefrontView>>,
 }
 
 /// A mail in the making.
@@ -57,6 +63,7 @@ impl Composer {
             shop: config.shop.clone(),
             sale_page: config.sale_page.clone(),
             tokens: config.auth.email.as_ref().map(|email| email.tokens.clone()),
+            storefront: Mutex::default(),
         }
     }
 
@@ -153,6 +160,19 @@ impl Composer {
         }
     }
 
+    async fn profile(&self, node: &Node) -> ShopProfile {
+        let known = || self.storefront.lock().unwrap_or_else(PoisonError::into_inner);
+        let query = Query::Storefront(known().revision);
+        let version =
+            node.shard_stats().nth(OPERATOR_SHARD.0.into()).map(|(_, it)| it.active_state_machine_version());
+        if version >= Some(query.required_state_machine_version())
+            && let Some(Ok(ShardResponse::Storefront(view))) = node.local_query(OPERATOR_SHARD, query).await
+        {
+            *known() = view;
+        }
+        self.shop.profile.with_brand(known().brand, self.shop.url.as_deref().unwrap_or_default())
+    }
+
     async fn draft(&self, node: &Node, kind: Kind, group: Option<&GroupId>) -> Draft<'_> {
         let mut sale = None;
         if let Some(group) = group {
@@ -169,7 +189,7 @@ impl Composer {
             .and_then(|settings| settings.language.as_ref())
             .filter(|tag| shop.messages.contains_key(*tag));
         let language = language.unwrap_or(&shop.language);
-        let profile = &shop.profile;
+        let profile = self.profile(node).await;
         let messages = &shop.messages[language];
         let from = &self.config.sender.from;
         let name = profile.name.as_deref().or(from.name.as_deref()).unwrap_or(from.email.domain());
