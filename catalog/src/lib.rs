@@ -13,6 +13,7 @@ mod column_layout;
 mod column_mapping;
 pub mod email;
 mod html;
+pub mod image;
 mod location_columns;
 mod message;
 pub mod money;

@@ -43,4 +43,3 @@ pub use sale_page::{
     CaptchaService, CaptchaWidget, ContactDetails, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
 };
 pub use storefront::brand::{format_color, parse_color};
-pub use storefront::image_file::{InvalidImage, identify_image};

@@ -1,6 +1,5 @@
 //! Uploaded images, and the photos and brand that use them.
 
 pub(crate) mod brand;
-pub(crate) mod image_file;
 pub(crate) mod local;
 pub(crate) mod photos;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use api_model::{ImageJson, ImageUsageJson, PhotosJson, SalePageProductJson, image_path};
 use axum::http::StatusCode;
 use axum::response::Response;
+use catalog::image::{InvalidImage, identify_image};
 use engine::limits::{ALL_IMAGES_BYTES_MAX, IMAGE_BYTES_MAX, IMAGE_PART_BYTES, PHOTOS_PER_ARTICLE};
 use engine::storefront::{ImageId, ImagePart, StorefrontCommand};
 use engine::view::ProductView;
@@ -14,7 +15,6 @@ use serde::Deserialize;
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
-use super::image_file::{InvalidImage, identify_image};
 use crate::backend_api::SubmitError;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;

@@ -56,6 +56,7 @@ pub struct ApiRequest {
     path: String,
     query: Vec<(&'static str, String)>,
     body: Option<Value>,
+    file: Option<Vec<u8>>,
     headers: Vec<(&'static str, String)>,
     timeout: Duration,
 }
@@ -67,6 +68,7 @@ impl ApiRequest {
             path: path.into(),
             query: Vec::new(),
             body: None,
+            file: None,
             headers: Vec::new(),
             timeout: REQUEST_TIMEOUT,
         }
@@ -93,6 +95,10 @@ impl ApiRequest {
     pub fn post(path: impl Into<String>, body: Option<Value>) -> ApiRequest {
         let request = ApiRequest { method: Method::POST, body, ..ApiRequest::get(path) };
         request.header("Idempotency-Key", uuid::Uuid::now_v7().to_string())
+    }
+
+    pub(super) fn post_file(path: &str, file: Vec<u8>) -> ApiRequest {
+        ApiRequest { method: Method::POST, file: Some(file), ..ApiRequest::get(path) }
     }
 
     /// Describes the requested resource for error messages, such as `product sneaker.42`.
@@ -318,6 +324,9 @@ impl ApiClient {
         }
         for (name, value) in &api_request.headers {
             request = request.header(*name, value);
+        }
+        if let Some(file) = &api_request.file {
+            request = request.header("Content-Type", "application/octet-stream").body(file.clone());
         }
         if let Some(body) = &api_request.body {
             request = request.json(body);

@@ -24,6 +24,7 @@ mod reconcile;
 mod replace_node;
 mod sale;
 mod sink;
+mod storefront;
 mod table;
 mod time_flags;
 mod tls_setup;
@@ -47,6 +48,9 @@ pub enum Command {
     /// Shows or changes a product group's title, shipping, tax, carts and limit per card.
     #[command(subcommand)]
     Group(Box<group::Command>),
+    /// Uploads, lists and removes the photos of articles.
+    #[command(subcommand)]
+    Photo(storefront::PhotoCommand),
     /// Lists, sets and deletes the capacity that products of a group share.
     #[command(subcommand)]
     Quota(quota::Command),
@@ -80,7 +84,8 @@ pub enum Command {
     /// Lists and revokes API tokens.
     #[command(subcommand)]
     Token(token::Command),
-    // The next four variants have no doc comment, because it would replace the help text of their `Args`.
+    // The next five variants have no doc comment, because it would replace the help text of their `Args`.
+    Brand(storefront::BrandArgs),
     Activity(activity::Args),
     Audit(audit::Args),
     Reconcile(reconcile::Args),
@@ -95,6 +100,8 @@ pub fn run(command: Command) -> Result<(), Error> {
         match command {
             Command::Product(command) => product::run(*command).await,
             Command::Group(command) => group::run(*command).await,
+            Command::Photo(command) => storefront::run_photo(command).await,
+            Command::Brand(args) => storefront::run_brand(args).await,
             Command::Quota(command) => quota::run(command).await,
             Command::Code(command) => code::run(*command).await,
             Command::Access(command) => access_mode::run(command).await,
