@@ -58,6 +58,7 @@ use crate::state::saga::Sagas;
 use crate::state::sale_settings::Sales;
 use crate::state::sales_stats::StatsByProduct;
 use crate::state::sign_ins::SignIns;
+use crate::state::staff_tokens::StaffTokens;
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::state::storefront::Storefront;
 use crate::state::timers::ReservationTimers;
@@ -120,6 +121,7 @@ pub struct Shard {
     pub(crate) activity: ActivityLog,
     pub(crate) revocations: Revocations,
     pub(crate) reports: Reports,
+    pub(crate) staff_tokens: StaffTokens,
     pub(crate) storefront: Storefront,
     pub(crate) stats: StatsByProduct,
     /// The sum of the hashes of all stored objects, used in the state hash. When a product changes, its hash
@@ -164,6 +166,7 @@ impl Shard {
             activity: ActivityLog::default(),
             revocations: Revocations::default(),
             reports: Reports::default(),
+            staff_tokens: StaffTokens::default(),
             storefront: Storefront::default(),
             stats: StatsByProduct::default(),
             digest: DigestSum::default(),

@@ -1,9 +1,11 @@
-//! Records operators' changes, and revokes their credentials.
+//! Records operators' changes, and creates and revokes their credentials.
 
-use super::commands;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
-use crate::types::limits::RECORD_RETENTION;
-use crate::types::operator::{Activity, CredentialHash, RecordedCommand, Revocation};
+use super::{Shard, commands};
+use crate::types::limits::{
+    RECORD_RETENTION, STAFF_TOKENS_MAX, STAFF_TOKENS_PER_PAGE, VALID_STAFF_TOKENS_MAX,
+};
+use crate::types::operator::{Activity, CredentialHash, RecordedCommand, Revocation, StaffToken};
 use crate::types::{Command, ConflictingStatus, Money, Refusal, UnixMillis};
 
 /// Runs the command, and records its activity in the same step, so that neither exists without the other.
@@ -48,4 +50,31 @@ pub(super) fn revoke(
     let list = list.ok_or(Refusal::Conflict(ConflictingStatus::TooManyRevocations))?;
     ctx.shard.revocations.set(list, &mut ctx.shard.digest);
     OK_NO_RESPONSE
+}
+
+pub(super) fn create_token(ctx: &mut ApplyContext<'_>, token: &StaffToken) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    ctx.check_idempotency_key_unused()?;
+    let all = ctx.shard.staff_tokens.all();
+    if all.iter().any(|old| old.credential == token.credential) {
+        return OK_NO_RESPONSE;
+    }
+    let valid =
+        Vec::from_iter(all.iter().filter(|old| ctx.shard.revocations.revoked_at(&old.credential).is_none()));
+    // Unicode's case tables change between releases, so the gateway compares the other letters.
+    if valid.iter().any(|old| old.name.eq_ignore_ascii_case(&token.name)) {
+        return Err(Refusal::Conflict(ConflictingStatus::TokenNameTaken));
+    }
+    if valid.len() >= VALID_STAFF_TOKENS_MAX || all.len() >= STAFF_TOKENS_MAX {
+        return Err(Refusal::Conflict(ConflictingStatus::TooManyTokens));
+    }
+    ctx.shard.staff_tokens.push(token.clone(), &mut ctx.shard.digest);
+    OK_NO_RESPONSE
+}
+
+impl Shard {
+    pub(super) fn staff_token_page(&self, skipped: usize) -> Vec<(StaffToken, Option<UnixMillis>)> {
+        let page = self.staff_tokens.all().iter().skip(skipped).take(STAFF_TOKENS_PER_PAGE);
+        page.map(|token| (token.clone(), self.revocations.revoked_at(&token.credential))).collect()
+    }
 }

@@ -194,6 +194,7 @@ impl Shard {
                 .storefront
                 .part(*image, *index)
                 .map(|part| ShardResponse::ImagePart(Arc::clone(&part.bytes))),
+            Query::StaffTokens(skipped) => Some(ShardResponse::StaffTokens(self.staff_token_page(*skipped))),
             Query::Report(group, after) => {
                 self.report_view(group, after.as_ref()).map(Box::new).map(ShardResponse::Report)
             }

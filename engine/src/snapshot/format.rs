@@ -33,7 +33,7 @@ use crate::types::access::AccessListId;
 use crate::types::access_code::CodeSetView;
 use crate::types::archive::ArchiveFile;
 use crate::types::command::CasRegister;
-use crate::types::operator::{Activity, Revocation};
+use crate::types::operator::{Activity, Revocation, StaffToken};
 use crate::types::sale::SaleView;
 use crate::types::storefront::{ImagePart, StorefrontView};
 use crate::types::view::{OrderStatus, ReservationStatus};
@@ -99,6 +99,7 @@ pub(super) enum SnapshotSection {
     Report(Box<Report>),
     Storefront(Arc<StorefrontView>),
     ImagePart(ImagePart),
+    StaffTokens(Vec<StaffToken>),
 }
 
 /// The shard's scalar fields.
@@ -277,6 +278,7 @@ impl SnapshotSection {
             SnapshotSection::Report(_) => 3400,
             SnapshotSection::Storefront(_) => 3500,
             SnapshotSection::ImagePart(_) => 3600,
+            SnapshotSection::StaffTokens(_) => 3700,
             SnapshotSection::Footer(_) => u16::MAX,
         }
     }

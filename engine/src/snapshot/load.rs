@@ -175,6 +175,12 @@ impl SnapshotLoader {
                 self.shard.storefront.put_part(part, &mut self.shard.digest);
                 Ok(())
             }
+            SnapshotSection::StaffTokens(tokens) => {
+                for token in tokens {
+                    self.shard.staff_tokens.push(token, &mut self.shard.digest);
+                }
+                Ok(())
+            }
             SnapshotSection::Report(report) => {
                 if self.shard.reports.add(*report, &mut self.shard.digest) {
                     Err(Error::DuplicateId)

@@ -23,6 +23,7 @@ use crate::state::revocations::Revocations;
 use crate::state::saga::Saga;
 use crate::state::sale_settings::{self, Sales};
 use crate::state::sign_ins::{self, SignIn};
+use crate::state::staff_tokens::StaffTokens;
 use crate::state::state_hash::{self, DigestSum};
 use crate::state::storefront::Storefront;
 use crate::state::{NO_SLOT, StorageSlot, activity, hashing};
@@ -68,6 +69,7 @@ pub struct StateSnapshot {
     pub(super) cancellations: CancellationRecords,
     pub(super) activity: SlabSnapshot<Activity>,
     pub(super) revocations: Revocations,
+    pub(super) staff_tokens: StaffTokens,
     pub(super) storefront: Storefront,
     pub(super) reports: SlabSnapshot<Arc<Report>>,
 }
@@ -107,6 +109,7 @@ impl Shard {
             cancellations: Arc::clone(&self.cancellations.records),
             activity: self.activity.snapshot(),
             revocations: self.revocations.clone(),
+            staff_tokens: self.staff_tokens.clone(),
             storefront: self.storefront.clone(),
             reports: self.reports.snapshot(),
         }
@@ -194,6 +197,7 @@ impl StateSnapshot {
             digest.add(activity::digest(entry));
         }
         digest.add(self.revocations.digest());
+        digest.add(self.staff_tokens.digest());
         digest.add(self.storefront.digest());
         for report in self.reports.iter() {
             digest.add(report.digest());

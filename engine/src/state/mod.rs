@@ -39,6 +39,7 @@ pub(crate) mod sale_settings;
 pub(crate) mod sales_stats;
 pub(crate) mod sign_ins;
 pub(crate) mod slot_lists;
+pub(crate) mod staff_tokens;
 pub(crate) mod state_hash;
 pub(crate) mod stock;
 pub(crate) mod stock_lane;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::UnixMillis;
 use crate::types::limits::REVOCATIONS_MAX;
-use crate::types::operator::Revocation;
+use crate::types::operator::{CredentialHash, Revocation};
 
 /// Oldest first, and shared copy-on-write with snapshots.
 #[derive(Clone, Default)]
@@ -14,6 +14,10 @@ pub(crate) struct Revocations(Arc<Vec<Revocation>>);
 impl Revocations {
     pub(crate) fn to_vec(&self) -> Vec<Revocation> {
         self.0.to_vec()
+    }
+
+    pub(crate) fn revoked_at(&self, credential: &CredentialHash) -> Option<UnixMillis> {
+        self.0.iter().find(|it| it.credential == *credential).map(|it| it.revoked_at)
     }
 
     /// Returns the list with `new` and without the sessions that expired before `cutoff`, or `None` if it is

@@ -55,6 +55,7 @@ pub(crate) enum DigestKind {
     Report,
     Storefront,
     ImagePart,
+    StaffToken,
 }
 
 /// Returns the digest of the shard's compare-and-set value (opaque bytes that the server stores in the

@@ -10,7 +10,7 @@ use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::{LaneTransfer, LaneUsage, SyncLane};
 use super::metadata::Metadata;
 use super::money::Money;
-use super::operator::{Activity, CredentialHash, RecordedCommand};
+use super::operator::{Activity, CredentialHash, RecordedCommand, StaffToken};
 use super::product::{ProductDetails, SaleTerms};
 use super::quota::SetQuota;
 use super::reservation_edit::{EditReservation, ExtraChargeLine, MetadataPatch};
@@ -126,6 +126,7 @@ pub enum Command {
     /// Requests that an order's confirmation be mailed again.
     ResendConfirmation(OrderId),
     Storefront(Box<StorefrontCommand>),
+    CreateToken(Box<StaffToken>),
 }
 
 /// A request to reserve units, either on its own or as the first half of a [`Purchase`].

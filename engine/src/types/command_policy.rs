@@ -142,7 +142,7 @@ impl Command {
             | Command::CountRefusals(_)
             | Command::SignIn(_) => 3,
             Command::Recorded(recorded) => recorded.command.required_state_machine_version().max(3),
-            Command::Storefront(_) | Command::ResendConfirmation(_) => 4,
+            Command::Storefront(_) | Command::CreateToken(_) | Command::ResendConfirmation(_) => 4,
             Command::AcknowledgeEvents(acknowledge) => {
                 if *acknowledge.replay_count == 0 {
                     1
@@ -251,6 +251,7 @@ impl Command {
             | Command::ForceEraseBuyer(_)
             | Command::RecordActivity(_)
             | Command::Revoke(..)
+            | Command::CreateToken(_)
             | Command::EraseBuyer(_) => CommandPolicy { is_idempotent: true, ..default_policy },
             Command::InitShard(_)
             | Command::UpgradeStateMachine(_)
@@ -380,6 +381,7 @@ impl Command {
             | Command::CountRefusals(_)
             | Command::ResendConfirmation(_)
             | Command::Storefront(_)
+            | Command::CreateToken(_)
             | Command::EraseBuyer(_) => {}
         }
         command

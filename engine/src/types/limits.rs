@@ -154,6 +154,10 @@ pub const ACTIVITIES_PER_SHARD: usize = 100_000;
 pub const ACTIVITIES_PER_ORDER: usize = 50;
 /// Maximum revoked tokens, and separately sessions that were signed out and have not expired.
 pub const REVOCATIONS_MAX: usize = 2_000;
+/// Maximum tokens created through the API, including the revoked ones.
+pub const STAFF_TOKENS_MAX: usize = 1_000;
+pub const VALID_STAFF_TOKENS_MAX: usize = 200;
+pub const STAFF_TOKENS_PER_PAGE: usize = 100;
 /// Maximum refunds of one cancelled sale that a shard has waiting for their first call to the provider. An
 /// operator's refund or a capture queues behind no more than these.
 pub const CANCELLATION_REFUNDS_MAX: usize = 100;

@@ -1,4 +1,4 @@
-//! The record of operators' changes, and the revocation of their credentials.
+//! The record of operators' changes, and their credentials.
 
 use bincode::de::Decoder;
 use bincode::de::read::Reader;
@@ -77,6 +77,26 @@ pub struct Revocation {
     pub revoked_at: UnixMillis,
     /// When a session would have ended anyway. A token never does.
     pub expires_at: Option<UnixMillis>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum StaffRole {
+    Viewer,
+    Support,
+    Admin,
+}
+
+/// A token that was created through the API. These fields are not enough to use it, or to forge its sessions.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct StaffToken {
+    pub name: ActivityText,
+    pub role: StaffRole,
+    pub credential: CredentialHash,
+    /// The hash of a value that only the token's holder can derive. Its sessions' cookies have that value.
+    pub session_proof: CredentialHash,
+    pub session_key: [u8; 16],
+    pub created_by: ActivityText,
+    pub created_at: UnixMillis,
 }
 
 #[cfg(test)]

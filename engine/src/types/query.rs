@@ -11,7 +11,7 @@ use super::command::CasRegister;
 use super::gate::{GatePlace, GateView};
 use super::id::{OrderId, RefundId, ReservationId};
 use super::lane::{LaneView, SharedProductState};
-use super::operator::{Activity, ActivityQuery, Revocation};
+use super::operator::{Activity, ActivityQuery, Revocation, StaffToken};
 use super::quota::QuotaView;
 use super::recovery::Recovery;
 use super::report::ReportView;
@@ -104,6 +104,8 @@ pub enum Query {
     /// The storefront if its revision is above this one. Otherwise the response is empty.
     Storefront(u64),
     ImagePart(ImageId, u32),
+    /// A page of the staff tokens, after this many.
+    StaffTokens(usize),
 }
 
 impl Query {
@@ -144,7 +146,8 @@ impl Query {
             | Query::Gate(_)
             | Query::GatePlace(..)
             | Query::Storefront(_)
-            | Query::ImagePart(..) => 4,
+            | Query::ImagePart(..)
+            | Query::StaffTokens(_) => 4,
         }
     }
 }
@@ -195,4 +198,6 @@ pub enum ShardResponse {
     GatePlace(Box<GatePlace>),
     Storefront(Arc<StorefrontView>),
     ImagePart(Arc<[u8]>),
+    /// Each token, and when it was revoked.
+    StaffTokens(Vec<(StaffToken, Option<UnixMillis>)>),
 }

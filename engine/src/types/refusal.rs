@@ -208,6 +208,8 @@ pub enum ConflictingStatus {
     /// An image to use is not complete, or a part does not continue an upload.
     ImageMissing,
     ImagesFull,
+    TokenNameTaken,
+    TooManyTokens,
 }
 
 /// The invalid field in a [`Refusal::Invalid`].

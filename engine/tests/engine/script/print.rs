@@ -462,6 +462,8 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
         | ConflictingStatus::OrderNotCancellable
         | ConflictingStatus::BuyerErased
         | ConflictingStatus::TooManyRevocations
+        | ConflictingStatus::TooManyTokens
+        | ConflictingStatus::TokenNameTaken
         | ConflictingStatus::ImagesFull
         | ConflictingStatus::ImageMissing
         | ConflictingStatus::PaymentUsed

@@ -334,6 +334,15 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
                           earlier sales, which `flashsale photo list` shows";
             return Problem::new(ErrorCode::Conflict, detail);
         }
+        ConflictingStatus::TokenNameTaken => {
+            let detail = "a valid token has this name; choose another name, or revoke that token first";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
+        ConflictingStatus::TooManyTokens => {
+            let detail = "up to 200 created tokens can be valid, and 1,000 can be created in all; revoke one, \
+                          or add the token to `auth.tokens`";
+            return Problem::new(ErrorCode::Conflict, detail);
+        }
         ConflictingStatus::Address(problem) => return address_problem(problem),
         ConflictingStatus::SignIn(conflict) => return sign_in_problem(conflict),
         ConflictingStatus::Access(conflict) => return access::conflict_problem(conflict),
