@@ -141,7 +141,13 @@ impl Gateway {
                     tokio::time::sleep(COPY_INTERVAL).await;
                 }
             };
-            tokio::join!(sync::follow_gates(&context), storefront);
+            let staff_tokens = async {
+                loop {
+                    context.copy_staff_tokens().await;
+                    tokio::time::sleep(COPY_INTERVAL).await;
+                }
+            };
+            tokio::join!(sync::follow_gates(&context), storefront, staff_tokens);
         })
     }
 

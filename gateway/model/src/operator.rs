@@ -1,7 +1,7 @@
 //! Operators' tokens and changes.
 
 use engine::UnixMillis;
-use engine::operator::Activity;
+use engine::operator::{Activity, StaffRole};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::{Object, ObjectBuilder, Type};
@@ -58,7 +58,7 @@ impl From<&Activity> for ActivityJson {
     }
 }
 
-/// An API token, without its secret.
+/// An API token.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = Token)]
 pub struct TokenJson {
@@ -67,6 +67,18 @@ pub struct TokenJson {
     pub role: String,
     #[schema(schema_with = schemas::time_or_null, required)]
     pub revoked_at: Option<String>,
+    /// Omitted for a token from the configuration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub created_at: Option<String>,
+    /// The name of the token that created this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub created_by: Option<String>,
+    /// The secret. Only the response to its creation has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub token: Option<String>,
 }
 
 /// The API tokens of a node.
@@ -118,6 +130,12 @@ impl Role {
         }
     }
 }
+
+crate::api_enum!(StaffRole {
+    Viewer => "viewer",
+    Support => "support",
+    Admin => "admin",
+});
 
 pub fn role_schema() -> Object {
     ObjectBuilder::new()

@@ -16,7 +16,7 @@ use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{ResponseObject, delete, get, parameters, post};
 use crate::handler::responses::{json_response, no_content_response};
 use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::http::identity::{Session, SetCookie, is_same_origin_script};
+use crate::http::identity::{STAFF_TOKEN_PREFIX, Session, SetCookie, is_same_origin_script};
 use crate::http::json::Timestamp;
 use crate::http::problem::{ErrorCode, Problem};
 use crate::http::time;
@@ -79,10 +79,14 @@ impl ResponseObject for SessionJson<'_> {}
 async fn sign_in(context: HandlerContext, mut request: ApiRequest) -> Result<Response, Problem> {
     check_origin(&request.headers)?;
     let body = request.parse_body::<SignInBody>().await?;
+    // Another node may just have created it.
+    if body.token().starts_with(STAFF_TOKEN_PREFIX) && context.admit_anonymous_read() {
+        context.refresh_staff_tokens().await;
+    }
     let Some((session, cookies)) =
         context.authenticator.api_tokens().start_session(body.token(), &request.headers)
     else {
-        let detail = "unknown token, or it was revoked; use a token from the cluster's configuration";
+        let detail = "unknown token, or it was revoked; ask an admin, or use one from the configuration";
         return Err(Problem::new(ErrorCode::Unauthenticated, detail));
     };
     Ok(with_cookies(session_response(&context, session), &cookies, context.is_tls, &request.headers))

@@ -5,6 +5,7 @@
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
+use api_model::ApiEnum;
 use axum::RequestExt;
 use axum::extract::{RawPathParams, Request};
 use axum::response::Response;
@@ -18,7 +19,7 @@ use crate::backend_api::OPERATOR_SHARD;
 use crate::http::time;
 
 /// The longest wait for [`OPERATOR_SHARD`]. Operators must be able to repair a cluster in which it has no quorum.
-const OPERATOR_SHARD_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const OPERATOR_SHARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most characters of an [`ActivityText`].
 const TEXT_CHARS_MAX: usize = 100;
 /// The metadata keys that the log may name.
@@ -103,8 +104,8 @@ impl HandlerContext {
         if !self.has_rules_4(OPERATOR_SHARD) {
             return None;
         }
-        let deadline = Instant::now() + OPERATOR_SHARD_TIMEOUT;
-        with_deadline(deadline, self.backend.access.local_query(OPERATOR_SHARD, query)).await??.ok()
+        let response = self.backend.access.local_query(OPERATOR_SHARD, query);
+        tokio::time::timeout(OPERATOR_SHARD_TIMEOUT, response).await.ok()??.ok()
     }
 
     /// Learns of every revocation so far. If that fails, this node's own copy has to do.
@@ -140,7 +141,10 @@ pub(crate) fn record(command: Command) -> Command {
     }
     let Ok(mut activity) = CHANGE.try_with(|change| change.activity.clone()) else { return command };
     skip_record();
-    activity.object = command.order().and_then(|id| text(&id.to_string())).or(activity.object);
+    activity.object = match &command {
+        Command::CreateToken(token) => Some(token.name.clone()),
+        _ => command.order().and_then(|id| text(&id.to_string())).or(activity.object),
+    };
     activity.detail =
         detail(&command).as_deref().or(CHANGE.with(|change| change.detail.get())).and_then(text);
     Command::Recorded(Box::new(RecordedCommand { activity, command }))
@@ -161,6 +165,7 @@ fn detail(command: &Command) -> Option<String> {
         Command::Refund(refund) if refund.restock => "with restock".to_owned(),
         Command::ReturnUnits(units) => format!("quantity {}", units.quantity),
         Command::AdjustStock(adjust) => format!("stock {:+}", adjust.delta),
+        Command::CreateToken(token) => format!("role {}", token.role.api_name()),
         Command::SetQuota(quota) => format!("quota {}", quota.name),
         _ => return None,
     })

@@ -81,7 +81,7 @@ pub enum Command {
     /// Shows the status of webhooks and sinks, and replays events to them.
     #[command(subcommand)]
     Sink(sink::Command),
-    /// Lists and revokes API tokens.
+    /// Creates, lists and revokes API tokens.
     #[command(subcommand)]
     Token(token::Command),
     // The next five variants have no doc comment, because it would replace the help text of their `Args`.

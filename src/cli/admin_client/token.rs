@@ -1,15 +1,27 @@
-//! `flashsale token`: lists and revokes API tokens.
+//! `flashsale token`: creates, lists and revokes API tokens.
 
 use api_model::{TokenJson, TokenListJson};
 use clap::Subcommand;
+use serde_json::json;
 
 use super::table::Table;
 use super::{ApiRequest, ConnectionArgs, Error, url_path};
+use crate::output;
 
 /// Subcommands of `flashsale token`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Lists the names and roles of the tokens in a node's configuration.
+    /// Creates a token for a staff member, and prints it once.
+    Create {
+        /// The person's name, which the activity log shows.
+        name: String,
+        /// viewer reads, support also corrects and refunds orders, and admin can do everything.
+        #[arg(long, value_parser = ["viewer", "support", "admin"])]
+        role: String,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Lists the names and roles of a node's configured tokens, and of all created ones.
     List {
         #[command(flatten)]
         connection: ConnectionArgs,
@@ -25,6 +37,14 @@ pub enum Command {
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
+        Command::Create { name, role, connection } => {
+            let request = ApiRequest::post("/v1/tokens", Some(json!({"name": name, "role": role})));
+            connection
+                .call_and_print(request, |created: TokenJson| created.token.unwrap_or_default())
+                .await?;
+            output::print_note("keep this token; the cluster cannot show it again");
+            Ok(())
+        }
         Command::List { connection } => {
             connection
                 .call_and_print(ApiRequest::get("/v1/tokens"), |TokenListJson { data }| format_tokens(data))
@@ -39,9 +59,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 }
 
 fn format_tokens(tokens: Vec<TokenJson>) -> String {
-    let mut table = Table::new(["name", "role", "revoked"]);
-    for TokenJson { name, role, revoked_at } in tokens {
-        table.push_row([&name, &role, &revoked_at.unwrap_or_default()]);
+    let mut table = Table::new(["name", "role", "revoked", "created by"]);
+    for TokenJson { name, role, revoked_at, created_by, .. } in tokens {
+        table.push_row([&name, &role, &revoked_at.unwrap_or_default(), &created_by.unwrap_or_default()]);
     }
     table.render()
 }

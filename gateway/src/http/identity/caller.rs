@@ -9,6 +9,7 @@ use engine::{BuyerId, SubmitError};
 use super::email_address::{BuyerAddress, NamedBuyer};
 use super::jwt::{JwtError, JwtVerifier};
 use super::sign_in_token::{EmailSignInConfig, SignInTokens};
+use super::staff_token::STAFF_TOKEN_PREFIX;
 use super::token::{ApiTokens, bearer_token};
 use crate::http::header::{Headers, Known};
 use crate::http::problem::{ErrorCode, Problem};
@@ -229,7 +230,7 @@ impl Authenticator {
         })?;
         match (self.api_tokens.role_of(token), &self.buyer_auth) {
             (role @ Some(_), _) => Ok(Caller { role, buyer: claimed_buyer }),
-            (None, BuyerAuth::Jwt(jwt)) => {
+            (None, BuyerAuth::Jwt(jwt)) if !token.starts_with(STAFF_TOKEN_PREFIX.as_bytes()) => {
                 authenticate_buyer_token(jwt, self.email_sign_in(), token, claimed_buyer)
             }
             (None, _) => Err(unauthenticated_problem("unknown token, or it was revoked")),

@@ -60,12 +60,15 @@ impl Authenticator {
         &self,
         session_expiry: Option<UnixMillis>,
     ) -> impl Iterator<Item = Credential> {
-        let of_tokens = self.api_tokens().iter().map(move |token| match session_expiry {
+        let valid_tokens = self.api_tokens().iter().filter(|token| token.revoked_at().is_none());
+        let of_tokens = valid_tokens.map(move |token| match session_expiry {
             Some(expires_at) => Credential::Session(token.credential, expires_at),
             None => Credential::ApiToken(token.credential),
         });
         let of_buyers = [Credential::Irrevocable, Credential::SignIn(self.last_sign_out())];
         let of_buyers = of_buyers.into_iter().filter(move |_| session_expiry.is_none());
-        of_buyers.chain(of_tokens).filter(|&credential| !self.is_revoked(credential))
+        let is_signed_out =
+            session_expiry.is_some_and(|time| self.api_tokens().session_signer().is_signed_out(time));
+        of_buyers.chain(of_tokens).filter(move |_| !is_signed_out)
     }
 }

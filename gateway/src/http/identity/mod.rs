@@ -6,6 +6,7 @@ mod email_address;
 pub mod jwt;
 mod session;
 mod sign_in_token;
+mod staff_token;
 mod token;
 
 pub use api_model::Role;
@@ -18,5 +19,6 @@ pub(crate) use credential::Credential;
 pub(crate) use email_address::{BuyerAddress, NamedBuyer};
 pub(crate) use session::{Session, SetCookie, is_same_origin_script};
 pub use sign_in_token::{EmailSignInConfig, SignInTokens};
+pub(crate) use staff_token::{STAFF_TOKEN_PREFIX, StaffTokens};
 pub(crate) use token::ApiToken;
 pub use token::{ApiTokens, TokenError};

@@ -3,6 +3,8 @@
 //! The cookie is `EXPIRY.MAC`, where the MAC is keyed with the token and covers the cluster name and the
 //! expiry. Signing in stores nothing, so every node that has the token accepts the cookie, even without a quorum.
 //! Signing out revokes the cookie, and revoking or removing the token ends all of its sessions.
+//!
+//! A [staff token's](super::staff_token) cookie is `EXPIRY.MAC.PROOF`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,6 +15,7 @@ use engine::operator::{CredentialHash, Revocation};
 use ring::hmac;
 use subtle::ConstantTimeEq;
 
+use super::staff_token::{StaffTokens, session_proof};
 use super::token::{ApiToken, credential_hash};
 use crate::http::header::{Headers, Known};
 use crate::http::time;
@@ -28,7 +31,8 @@ const LIFETIME_SECS: u64 = 12 * 60 * 60;
 #[derive(Clone, Default)]
 pub(crate) struct SessionSigner {
     cluster_name: String,
-    token_keys: Vec<(Arc<ApiToken>, hmac::Key)>,
+    configured: Vec<Arc<ApiToken>>,
+    pub(super) staff: StaffTokens,
     /// With the time at which each would have expired.
     revoked: Arc<Mutex<BTreeMap<CredentialHash, UnixMillis>>>,
 }
@@ -56,8 +60,12 @@ impl SetCookie {
 }
 
 impl SessionSigner {
-    pub(super) fn add_token(&mut self, token: Arc<ApiToken>, secret: &str) {
-        self.token_keys.push((token, hmac_key_for_token(secret)));
+    pub(super) fn add_token(&mut self, token: Arc<ApiToken>) {
+        self.configured.push(token);
+    }
+
+    fn tokens(&self) -> impl Iterator<Item = &ApiToken> {
+        self.configured.iter().map(|token| &**token).chain(self.staff.iter())
     }
 
     pub(super) fn revoke(&self, revocations: &[Revocation]) {
@@ -83,10 +91,12 @@ impl SessionSigner {
         secret: &str,
         headers: &HeaderMap,
     ) -> (Session<'a>, Vec<SetCookie>) {
-        let key = hmac_key_for_token(secret);
         let expires_at = UnixMillis(time::now().0 + LIFETIME_SECS * 1_000);
-        let name = self.cookie_name(&key);
-        let value = self.cookie_value(&key, expires_at);
+        let name = self.cookie_name(token);
+        let mut value = self.cookie_value(&token.session_key, expires_at);
+        if token.staff.is_some() {
+            value = format!("{value}.{}", session_proof(secret));
+        }
         let mut cookies = self.deletion_cookies(headers);
         cookies.retain(|cookie| cookie.name != name);
         let credential = credential_hash(&value);
@@ -96,8 +106,9 @@ impl SessionSigner {
 
     /// Returns one deleting `SetCookie` for each session cookie of this cluster that the request carries.
     pub(crate) fn deletion_cookies(&self, headers: &HeaderMap) -> Vec<SetCookie> {
-        let names = self.token_keys.iter().map(|(_, key)| self.cookie_name(key));
-        let present = names.filter(|name| find_cookie(headers, name).is_some());
+        let sent = session_cookies(headers);
+        let present =
+            self.tokens().map(|token| self.cookie_name(token)).filter(|name| sent.contains_key(&**name));
         present.map(|name| SetCookie { name, value: String::new(), max_age_secs: 0 }).collect()
     }
 
@@ -125,11 +136,22 @@ impl SessionSigner {
 
     fn authentic_sessions(&self, headers: &HeaderMap) -> impl Iterator<Item = Session<'_>> {
         let may_have_session = !headers.contains_key(header::AUTHORIZATION) && is_same_origin_script(headers);
-        let token_keys = if may_have_session { &self.token_keys[..] } else { &[] };
-        token_keys.iter().filter_map(move |(token, key)| {
-            let value = find_cookie(headers, &self.cookie_name(key))?;
-            let expires_at = UnixMillis(value.split_once('.')?.0.parse().ok()?);
-            let is_authentic = self.cookie_value(key, expires_at).as_bytes().ct_eq(value.as_bytes());
+        let sent = if may_have_session { session_cookies(headers) } else { BTreeMap::new() };
+        let tokens = (!sent.is_empty()).then(|| self.tokens());
+        tokens.into_iter().flatten().filter_map(move |token| {
+            let value = *sent.get(&*self.cookie_name(token))?;
+            let signed = match &token.staff {
+                Some(staff) => {
+                    value
+                        .rsplit_once('.')
+                        .filter(|(_, proof)| credential_hash(proof) == staff.session_proof)?
+                        .0
+                }
+                None => value,
+            };
+            let expires_at = UnixMillis(signed.split_once('.')?.0.parse().ok()?);
+            let is_authentic =
+                self.cookie_value(&token.session_key, expires_at).as_bytes().ct_eq(signed.as_bytes());
             bool::from(is_authentic).then(|| Session {
                 token,
                 credential: credential_hash(value),
@@ -141,8 +163,13 @@ impl SessionSigner {
     /// Returns a cookie name derived from the cluster name and the token. Cookies ignore ports, so clusters
     /// on one host need different cookie names. Local development clusters all have the same cluster name, so
     /// only their tokens tell them apart.
-    fn cookie_name(&self, key: &hmac::Key) -> String {
-        format!("{COOKIE_PREFIX}{}", &self.sign(key, "name")[..8])
+    fn cookie_name(&self, token: &ApiToken) -> String {
+        // There can be too many staff tokens to sign a name for each.
+        let digits = match token.staff {
+            Some(_) => hex::encode(&token.credential[..4]),
+            None => self.sign(&token.session_key, "name"),
+        };
+        format!("{COOKIE_PREFIX}{}", &digits[..8])
     }
 
     fn cookie_value(&self, key: &hmac::Key, expires_at: UnixMillis) -> String {
@@ -162,15 +189,13 @@ pub(crate) fn is_same_origin_script(headers: &HeaderMap) -> bool {
         && headers.get(FETCH_SITE_HEADER).is_none_or(|site| site == "same-origin")
 }
 
-fn hmac_key_for_token(token: &str) -> hmac::Key {
-    hmac::Key::new(hmac::HMAC_SHA256, token.as_bytes())
-}
-
-/// Returns the value of the cookie `name`. It searches all `Cookie` headers, because HTTP/2 clients send
+/// Returns the session cookies by name. It searches all `Cookie` headers, because HTTP/2 clients send
 /// several. It splits them as bytes, because another application on the host may have set a cookie that is
 /// not ASCII.
-fn find_cookie<'h>(headers: &'h HeaderMap, name: &str) -> Option<&'h str> {
+fn session_cookies(headers: &HeaderMap) -> BTreeMap<&str, &str> {
     let lines = headers.get_all(header::COOKIE).iter();
-    let mut pairs = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b';'));
-    pairs.find_map(|pair| str::from_utf8(pair).ok()?.trim().strip_prefix(name)?.strip_prefix('='))
+    let pairs = lines.flat_map(|line| line.as_bytes().split(|&byte| byte == b';'));
+    let cookies = pairs.filter_map(|pair| str::from_utf8(pair).ok()?.trim().split_once('='));
+    // The first of a name has the most specific path, so it must win.
+    cookies.filter(|(name, _)| name.starts_with(COOKIE_PREFIX)).rev().collect()
 }

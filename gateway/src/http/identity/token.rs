@@ -5,23 +5,28 @@ use std::sync::{Arc, OnceLock};
 
 use api_model::Role;
 use axum::http::HeaderMap;
-use engine::operator::{CredentialHash, Revocation};
+use engine::operator::{CredentialHash, Revocation, StaffToken};
 use engine::{ActivityText, UnixMillis};
+use ring::hmac;
 use sha2::{Digest, Sha256};
 use siphasher::sip128::SipHasher24;
 use subtle::ConstantTimeEq;
 
 use super::session::{Session, SessionSigner, SetCookie};
+use super::staff_token::StaffTokens;
 use crate::http::header::{Headers, Known};
 
 const TOKEN_BYTES_MAX: usize = 256;
 
-/// A configured token, without its secret.
+/// A token, without its secret.
 pub(crate) struct ApiToken {
     pub(crate) role: Role,
     pub(crate) name: ActivityText,
     pub(crate) credential: CredentialHash,
-    revoked_at: OnceLock<UnixMillis>,
+    /// `None` for a configured token.
+    pub(crate) staff: Option<StaffToken>,
+    pub(super) session_key: hmac::Key,
+    pub(super) revoked_at: OnceLock<UnixMillis>,
 }
 
 impl ApiToken {
@@ -35,8 +40,8 @@ pub(super) fn credential_hash(secret: &str) -> CredentialHash {
     Sha256::new().chain_update("flashsale credential ").chain_update(secret).finalize().as_chunks().0[0]
 }
 
-/// Configured API tokens and their roles. A role can have several tokens, to allow rotation. Clones share their
-/// revocations.
+/// API tokens and their roles. A role can have several tokens, to allow rotation. Clones share their revocations
+/// and staff tokens.
 #[derive(Clone)]
 pub struct ApiTokens {
     tokens_and_hashes: Vec<(Arc<ApiToken>, [u8; 16])>,
@@ -70,8 +75,16 @@ impl ApiTokens {
         let credential = credential_hash(secret);
         let default_name = || format!("{}-{}", role.as_str(), hex::encode(&credential[..3])).parse();
         let name = name.unwrap_or_else(|| default_name().expect("a role and digits are valid text"));
-        let token = Arc::new(ApiToken { role, name, credential, revoked_at: OnceLock::new() });
-        self.session_signer.add_token(Arc::clone(&token), secret);
+        let session_key = hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
+        let token = Arc::new(ApiToken {
+            role,
+            name,
+            credential,
+            staff: None,
+            session_key,
+            revoked_at: OnceLock::new(),
+        });
+        self.session_signer.add_token(Arc::clone(&token));
         self.tokens_and_hashes.push((token, self.hash(secret.as_bytes())));
         Ok(())
     }
@@ -90,7 +103,11 @@ impl ApiTokens {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &ApiToken> {
-        self.tokens_and_hashes.iter().map(|(token, _)| &**token)
+        self.tokens_and_hashes.iter().map(|(token, _)| &**token).chain(self.staff().iter())
+    }
+
+    pub(crate) fn staff(&self) -> &StaffTokens {
+        &self.session_signer.staff
     }
 
     /// Limits session cookies to the cluster `cluster_name`, in case another cluster has the same tokens.
@@ -132,9 +149,9 @@ impl ApiTokens {
         self.find_even_if_revoked(presented_token).filter(|token| token.revoked_at().is_none())
     }
 
-    /// Always compares against every token, unless `presented_token` is too long to be valid.
+    /// Always compares against every configured token, unless `presented_token` is too long to be valid.
     pub(super) fn find_even_if_revoked(&self, presented_token: &[u8]) -> Option<&ApiToken> {
-        if self.tokens_and_hashes.is_empty() || presented_token.len() > TOKEN_BYTES_MAX {
+        if presented_token.len() > TOKEN_BYTES_MAX {
             return None;
         }
         let presented_hash = self.hash(presented_token);
@@ -144,7 +161,7 @@ impl ApiTokens {
                 matched = Some(&**token);
             }
         }
-        matched
+        matched.or_else(|| self.staff().find(presented_token))
     }
 
     /// Hashes a token under a random per-process key. An attacker cannot construct a collision, and the time
