@@ -93,7 +93,11 @@ impl ShardClient for NodeShardClient {
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
         let result = if matches!(
             query,
-            Query::Order(..) | Query::Refund(_) | Query::Refunds { .. } | Query::OrderActivity(_)
+            Query::Order(..)
+                | Query::Refund(_)
+                | Query::Refunds { .. }
+                | Query::OrderActivity(_)
+                | Query::OrderNote(_)
         ) {
             // Boxed to keep this function's future small.
             self.node.request_with_archive(shard, ShardOp::Query(query), None, deadline.into()).await?

@@ -195,6 +195,10 @@ impl Shard {
                 .part(*image, *index)
                 .map(|part| ShardResponse::ImagePart(Arc::clone(&part.bytes))),
             Query::StaffTokens(skipped) => Some(ShardResponse::StaffTokens(self.staff_token_page(*skipped))),
+            Query::OrderNote(id) => self.orders.find(*id).map(|slot| {
+                let history = self.orders.at(slot).optional.history();
+                ShardResponse::OrderNote(history.and_then(|history| history.note.0.clone()))
+            }),
             Query::Report(group, after) => {
                 self.report_view(group, after.as_ref()).map(Box::new).map(ShardResponse::Report)
             }

@@ -16,7 +16,7 @@ use crate::types::limits::{ARCHIVED_REFUNDS_MAX, RECORD_RETENTION};
 use crate::types::operator::Activity;
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, RefundView};
 use crate::types::{
-    BuyerId, IntentId, MAX_STATE_MACHINE_VERSION, MerchantReference, Metadata, Money, OrderId,
+    BuyerId, IntentId, MAX_STATE_MACHINE_VERSION, MerchantReference, Metadata, Money, OrderId, OrderNote,
     PaymentReference, ProductId, RefundId, ReservationId, Sku, UnixMillis,
 };
 
@@ -146,6 +146,10 @@ impl ArchivedOrder {
         self.details.history.as_ref().map(|history| history.activity.clone()).unwrap_or_default()
     }
 
+    pub fn note(&self) -> Option<OrderNote> {
+        self.details.history.as_ref()?.note.0.clone()
+    }
+
     /// Returns the order's refunds, newest first.
     pub fn refund_views(&self) -> Vec<RefundView> {
         self.to_refunds(NO_SLOT).rev().map(|refund| refund.view(self.id, self.price.currency)).collect()
@@ -202,8 +206,7 @@ impl ArchivedOrder {
     pub(crate) fn erase_buyer(&mut self) {
         self.buyer = BuyerId::erased();
         self.metadata = Metadata::default();
-        self.details.sale.0.card = None;
-        self.details.sale.0.code = None;
+        self.details.erase_buyer();
     }
 
     pub(crate) fn digest(&self) -> u64 {

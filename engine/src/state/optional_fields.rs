@@ -4,13 +4,13 @@ use bincode::{Decode, Encode};
 
 use super::access_codes::CodeUse;
 use super::state_hash::DigestMixer;
-use crate::codec::OmittedIfDefault;
+use crate::codec::{AlsoOmitted, OmittedIfDefault};
 use crate::types::cart::Line;
 use crate::types::limits::ACTIVITIES_PER_ORDER;
 use crate::types::operator::Activity;
 use crate::types::sale::{CardHash, Tax};
 use crate::types::text::CodeSetName;
-use crate::types::{ExtraChargeLine, MerchantReference, Metadata, ReservationId, UnixMillis};
+use crate::types::{ExtraChargeLine, MerchantReference, Metadata, OrderNote, ReservationId, UnixMillis};
 
 /// The optional reference (an id chosen by the merchant), metadata and details of a reservation or an order.
 /// The value is one pointer wide, and allocates nothing if all three are absent.
@@ -67,6 +67,8 @@ pub(crate) struct OrderHistory {
     pub(crate) activity: Vec<Activity>,
     /// The set of the order's access code, which may be deleted by now. Recorded from rules 4.
     pub(crate) code_set: OmittedIfDefault<Option<CodeSetName>>,
+    /// It is in no view of the order, so that it reaches no buyer, event or export.
+    pub(crate) note: AlsoOmitted<Option<OrderNote>>,
     /// Whether the cancellation of the order's sale was announced.
     pub(crate) is_cancellation_announced: bool,
     pub(crate) line_refunds: OmittedIfDefault<LineRefunds>,
@@ -83,6 +85,19 @@ pub(crate) struct LineRefunds {
     pub(crate) restocked_units: Vec<u32>,
     /// Whether the newest refund leaves the buyer some units. They are then due even if all money is refunded.
     pub(crate) leaves_units: bool,
+}
+
+impl PurchaseDetails {
+    pub(crate) fn erase_buyer(&mut self) {
+        if let Some(original) = &mut self.original {
+            original.metadata = Metadata::default();
+        }
+        if let Some(history) = &mut self.history.0 {
+            history.note.0 = None;
+        }
+        self.sale.0.card = None;
+        self.sale.0.code = None;
+    }
 }
 
 impl OrderHistory {
@@ -168,14 +183,10 @@ impl OptionalFields {
         self.change_details(|details| change(details.history.0.get_or_insert_default()));
     }
 
-    /// Returns the optional fields without the buyer's card, their code, and their current and original metadata.
+    /// Returns the optional fields without the buyer's data.
     pub(crate) fn without_metadata(&self) -> OptionalFields {
         let mut details = self.details().cloned().unwrap_or_default();
-        if let Some(original) = &mut details.original {
-            original.metadata = Metadata::default();
-        }
-        details.sale.0.card = None;
-        details.sale.0.code = None;
+        details.erase_buyer();
         OptionalFields::new(self.reference().cloned(), Metadata::default(), details)
     }
 

@@ -19,7 +19,7 @@ use super::sale::SetSale;
 use super::sign_in::SignInCommand;
 use super::storefront::StorefrontCommand;
 use super::text::{
-    AccountName, AdjustmentReason, BuyerId, ConsumerName, GroupId, IntentId, MerchantReference,
+    AccountName, AdjustmentReason, BuyerId, ConsumerName, GroupId, IntentId, MerchantReference, OrderNote,
     PaymentReference, ProductId, ProviderEventId, state_machine_version_for_id,
 };
 use super::time::UnixMillis;
@@ -127,6 +127,7 @@ pub enum Command {
     ResendConfirmation(OrderId),
     Storefront(Box<StorefrontCommand>),
     CreateToken(Box<StaffToken>),
+    SetOrderNote(OrderId, Option<OrderNote>),
 }
 
 /// A request to reserve units, either on its own or as the first half of a [`Purchase`].

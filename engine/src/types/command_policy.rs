@@ -142,7 +142,10 @@ impl Command {
             | Command::CountRefusals(_)
             | Command::SignIn(_) => 3,
             Command::Recorded(recorded) => recorded.command.required_state_machine_version().max(3),
-            Command::Storefront(_) | Command::CreateToken(_) | Command::ResendConfirmation(_) => 4,
+            Command::Storefront(_)
+            | Command::CreateToken(_)
+            | Command::SetOrderNote(..)
+            | Command::ResendConfirmation(_) => 4,
             Command::AcknowledgeEvents(acknowledge) => {
                 if *acknowledge.replay_count == 0 {
                     1
@@ -218,7 +221,9 @@ impl Command {
                 is_idempotent: true,
                 ..default_policy
             },
-            Command::EditOrder(order, _) | Command::ResendConfirmation(order) => {
+            Command::EditOrder(order, _)
+            | Command::SetOrderNote(order, _)
+            | Command::ResendConfirmation(order) => {
                 CommandPolicy { required_object: Some(RequiredObject::Order(*order)), ..default_policy }
             }
             Command::Storefront(command) => CommandPolicy {
@@ -382,6 +387,7 @@ impl Command {
             | Command::ResendConfirmation(_)
             | Command::Storefront(_)
             | Command::CreateToken(_)
+            | Command::SetOrderNote(..)
             | Command::EraseBuyer(_) => {}
         }
         command

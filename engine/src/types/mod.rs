@@ -56,7 +56,7 @@ pub use stats::{Revenue, SalesStats};
 pub use text::{
     AccountName, ActivityText, AdjustmentReason, BuyerId, CodeSetName, ConsumerName, Country, CustomerId,
     DisputeCode, DisputeId, EmailAddress, GroupId, ImageUrl, IntentId, Language, LongText, MerchantReference,
-    MessageToBuyers, NextAction, PaymentMethod, PaymentReference, ProductId, ProductName, ProviderErrorCode,
-    ProviderEventId, ProviderRefundId, QuotaName, ReturnUrl, SignInSecret, Sku,
+    MessageToBuyers, NextAction, OrderNote, PaymentMethod, PaymentReference, ProductId, ProductName,
+    ProviderErrorCode, ProviderEventId, ProviderRefundId, QuotaName, ReturnUrl, SignInSecret, Sku,
 };
 pub use time::{DurationMillis, UnixMillis};

@@ -18,7 +18,7 @@ use super::report::ReportView;
 use super::sale::SaleView;
 use super::sign_in::SignInOutcome;
 use super::storefront::{ImageId, StorefrontView};
-use super::text::{BuyerId, GroupId, ProductId, state_machine_version_for_id};
+use super::text::{BuyerId, GroupId, OrderNote, ProductId, state_machine_version_for_id};
 use super::time::UnixMillis;
 use super::view::{
     Adjustment, Grant, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
@@ -106,6 +106,7 @@ pub enum Query {
     ImagePart(ImageId, u32),
     /// A page of the staff tokens, after this many.
     StaffTokens(usize),
+    OrderNote(OrderId),
 }
 
 impl Query {
@@ -147,7 +148,8 @@ impl Query {
             | Query::GatePlace(..)
             | Query::Storefront(_)
             | Query::ImagePart(..)
-            | Query::StaffTokens(_) => 4,
+            | Query::StaffTokens(_)
+            | Query::OrderNote(_) => 4,
         }
     }
 }
@@ -200,4 +202,5 @@ pub enum ShardResponse {
     ImagePart(Arc<[u8]>),
     /// Each token, and when it was revoked.
     StaffTokens(Vec<(StaffToken, Option<UnixMillis>)>),
+    OrderNote(Option<OrderNote>),
 }

@@ -223,6 +223,14 @@ validated_string!(
 );
 
 validated_string!(
+    /// What staff note about an order.
+    OrderNote,
+    1..=1_000,
+    |c| !c.is_control() || matches!(c, '\n' | '\r' | '\t'),
+    "1 to 1000 characters of text without control characters other than line breaks and tabs"
+);
+
+validated_string!(
     /// A field of an entry in the activity log.
     ActivityText,
     1..=100,

@@ -86,6 +86,7 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     );
     orders::routes::declare_routes(&mut table);
     orders::changes::declare_routes(&mut table);
+    orders::notes::declare_routes(&mut table);
     orders::exports::declare_routes(&mut table);
     orders::withdrawals::declare_routes(&mut table);
 

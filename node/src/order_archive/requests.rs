@@ -49,7 +49,10 @@ impl OrderRef {
     fn from_op(op: &ShardOp) -> Option<OrderRef> {
         match op {
             ShardOp::Query(
-                Query::Order(order, _) | Query::Refunds { order, .. } | Query::OrderActivity(order),
+                Query::Order(order, _)
+                | Query::Refunds { order, .. }
+                | Query::OrderActivity(order)
+                | Query::OrderNote(order),
             ) => Some(OrderRef::Order(*order)),
             ShardOp::Query(Query::Refund(refund)) => Some(OrderRef::Refund(*refund)),
             ShardOp::Command(Command::ProviderEvent(event), _) => event.refund.map(OrderRef::Refund),
@@ -338,6 +341,7 @@ fn answer_from_archive(query: &Query, order: &ArchivedOrder) -> CommandResult {
             Some(ShardResponse::Order(Box::new(order.view())))
         }
         Query::OrderActivity(_) => Some(ShardResponse::Activity(order.activity())),
+        Query::OrderNote(_) => Some(ShardResponse::OrderNote(order.note())),
         Query::Refund(id) => refunds.find(|refund| refund.id == *id).map(Box::new).map(ShardResponse::Refund),
         Query::Refunds { after, limit, .. } => {
             let has_cursor = after.is_none_or(|after| refunds.any(|refund| refund.id == after));

@@ -49,7 +49,7 @@ pub enum Command {
         connection: ConnectionArgs,
     },
     Export(export::Args),
-    /// Corrects an order's metadata, such as its address. Its amounts do not change.
+    /// Corrects an order's metadata, such as its address. The buyer can read it. The amounts do not change.
     #[command(group(clap::ArgGroup::new("changes").required(true).multiple(true)))]
     Edit {
         /// The order's id or number.
@@ -60,6 +60,15 @@ pub enum Command {
         /// Remove a key. Can be repeated.
         #[arg(long, value_name = "KEY", group = "changes")]
         unset: Vec<String>,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
+    /// Sets an order's note, which only staff can read.
+    Note {
+        /// The order's id or number.
+        id: String,
+        /// The new note. An empty text removes it.
+        text: String,
         #[command(flatten)]
         connection: ConnectionArgs,
     },
@@ -148,6 +157,13 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let request = ApiRequest::patch(order_path(&id, ""), json!({ "metadata": metadata }))
                 .header("Idempotency-Key", uuid::Uuid::now_v7().to_string());
             connection.call_and_print(request, format_details).await
+        }
+        Command::Note { id, text, connection } => {
+            let id = resolve_number(id, &connection).await?;
+            let request = ApiRequest::put(order_path(&id, "/note"), json!({ "note": text }));
+            connection
+                .call_and_print(request, |body: Value| format_note(body["note"].as_str().unwrap_or("none")))
+                .await
         }
         Command::Resend { id, connection } => {
             let id = resolve_number(id, &connection).await?;
@@ -318,6 +334,10 @@ fn format_list(orders: ListPageJson<OrderJson>) -> String {
     table::with_next_page_hint(table.render(), orders.next_cursor.filter(|_| orders.has_more))
 }
 
+fn format_note(note: &str) -> String {
+    table::render_labeled_values([("staff note", note.to_owned())].into_iter())
+}
+
 fn format_refund(refund: RefundJson) -> String {
     let RefundJson { id, order_id, amount, currency, status, .. } = refund;
     format!("refund {id} of {} for order {order_id}: {status}", format_with_currency(amount, &currency))
@@ -343,12 +363,20 @@ async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
         Err(Error::Refused { status: 404, .. }) => json!([]),
         result => result?.body["data"].take(),
     };
+    let note = match api.call(ApiRequest::get(order_path(id, "/note"))).await {
+        Err(Error::Refused { status: 404, .. }) => Value::Null,
+        result => result?.body["note"].take(),
+    };
     if connection_args.json {
+        json["note"] = note;
         json["refunds"] = refunds_json.into();
         json["activity"] = activity;
         output::print_json(&json);
     } else {
         output::print_line(format_details(order));
+        if let Some(note) = note.as_str() {
+            output::print_line(format_args!("\n{}", format_note(note)));
+        }
         let refunds = refunds.map_or("upgrade the nodes to list refunds".to_owned(), format_refunds);
         output::print_line(format_args!("\n{refunds}"));
         if let Some(entries) = Vec::deserialize(activity).ok().filter(|entries| !entries.is_empty()) {

@@ -79,6 +79,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::Revoke(credential, expires_at) => operators::revoke(ctx, *credential, *expires_at),
         Command::CountRefusals(counts) => reports::count_refusals(ctx, counts),
         Command::ResendConfirmation(order) => resend_confirmation::run(ctx, *order),
+        Command::SetOrderNote(order, note) => edit_order::set_note(ctx, *order, note.as_ref()),
         Command::CreateToken(token) => operators::create_token(ctx, token),
         Command::Storefront(command) => storefront::run(ctx, command),
     }

@@ -1,9 +1,9 @@
-//! Corrects an order's metadata. Its charges stay as they were paid.
+//! Corrects an order's metadata, or sets its note. Its charges stay as they were paid.
 
-use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::state::optional_fields::OptionalFields;
 use crate::types::{
-    CommandSuccess, ConflictingStatus, EventPayload, InvalidField, MetadataPatch, OrderId, Refusal,
+    CommandSuccess, ConflictingStatus, EventPayload, InvalidField, MetadataPatch, OrderId, OrderNote, Refusal,
 };
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch) -> HandlerResult {
@@ -29,4 +29,16 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch
         ctx.emit(|shard| EventPayload::OrderCorrection(Box::new(shard.order_view(slot))));
     }
     Ok((CommandSuccess::Order(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
+}
+
+pub(super) fn set_note(ctx: &mut ApplyContext<'_>, id: OrderId, note: Option<&OrderNote>) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    let slot = ctx.shard.orders.find(id).ok_or(Refusal::NotFound)?;
+    ctx.check_idempotency_key_unused()?;
+    if ctx.shard.buyers.id(ctx.shard.orders.at(slot).buyer).is_erased() {
+        return Err(Refusal::Conflict(ConflictingStatus::BuyerErased));
+    }
+    ctx.shard
+        .change_order(slot, |order| order.optional.change_history(|history| history.note.0 = note.cloned()));
+    OK_NO_RESPONSE
 }
