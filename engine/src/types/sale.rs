@@ -18,6 +18,8 @@ pub const COUNTRY_KEY: &str = "country";
 /// The metadata key that is [`PICKUP`] if the buyer collects the order.
 pub const DELIVERY_KEY: &str = "delivery";
 pub const PICKUP: &str = "pickup";
+/// The metadata keys that record which terms the buyer accepted, and when.
+pub const CONSENT_KEYS: [&str; 2] = ["terms_url", "terms_accepted_at"];
 /// The decline code of a payment whose card has reached [`SaleSettings::max_orders_per_card`].
 pub const CARD_LIMIT_CODE: &str = "card_limit_reached";
 

@@ -1,14 +1,18 @@
 //! Routes with which an operator corrects an order or mails its confirmation again, and a buyer cancels a free one.
 
+use std::collections::BTreeMap;
+use std::time::Instant;
+
 use api_model::OrderJson;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::CancelFreeOrder;
-use engine::{Command, OrderId, Query, ShardResponse};
+use engine::sale::{CONSENT_KEYS, COUNTRY_KEY};
+use engine::{Command, Country, Metadata, MetadataPatch, OrderId, Query, ShardResponse};
 
 use crate::backend_api::ids;
 use crate::handler::api_request::ApiRequest;
-use crate::handler::context::CommandOutput;
+use crate::handler::context::{CommandOutput, HandlerContext};
 use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, patch, post};
 use crate::handler::responses::{json_response, order_json, with_replayed_header};
 use crate::handler::route_table::{RouteCategory, RouteTable};
@@ -26,7 +30,10 @@ const BODY_BYTES_MAX: usize = 256 * 1024;
 pub(crate) fn declare_routes(table: &mut RouteTable) {
     patch("/v1/orders/{id}", "update_order", "Correct an order")
         .requires_auth(AuthRequirement::Role(Role::Support))
-        .description("Merges `metadata` by key. The amounts do not change, even if the country does.")
+        .description(
+            "Merges `metadata` by key. The amounts do not change, even if the country does. In a group with \
+             a sale page, `country` must be a country code, and the accepted terms cannot be changed.",
+        )
         .accepts_idempotency_key()
         .request_body::<OrderPatch>()
         .json_response::<OrderJson>(200, "Returns the corrected order.")
@@ -67,10 +74,45 @@ async fn update_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> R
         format_args!("PATCH /v1/orders/{id}"),
     )?;
     let shard = context.check_shard_exists(id.shard())?;
+    let patch = check_correction(&context, id, patch, request.deadline).await?;
     order_response(
         context.submit_for_order(shard, Command::EditOrder(id, patch), key, request.deadline).await?,
         ResponseAudience::Observer,
     )
+}
+
+/// Checks the keys that the sale page owns, and returns the patch with the standard form of its country. In other
+/// groups, the shop decides what these keys mean.
+async fn check_correction(
+    context: &HandlerContext,
+    id: OrderId,
+    patch: MetadataPatch,
+    deadline: Instant,
+) -> Result<MetadataPatch, Problem> {
+    let MetadataPatch::Merge(changes) = &patch else { return Ok(patch) };
+    let response = context.query(id.shard(), Query::Order(id, None), deadline).await?;
+    let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
+    if context.sale_page().check_group_has_page(order.product.group()).is_err() {
+        return Ok(patch);
+    }
+    let mut checked = BTreeMap::new();
+    for (key, value) in changes.iter() {
+        let is_changed = value != order.metadata.get(key).unwrap_or_default();
+        if is_changed && CONSENT_KEYS.contains(&key) {
+            return Err(Problem::invalid_request(format!(
+                "`metadata.{key}` records the buyer's consent and cannot be changed; omit it"
+            )));
+        }
+        let country = Country::from_code(value.trim()).filter(|_| key == COUNTRY_KEY);
+        if is_changed && key == COUNTRY_KEY && !value.is_empty() && country.is_none() {
+            return Err(Problem::invalid_field(
+                "metadata.country",
+                "a two-letter ISO 3166-1 country code, like AT",
+            ));
+        }
+        checked.insert(key.to_owned(), country.as_deref().unwrap_or(value).to_owned());
+    }
+    Metadata::new(checked).map(MetadataPatch::Merge).map_err(|_| Problem::internal())
 }
 
 async fn resend_confirmation(

@@ -2,8 +2,10 @@
 
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::state::optional_fields::OptionalFields;
+use crate::types::sale::CONSENT_KEYS;
 use crate::types::{
-    CommandSuccess, ConflictingStatus, EventPayload, InvalidField, MetadataPatch, OrderId, OrderNote, Refusal,
+    CommandSuccess, ConflictingStatus, EventPayload, InvalidField, Metadata, MetadataPatch, OrderId,
+    OrderNote, Refusal,
 };
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch) -> HandlerResult {
@@ -11,7 +13,16 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch
     let slot = ctx.shard.orders.find(id).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(slot);
     let old = &order.optional;
-    let metadata = patch.apply(&old.metadata()).map_err(|_| Refusal::Invalid(InvalidField::Metadata))?;
+    let has_consent = CONSENT_KEYS.iter().all(|key| old.metadata().get(key).is_some());
+    let metadata = match patch {
+        MetadataPatch::Clear if ctx.is_state_machine_v4() && has_consent => {
+            let old = old.metadata();
+            let consent = old.iter().filter(|(key, _)| CONSENT_KEYS.contains(key));
+            Metadata::new(consent.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+        }
+        _ => patch.apply(&old.metadata()),
+    };
+    let metadata = metadata.map_err(|_| Refusal::Invalid(InvalidField::Metadata))?;
     ctx.check_idempotency_key_unused()?;
     if ctx.shard.buyers.id(order.buyer).is_erased() {
         return Err(Refusal::Conflict(ConflictingStatus::BuyerErased));
