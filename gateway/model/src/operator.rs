@@ -1,12 +1,15 @@
 //! Operators' tokens and changes.
 
-use engine::UnixMillis;
 use engine::operator::{Activity, StaffRole};
+use engine::{OrderId, UnixMillis};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::{Object, ObjectBuilder, Type};
 
 use crate::{schemas, time_text};
+
+const ORDER_ACTIONS: [&str; 6] =
+    ["put_order_note", "refund_order", "resend_confirmation", "return_units", "sync_order", "update_order"];
 
 /// A change by an operator.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -25,6 +28,10 @@ pub struct ActivityJson {
     /// The first ID in the route's path, unless that is a buyer's.
     #[schema(required)]
     pub object: Option<String>,
+    /// The `number` of the order that `object` names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub order_number: Option<String>,
     /// English text, such as the corrected metadata keys.
     #[schema(required)]
     pub detail: Option<String>,
@@ -44,6 +51,10 @@ pub struct OrderActivityJson {
 
 impl From<&Activity> for ActivityJson {
     fn from(activity: &Activity) -> ActivityJson {
+        // A product's id can also be a UUID.
+        let is_about_order = ORDER_ACTIONS.contains(&&*activity.action);
+        let order =
+            activity.object.as_deref().filter(|_| is_about_order).and_then(|id| id.parse::<OrderId>().ok());
         ActivityJson {
             id: activity.id.to_string(),
             created_at: time_text(UnixMillis(activity.id.timestamp_ms())),
@@ -51,6 +62,7 @@ impl From<&Activity> for ActivityJson {
             action: activity.action.to_string(),
             summary: activity.summary.to_string(),
             object: activity.object.as_deref().map(String::from),
+            order_number: order.map(|id| id.number()),
             detail: activity.detail.as_deref().map(String::from),
             amount: activity.amount.map(|money| money.amount),
             currency: activity.amount.map(|money| money.currency.to_string()),
