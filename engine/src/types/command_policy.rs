@@ -84,7 +84,7 @@ impl Command {
             Command::Code(code) if matches!(&code.action, CodeAction::PutSet(_, terms) if *terms.is_reusable_after_refund) => {
                 4
             }
-            Command::SetSale(sale) if *sale.settings.limits_per_article => 4,
+            Command::SetSale(sale) if sale.settings.needs_rules_4() => 4,
             Command::Access(command) if matches!(**command, AccessCommand::Gate(..)) => 4,
             Command::Confirm(confirm) if confirm.options.is_some() => 4,
             Command::Cancel(Cancel { buyer, .. })

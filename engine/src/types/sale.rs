@@ -33,6 +33,8 @@ pub struct SaleSettings {
     pub image_url: Option<ImageUrl>,
     /// Whether the shop's front page shows the sale.
     pub is_listed: bool,
+    /// Whether nothing is shipped or collected, so that buyers give no address.
+    pub has_no_delivery: OmittedIfDefault<bool>,
     pub language: Option<Language>,
     pub rates: Option<Rates>,
     pub max_orders_per_card: Option<u32>,
@@ -55,6 +57,8 @@ pub struct Rates {
     pub free_shipping_from: Option<u64>,
     pub pickup: Option<Pickup>,
     pub tax: BTreeMap<Country, u32>,
+    /// In a sale without delivery, the country whose rate every buyer pays.
+    pub tax_country: OmittedIfDefault<Option<Country>>,
     pub is_tax_included: bool,
 }
 
@@ -157,6 +161,12 @@ impl SaleSettings {
             || *self.limits_per_article
     }
 
+    pub(super) fn needs_rules_4(&self) -> bool {
+        *self.limits_per_article
+            || *self.has_no_delivery
+            || self.rates.as_ref().is_some_and(|rates| rates.tax_country.is_some())
+    }
+
     pub(crate) fn is_valid(&self) -> bool {
         self.max_orders_per_card != Some(0) && self.rates.as_ref().is_none_or(Rates::is_valid)
     }
@@ -198,6 +208,9 @@ impl Rates {
 
     /// Returns the country that taxes the order and, if it is shipped, the price of that.
     fn destination(&self, metadata: &Metadata) -> Result<(Country, Option<u64>), AddressProblem> {
+        if let Some(country) = &*self.tax_country {
+            return Ok((country.clone(), None));
+        }
         let value = |key| metadata.get(key).map(str::trim).filter(|value| !value.is_empty());
         let wants_pickup = value(DELIVERY_KEY).is_some_and(|delivery| delivery.eq_ignore_ascii_case(PICKUP));
         match &self.pickup {

@@ -45,6 +45,13 @@ pub struct SaleJson {
     /// Whether prices and shipping include the tax. Null without `tax_rates`.
     #[schema(required)]
     pub tax_included: Option<bool>,
+    /// Whether nothing is shipped or collected. The sale page then asks for no address.
+    #[serde(default)]
+    #[schema(required)]
+    pub no_delivery: bool,
+    /// With `no_delivery`, the country whose rate every buyer pays.
+    #[schema(required)]
+    pub tax_country: Option<String>,
     #[schema(required, format = Int64)]
     pub max_orders_per_card: Option<u32>,
     /// Whether a reservation can have several `lines`.
@@ -94,6 +101,8 @@ impl From<&SaleView> for SaleJson {
                 .map(|(key, &rate)| (key.to_string(), percent(rate)))
                 .collect(),
             tax_included: rates.filter(|rates| !rates.tax.is_empty()).map(|rates| rates.is_tax_included),
+            no_delivery: *settings.has_no_delivery,
+            tax_country: rates.and_then(|rates| rates.tax_country.as_deref()).map(String::from),
             max_orders_per_card: settings.max_orders_per_card,
             carts: settings.allows_carts,
             buyers_cancel_free_orders: settings.buyers_cancel_free_orders,

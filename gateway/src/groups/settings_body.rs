@@ -59,6 +59,10 @@ pub(crate) struct SalePatch {
     #[serde(default, deserialize_with = "deserialize_some")]
     tax_rates: Option<Option<ByCountry>>,
     tax_included: Option<bool>,
+    #[serde(default, deserialize_with = "deserialize_some")]
+    no_delivery: Option<Option<bool>>,
+    #[serde(default, deserialize_with = "deserialize_some")]
+    tax_country: Option<Option<String>>,
     #[schema(minimum = 1, maximum = 4_294_967_295_u64, format = Int64)]
     #[serde(default, deserialize_with = "deserialize_some_integer")]
     max_orders_per_card: Option<Option<u32>>,
@@ -98,6 +102,8 @@ impl JsonBody for SalePatch {
         ("pickup.instructions", "1 to 1000 characters of plain text"),
         ("tax_rates", "an object of percentages by country, like {\"DE\": 19, \"AT\": 20}, or null"),
         ("tax_included", "true if prices and shipping include the tax, or false if it is added"),
+        ("no_delivery", "true if nothing is shipped or collected, or false"),
+        ("tax_country", "a two-letter code like DE, whose rate every buyer pays with `no_delivery`; or null"),
         ("max_orders_per_card", "an integer from 1 to 4294967295, or null for no limit"),
         (
             "carts",
@@ -140,7 +146,41 @@ impl SalePatch {
         settings.max_orders_per_card = self.max_orders_per_card.unwrap_or(settings.max_orders_per_card);
         Self::check_field("max_orders_per_card", settings.max_orders_per_card != Some(0))?;
         settings.rates = self.apply_to_rates(settings.rates, context)?;
+        settings.has_no_delivery.0 =
+            self.no_delivery.map_or(*settings.has_no_delivery, Option::unwrap_or_default);
+        self.apply_tax_country(&mut settings)?;
         Ok(settings)
+    }
+
+    /// Refuses settings under which a buyer who gives no address would pay no tax, or could not pay.
+    fn apply_tax_country(&self, settings: &mut SaleSettings) -> Result<(), Problem> {
+        let code = self.tax_country.iter().flatten().map(|code| code.trim()).find(|code| !code.is_empty());
+        let country = code
+            .map(|code| Country::from_code(code).ok_or_else(|| Self::invalid_field("tax_country")))
+            .transpose()?;
+        if country.is_some() && (!*settings.has_no_delivery || settings.rates.is_none()) {
+            return Err(Problem::invalid_request(
+                "`tax_country` needs `no_delivery` and `tax_rates`; set them too",
+            ));
+        }
+        let Some(rates) = &mut settings.rates else { return Ok(()) };
+        if self.tax_country.is_some() || !*settings.has_no_delivery {
+            rates.tax_country.0 = country;
+        }
+        let detail = match &*rates.tax_country {
+            _ if !*settings.has_no_delivery => return Ok(()),
+            _ if !rates.shipping.is_empty() || rates.pickup.is_some() => {
+                "a sale with `no_delivery` cannot have `shipping` or `pickup`; remove them, or turn it off"
+            }
+            None if rates.tax.keys().any(|country| *country != Country::ANY) => {
+                "with `no_delivery`, buyers give no country; set `tax_country` to choose the tax rate"
+            }
+            Some(country) if !rates.tax.contains_key(country) && !rates.tax.contains_key(&Country::ANY) => {
+                "`tax_rates` has no rate for `tax_country`; add one, or choose another country"
+            }
+            _ => return Ok(()),
+        };
+        Err(Problem::invalid_request(detail))
     }
 
     /// Names the rates that this patch has changed by the way, given the settings before and after it.
@@ -175,6 +215,7 @@ impl SalePatch {
             pickup: None,
             tax: BTreeMap::new(),
             is_tax_included: false,
+            tax_country: Default::default(),
         });
         merge("shipping", &self.shipping, &mut rates.shipping, |value| {
             let amount = deserialize_integer::<_, u64>(value).ok().filter(|&amount| amount <= UNIT_PRICE_MAX);

@@ -71,6 +71,12 @@ pub struct Changes {
     /// Whether prices and shipping include the tax. If false, it is added. The first tax rate requires this.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     tax_included: Option<bool>,
+    /// Nothing is shipped or collected, so buyers give no address.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    no_delivery: Option<bool>,
+    /// With --no-delivery, the country whose tax rate every buyer pays, or none.
+    #[arg(long, value_name = "COUNTRY")]
+    tax_country: Option<String>,
     /// The most orders that one card can pay, or none.
     #[arg(long, value_name = "N", value_parser = parse_count)]
     max_orders_per_card: Option<Value>,
@@ -126,6 +132,8 @@ impl Changes {
             ("pickup", pickup),
             ("tax_rates", by_country("--tax", &self.tax, |text| Ok(text.into()))?),
             ("tax_included", self.tax_included.map(Value::from)),
+            ("no_delivery", self.no_delivery.map(Value::from)),
+            ("tax_country", self.tax_country.map(|code| json!((!is_none(&code)).then_some(code)))),
             ("max_orders_per_card", self.max_orders_per_card),
             ("carts", self.carts.map(Value::from)),
             ("limit_per_article", self.limit_per_article.map(Value::from)),
@@ -225,6 +233,8 @@ fn format_settings(settings: SaleJson) -> String {
             "pickup",
             settings.pickup.as_ref().map(|pickup| format!("{}: {}", pickup.country, pickup.instructions)),
         ),
+        ("delivery", settings.no_delivery.then(|| "none".to_owned())),
+        ("taxed in", settings.tax_country.clone()),
         ("free shipping", settings.free_shipping_from.map(|amount| format!("from {}", money(amount)))),
     ];
     let fields = fields.into_iter().filter_map(|(label, value)| Some((label, value?)));

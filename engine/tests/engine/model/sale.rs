@@ -223,6 +223,7 @@ fn set_sale(shard: &Shard, settings: Settings) -> Command {
         pickup: None,
         tax: BTreeMap::from([(parse_valid("DE"), rate)]),
         is_tax_included,
+        tax_country: Default::default(),
     });
     let settings = SaleSettings { rates, max_orders_per_card: settings.per_card, ..SaleSettings::default() };
     let group = parse_valid("x");

@@ -117,6 +117,7 @@ impl Run {
             pickup: None,
             tax: [(parse_valid("DE"), TAX_PERCENT * 10_000)].into(),
             is_tax_included: false,
+            tax_country: Default::default(),
         });
         let settings = SaleSettings { rates, allows_carts: true, ..SaleSettings::default() };
         let set_rates =

@@ -44,6 +44,7 @@ fn no_rates() -> Rates {
         pickup: None,
         tax: BTreeMap::new(),
         is_tax_included: false,
+        tax_country: Default::default(),
     }
 }
 

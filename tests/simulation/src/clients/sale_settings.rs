@@ -31,6 +31,7 @@ pub(super) async fn run_operator(client: SimClient) {
             pickup: None,
             tax: BTreeMap::from([(Country::ANY, 190_000)]),
             is_tax_included: true,
+            tax_country: Default::default(),
         };
         let settings = SaleSettings {
             rates: client.rng.percent_chance(40).then_some(rates),
