@@ -19,6 +19,10 @@ pub struct SaleJson {
     /// After a change, the rates of single countries that `EU` has replaced. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub warnings: Vec<String>,
+    /// For operators, the link to the sale page, or only its path without `shop.url`. Omitted if there is no page.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub page_url: Option<String>,
     #[schema(required)]
     pub title: Option<String>,
     #[schema(required)]
@@ -79,6 +83,7 @@ impl From<&SaleView> for SaleJson {
             group: group.to_string(),
             revision: *revision,
             warnings: Vec::new(),
+            page_url: None,
             title: settings.title.as_deref().map(String::from),
             description: settings.description.as_deref().map(String::from),
             image_url: settings.image_url.as_deref().map(String::from),

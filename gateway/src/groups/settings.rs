@@ -46,7 +46,7 @@ impl ResponseObject for SaleJson {}
 async fn get_settings(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
     let context = request.authorize()?;
     let sale = read_settings(&context, &group, request.deadline).await?;
-    Ok(json_response(StatusCode::OK, &SaleJson::from(&sale)))
+    Ok(json_response(StatusCode::OK, &settings_json(&context, &sale)))
 }
 
 async fn update_settings(
@@ -74,13 +74,19 @@ async fn update_settings(
         match context.submit(shard, command, None, deadline).await {
             Err(problem) if problem.code() == ErrorCode::PreconditionFailed => {}
             result => {
-                let mut new = SaleJson::from(&expect_sale(result?.response)?);
+                let mut new = settings_json(&context, &expect_sale(result?.response)?);
                 new.warnings = patch.warnings(&old, &new);
                 return Ok(json_response(StatusCode::OK, &new));
             }
         }
     }
     Err(Problem::new(ErrorCode::Conflict, "other requests keep changing these settings; repeat the request"))
+}
+
+fn settings_json(context: &HandlerContext, sale: &SaleView) -> SaleJson {
+    let page = context.sale_page();
+    let has_page = page.check_group_has_page(&sale.group).is_ok();
+    SaleJson { page_url: has_page.then(|| format!("{}/shop/{}", page.origin(), sale.group)), ..sale.into() }
 }
 
 async fn read_settings(

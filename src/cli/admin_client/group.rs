@@ -217,6 +217,7 @@ fn format_settings(settings: SaleJson) -> String {
     let untaxed = group_countries("tax", untaxed.map(|country| (country, "none".to_owned())));
     let fields = [
         ("group", Some(settings.group.clone())),
+        ("page", settings.page_url.clone()),
         ("title", settings.title.clone()),
         ("description", settings.description.as_deref().map(catalog::text::abbreviate)),
         ("image", settings.image_url.clone()),
