@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
@@ -67,6 +68,8 @@ struct CachedGroup {
     wait_until: Mutex<Option<tokio::time::Instant>>,
     /// The time and result of the latest [`HandlerContext::unsold_units`].
     unsold_units: Mutex<Option<(tokio::time::Instant, u64)>>,
+    /// A cancellation is final, so this does not expire.
+    is_cancelled: AtomicBool,
 }
 
 impl Default for GroupStatusCache {
@@ -202,6 +205,20 @@ impl HandlerContext {
         let units = on_sale.map(|product| product.room().unsold).fold(0, u64::saturating_add);
         let is_complete = (1..COUNTED_PRODUCTS_MAX).contains(&products.len());
         last.insert((tokio::time::Instant::now(), if is_complete { units } else { u64::MAX })).1
+    }
+
+    /// Returns whether the sale of a group whose status was just read is known to be cancelled.
+    pub(crate) async fn is_sale_cancelled(&self, group: &GroupId, deadline: Instant) -> bool {
+        let Some(cached) = self.group_status_cache.find(group) else { return false };
+        let shard = self.shard_of(&ProductId::from(group));
+        if !cached.is_cancelled.load(Ordering::Relaxed)
+            && self.admit_anonymous_read()
+            && let Ok(ShardResponse::Cancellation(view)) =
+                self.query_nearest(shard, Query::Cancellation(group.clone()), deadline).await
+        {
+            cached.is_cancelled.fetch_or(view.cancelled_at.is_some(), Ordering::Relaxed);
+        }
+        cached.is_cancelled.load(Ordering::Relaxed)
     }
 
     fn has_group_locally(&self, group: &GroupId) -> bool {

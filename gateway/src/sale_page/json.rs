@@ -39,6 +39,8 @@ pub(crate) struct SalePageJson<'a> {
     captcha: Option<&'a CaptchaWidget>,
     products: Vec<SalePageProductJson>,
     sale: SaleJson,
+    /// Whether the seller has cancelled the sale. Only its settings can then be retrieved.
+    pub(super) cancelled: bool,
     /// Whether buyers can sign in by email.
     email_sign_in: bool,
     /// The kinds of mail that the shop sends, such as `offer`.
@@ -134,6 +136,7 @@ impl<'a> SalePageJson<'a> {
         SalePageJson {
             group: &sale.group,
             sale: sale.into(),
+            cancelled: false,
             email_sign_in: context.authenticator.email_sign_in().is_some(),
             mails: &config.mails,
             language,

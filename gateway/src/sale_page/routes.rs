@@ -132,8 +132,10 @@ async fn get_settings(
         Ok(()) => context.public_group_status(&group, request.deadline).await.ok(),
         Err(_) => None,
     };
+    let cancelled = status.is_some() && context.is_sale_cancelled(&group, request.deadline).await;
     let sale = status.map_or_else(|| SaleView::unset(&group), |status| status.sale.clone());
-    let page = SalePageJson::new(&sale, config, &context, &[]);
+    let mut page = SalePageJson::new(&sale, config, &context, &[]);
+    page.cancelled = cancelled;
     Ok(responses::json_response(StatusCode::OK, &page))
 }
 
