@@ -148,6 +148,30 @@ impl AccessModeJson {
     }
 }
 
+impl AccessModeJson {
+    /// Says how the queue or draw does not fit products that open at `opens_at`. Times compare like their text.
+    pub fn schedule_warning(&self, opens_at: &str, now: &str) -> Option<String> {
+        let opens_at = opens_at.max(now);
+        if let Some(draw) = self.draw.as_ref().filter(|_| self.mode == AccessModeKind::Draw) {
+            let closes_at = &*draw.closes_at;
+            return (now < closes_at && closes_at < opens_at).then(|| {
+                format!(
+                    "the draw still closes at {closes_at}, so its winners get their units before the \
+                     products open; to move it, set the draw again"
+                )
+            });
+        }
+        let queue_opens_at = self.queue.as_ref()?.opens_at.as_deref().unwrap_or(now).max(now);
+        let cause = match queue_opens_at {
+            time if time == opens_at => return None,
+            time if time == now => "the queue is already open, so it will not shuffle the crowd".to_owned(),
+            time if time < opens_at => format!("the queue still opens at {time}, and shuffles too early"),
+            time => format!("the queue still opens at {time}, and only presale buyers can buy earlier"),
+        };
+        Some(format!("{cause}; to change that, set the queue again with the opening time {opens_at}"))
+    }
+}
+
 /// A queue's settings and state.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = Queue)]

@@ -89,6 +89,9 @@ pub struct ProductGroupChangeJson {
     pub changed: u32,
     /// The number of products skipped because they are archived, or frozen after a failed stock check.
     pub skipped: u32,
+    /// How the group's queue or draw does not fit a new opening time. Omitted if it does.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub warnings: Vec<String>,
 }
 
 /// The gross price of one unit.

@@ -1,12 +1,13 @@
 //! Routes that pause, resume or schedule all products of a product group at once. A product's group is the
 //! part of its id before the first dot.
 
-use api_model::ProductGroupChangeJson;
+use api_model::{AccessModeJson, ProductGroupChangeJson, time_text};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
+use engine::access::AccessView;
 use engine::command::{ChangeGroup, GroupChange};
 use engine::view::GroupSummary;
-use engine::{Command, GroupId, ProductId, ShardResponse};
+use engine::{Command, GroupId, ProductId, ShardResponse, UnixMillis};
 
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::CommandOutput;
@@ -18,6 +19,7 @@ use crate::http::idempotency::IdempotencyKey;
 use crate::http::identity::Role;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
+use crate::http::time;
 use crate::products::product_body::ScheduleBody;
 
 pub(crate) fn declare_routes(table: &mut RouteTable) {
@@ -35,6 +37,10 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .requires_empty_body()
         .register(table, RouteCategory::Operator, |group, request| set_paused(group, request, false));
     group_operation("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
+        .description(
+            "An unopened queue that had the same opening time moves too, but not earlier if the group has \
+             a presale.",
+        )
         .request_body::<ScheduleBody>()
         .register(table, RouteCategory::Operator, schedule_group);
 }
@@ -83,6 +89,14 @@ async fn submit_group_change(
     if *has_lanes {
         context.sync_group_lanes(&request.headers, &group, request.deadline).await?;
     }
+    // The change is made, so a failed read must not fail the request.
+    let warnings = if let Some(opens_at) = change.opens_at
+        && let Ok(access) = context.access_from_leader(&group, request.deadline).await
+    {
+        schedule_warnings(&access, opens_at)
+    } else {
+        Vec::new()
+    };
     let response = json_response(
         StatusCode::OK,
         &ProductGroupChangeJson {
@@ -90,9 +104,23 @@ async fn submit_group_change(
             products: product_count,
             changed: changed_count,
             skipped: skipped_count,
+            warnings,
         },
     );
     Ok(responses::with_replayed_header(response, output.replayed))
+}
+
+fn schedule_warnings(access: &AccessView, opens_at: UnixMillis) -> Vec<String> {
+    let now = time::now();
+    let mut warnings = Vec::from_iter(
+        AccessModeJson::new(access, None).schedule_warning(&time_text(opens_at), &time_text(now)),
+    );
+    let has_presale_admissions = access.queue.as_ref().is_some_and(|queue| queue.departed_total.is_none());
+    if has_presale_admissions && opens_at > now {
+        warnings
+            .push("presale admissions keep their deadline; admit the buyers again to extend it".to_owned());
+    }
+    warnings
 }
 
 pub(super) fn reject_preconditions(headers: &HeaderMap) -> Result<(), Problem> {

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use super::url_path::{encode_segment, product_path as path};
 use super::{ApiRequest, ConnectionArgs, Error};
+use crate::output;
 
 /// Subcommands of `flashsale product`.
 #[derive(Debug, Subcommand)]
@@ -139,7 +140,10 @@ impl ProductOrGroupArgs {
         let id = self.id.as_deref().unwrap_or_default();
         match (&self.group, body) {
             (Some(group), body) => {
-                let render = |ProductGroupChangeJson { products, changed, skipped, .. }| {
+                let render = |ProductGroupChangeJson { products, changed, skipped, warnings, .. }| {
+                    for warning in warnings {
+                        output::print_note(format_args!("warning: {warning}"));
+                    }
                     format!(
                         "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
                     )

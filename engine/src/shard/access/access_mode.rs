@@ -75,6 +75,33 @@ impl Shard {
         }
     }
 
+    /// Call it after the product's opening has moved from `old`. An unopened queue with that time follows the last
+    /// public product that had it, so that the shuffle still happens when the crowd is there.
+    pub(in crate::shard) fn move_queue_with(&mut self, product: StorageSlot, old: UnixMillis) {
+        let Some((id, queue)) = self.queue_of(product) else { return };
+        let moved = self.products.at(product);
+        let is_public = |product: &&Product| !product.archived && !*product.details.requires_code;
+        let openings =
+            || self.products.iter_same_group(product).filter(is_public).map(|it| it.terms.opens_at);
+        if self.state_machine_version < 4
+            || queue.settings.opens_at != Some(old)
+            || old <= self.now
+            || !is_public(&moved)
+            || openings().any(|time| time == old)
+        {
+            return;
+        }
+        let has_presale = !self.access.index(id).admitted.is_empty()
+            || self.codes.sets_of_group(moved.id.group()).any(|set| set.terms.skips_queue);
+        let opens_at = match moved.terms.opens_at {
+            new if new > old => openings().filter(|&time| time > old).min(),
+            // Opening the products before the queue is what starts a presale.
+            _ if has_presale => return,
+            new => Some(new.max(self.now)),
+        };
+        self.access.change_queue(id, |queue| queue.settings.opens_at = opens_at);
+    }
+
     /// Drops the group's queue, its waitlists and a draw that has not finished.
     pub(in crate::shard) fn cancel_lists_of_group(&mut self, group: &GroupId, product: StorageSlot) {
         let waitlists = self.waitlists_of_group(product);

@@ -1,5 +1,7 @@
 //! Pauses, resumes or schedules all products of a group.
 
+use std::collections::BTreeMap;
+
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::types::command::{ChangeGroup, GroupChange};
@@ -35,8 +37,16 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerR
         return Err(Refusal::NotFound);
     }
     ctx.check_idempotency_key_unused()?;
+    let mut moved_by_old_opening = BTreeMap::new();
     for (slot, terms) in new_terms_by_slot {
+        let old = ctx.shard.products.at(slot);
+        if old.terms.opens_at != terms.opens_at && !*old.details.requires_code {
+            moved_by_old_opening.insert(old.terms.opens_at, slot);
+        }
         summary.changed_count += u32::from(product_edit::edit(ctx, slot, &terms, None, paused));
+    }
+    for (old_opening, slot) in moved_by_old_opening {
+        ctx.shard.move_queue_with(slot, old_opening);
     }
     Ok((CommandSuccess::Group(summary), IdempotencyTarget::Admin))
 }

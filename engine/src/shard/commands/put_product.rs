@@ -92,7 +92,11 @@ fn update(
     if draw_terms(old) != draw_terms(new) {
         ctx.shard.check_no_draw_in_progress(slot)?;
     }
+    let old_opening = old.opens_at;
     product_edit::edit(ctx, slot, new, options.details, options.paused);
+    if new.opens_at != old_opening {
+        ctx.shard.move_queue_with(slot, old_opening);
+    }
     product_result(ctx, slot, false)
 }
 

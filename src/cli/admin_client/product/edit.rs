@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use api_model::AccessModeJson;
 use catalog::product::{self, FieldChange};
 use serde_json::{Map, Value, json};
 
@@ -222,6 +223,9 @@ pub(super) async fn write_and_print(
             "warning: the sale was scheduled for {time} and is now {status}, with no future opening time; to undo this, run `flashsale product update {id} --opens-at {time}`"
         ));
     }
+    if old_product.is_some_and(|old| old["opens_at"] != new_product["opens_at"]) {
+        warn_about_schedule(&api, id, &new_product["opens_at"]).await;
+    }
     if connection.json {
         output::print_note(summary);
         output::print_line(&reply.raw_body);
@@ -229,6 +233,19 @@ pub(super) async fn write_and_print(
         output::print_line(format_args!("{}\n\n{summary}", display::format_product(reply.json()?)));
     }
     Ok(())
+}
+
+/// Warns if the queue or draw of a product's group does not fit its new opening time.
+pub(super) async fn warn_about_schedule(api: &ApiClient, id: &str, opens_at: &Value) {
+    let group = id.split('.').next().unwrap_or(id);
+    let now = format!("{:.3}", fields::now());
+    // The product is saved, so a failure here is not the command's.
+    if let Ok(reply) = api.call(ApiRequest::get(format!("/v1/groups/{group}/access"))).await
+        && let Ok(access) = reply.json::<AccessModeJson>()
+        && let Some(warning) = access.schedule_warning(opens_at.as_str().unwrap_or(&now), &now)
+    {
+        output::print_note(format_args!("warning: {group}: {warning}"));
+    }
 }
 
 fn describe_changes(old: &Value, new: &Value) -> String {

@@ -2,6 +2,7 @@
 //! key, so a retry cannot apply twice.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use catalog::{ImportAction, PlannedProduct};
@@ -10,6 +11,7 @@ use indicatif::{ProgressBar, ProgressFinish};
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::admin_client::product::edit::warn_about_schedule;
 use crate::admin_client::{ApiClient, ApiRequest, Error, product_path};
 use crate::output;
 
@@ -71,11 +73,27 @@ pub(super) async fn run(
             message: error.to_string(),
         });
     }
+    if !is_stopped.get() {
+        warn_about_schedules(api, planned_products).await;
+    }
     outcome.failed.sort_by_key(|failure| failure.row);
     match planned_products.len() - outcome.created - outcome.updated - outcome.unchanged {
         0 => Ok(()),
         remaining => Err(Error::ImportIncomplete { remaining, total: planned_products.len() }),
     }
+}
+
+async fn warn_about_schedules(api: &ApiClient, planned_products: &[PlannedProduct]) {
+    let mut rescheduled_by_group = BTreeMap::new();
+    for PlannedProduct { id, action, .. } in planned_products {
+        if let ImportAction::Update { patch: Some(patch), .. } = action
+            && let Some(opens_at) = patch.get("opens_at")
+        {
+            rescheduled_by_group.entry(id.split('.').next()).or_insert((id, opens_at));
+        }
+    }
+    let warn = |(id, opens_at)| warn_about_schedule(api, String::as_str(id), opens_at);
+    stream::iter(rescheduled_by_group.into_values()).for_each_concurrent(CONCURRENT_REQUESTS_MAX, warn).await;
 }
 
 async fn import_product(api: &ApiClient, planned: &PlannedProduct) -> Result<(), Error> {
