@@ -165,13 +165,15 @@ impl Shard {
     fn update_supply(&mut self, slot: StorageSlot) {
         let product = self.products.at(slot);
         let is_on_sale = self.now >= product.terms.opens_at && !product.paused && !product.frozen;
+        let is_quota_sold =
+            self.state_machine_version >= 4 && product.quota_room.is_some_and(|room| room.unsold == 0);
         let supply = if self.sale_ended_at(slot).is_some() {
             StockSupply::SaleEnded
         } else if *product.details.requires_code {
             StockSupply::SoldOut
         } else if is_on_sale && !self.is_paused() && product.room().available > self.units_owed(slot) {
             StockSupply::Available
-        } else if self.now < product.terms.opens_at || product.room().unsold > 0 {
+        } else if (self.now < product.terms.opens_at && !is_quota_sold) || product.room().unsold > 0 {
             StockSupply::AvailableLater
         } else {
             StockSupply::SoldOut

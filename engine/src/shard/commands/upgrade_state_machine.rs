@@ -27,6 +27,7 @@ pub(in crate::shard) fn activate(shard: &mut Shard, version: u16) {
     if old_version < 4 && version >= 4 {
         // More steps are due now, and a replica that loads a snapshot would find them.
         shard.index_cancellations(|_| true);
+        shard.reschedule_all_access_lists();
     }
 }
 
