@@ -35,7 +35,14 @@ pub(super) enum Notice {
         is_email_trusted: bool,
     },
     /// A change in a buyer's way to an order.
-    Step { id: String, buyer: BuyerId, product_or_group: ProductId, deadline: Option<UnixMillis> },
+    Step {
+        id: String,
+        buyer: BuyerId,
+        product_or_group: ProductId,
+        /// The further products of a cart.
+        more_products: Vec<ProductId>,
+        deadline: Option<UnixMillis>,
+    },
 }
 
 pub(super) struct Composer {
@@ -107,7 +114,9 @@ impl Composer {
         };
         let names = match notice {
             Notice::Order { order, .. } => order.lines().iter().map(|it| name_of(&it.product)).collect(),
-            Notice::Step { .. } => vec![name_of(product)],
+            Notice::Step { more_products, .. } => {
+                Vec::from_iter([product].into_iter().chain(more_products).map(name_of))
+            }
         };
         draft.content.product = names.join(", ");
         let has_title = draft.sale.as_ref().is_some_and(|sale| sale.settings.title.is_some());

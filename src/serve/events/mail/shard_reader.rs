@@ -59,6 +59,7 @@ impl ShardReader<'_> {
                     id,
                     buyer: buyer.clone(),
                     product_or_group: product.clone(),
+                    more_products: Vec::new(),
                     deadline: None,
                 })
             }
@@ -71,6 +72,7 @@ impl ShardReader<'_> {
                     id: hold.id.to_string(),
                     buyer: hold.buyer.clone(),
                     product_or_group: hold.product.clone(),
+                    more_products: hold.more_lines.iter().map(|line| line.product.clone()).collect(),
                     deadline: None,
                 })
             }
@@ -140,7 +142,13 @@ impl ShardReader<'_> {
                 _ => (false, None),
             },
         };
-        Ok(is_current.then(|| Notice::Step { id, buyer: buyer.clone(), product_or_group, deadline }))
+        Ok(is_current.then(|| Notice::Step {
+            id,
+            buyer: buyer.clone(),
+            product_or_group,
+            more_products: Vec::new(),
+            deadline,
+        }))
     }
 
     async fn has_units(&self, buyer: &BuyerId, product: &ProductId) -> Result<bool, SendError> {
