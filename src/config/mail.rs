@@ -21,6 +21,8 @@ pub const MAIL_CONSUMERS: [&str; 3] = ["mail-urgent", "mail-orders", "mail-bulk"
 pub struct MailConfig {
     pub destination: MailDestination,
     pub sender: Sender,
+    /// Gets the mail to the seller.
+    pub notify: Mailbox,
     /// The rate of the whole cluster.
     pub rate: Rate,
     /// For sign-ins, and for each of the [`MAIL_CONSUMERS`].
@@ -41,6 +43,7 @@ struct MailSection {
     url: Option<Secret>,
     from: String,
     reply_to: Option<String>,
+    notify: Option<String>,
     rate: String,
     #[serde(deserialize_with = "number::<_, _, 1, 32>")]
     connections: usize,
@@ -74,12 +77,13 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Mai
     let kind =
         |name: &String| Kind::ALL.into_iter().find(|kind| *kind != Kind::SignIn && kind.name() == name);
     let templates = Templates::with_overrides(settings.read_dir("mail.templates")?);
+    let from = mailbox("mail.from", &section.from)?;
+    let reply_to = section.reply_to.map(|text| mailbox("mail.reply_to", &text)).transpose()?;
+    let notify = section.notify.map(|text| mailbox("mail.notify", &text)).transpose()?;
     Ok(Some(MailConfig {
         destination,
-        sender: Sender {
-            from: mailbox("mail.from", &section.from)?,
-            reply_to: section.reply_to.map(|text| mailbox("mail.reply_to", &text)).transpose()?,
-        },
+        notify: notify.or(reply_to.clone()).unwrap_or(from.clone()),
+        sender: Sender { from, reply_to },
         rate: section.rate.parse().map_err(|_| invalid("mail.rate"))?,
         connections: section.connections,
         disabled: section

@@ -36,10 +36,12 @@ pub enum Kind {
     SaleCancellation,
     WaitCancellation,
     OrderCancellation,
+    /// To the seller.
+    WithdrawalNotice,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 12] = [
+    pub const ALL: [Kind; 13] = [
         Kind::SignIn,
         Kind::Confirmation,
         Kind::Expired,
@@ -52,6 +54,7 @@ impl Kind {
         Kind::SaleCancellation,
         Kind::WaitCancellation,
         Kind::OrderCancellation,
+        Kind::WithdrawalNotice,
     ];
 
     pub fn name(self) -> &'static str {
@@ -67,6 +70,7 @@ impl Kind {
             Kind::Withdrawal => "withdrawal",
             Kind::SaleCancellation => "sale_cancellation",
             Kind::WaitCancellation => "wait_cancellation",
+            Kind::WithdrawalNotice => "withdrawal_notice",
             Kind::OrderCancellation => "order_cancellation",
         }
     }

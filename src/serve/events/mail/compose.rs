@@ -60,6 +60,7 @@ struct Draft<'a> {
     composer: &'a Composer,
     messages: &'a Messages,
     sale: Option<SaleView>,
+    order_number: String,
     content: Content,
 }
 
@@ -98,6 +99,9 @@ impl Composer {
     /// Returns `None` if the buyer has no address that may be written to.
     pub(super) async fn notice(&self, node: &Node, kind: Kind, notice: &Notice) -> Option<Letter> {
         let (product, address) = match notice {
+            Notice::Order { order, .. } if kind == Kind::WithdrawalNotice => {
+                (&order.product, self.config.notify.email.to_string().parse().ok()?)
+            }
             Notice::Order { order, is_email_trusted, .. } => {
                 let typed = order.metadata.get("email").filter(|_| *is_email_trusted).and_then(parse_address);
                 (&order.product, typed.or_else(|| self.verified_address(&order.buyer)?.parse().ok())?)
@@ -196,7 +200,7 @@ impl Composer {
         let shop = &self.shop;
         let language = settings
             .and_then(|settings| settings.language.as_ref())
-            .filter(|tag| shop.messages.contains_key(*tag));
+            .filter(|tag| kind != Kind::WithdrawalNotice && shop.messages.contains_key(*tag));
         let language = language.unwrap_or(&shop.language);
         let profile = self.profile(node).await;
         let messages = &shop.messages[language];
@@ -224,7 +228,7 @@ impl Composer {
                 .collect(),
             ..Content::default()
         };
-        Draft { composer: self, messages, sale, content }
+        Draft { composer: self, messages, sale, order_number: String::new(), content }
     }
 }
 
@@ -250,12 +254,13 @@ impl Draft<'_> {
 
     fn add_order(&mut self, order: &OrderView, names: &[String]) {
         self.content.order = order.id.to_string();
+        self.order_number = order.id.number();
         self.content.amount = self.money(order.price.amount, order.price.currency);
         self.content.link += &format!("?order={}", order.id);
         self.content.time = self.time(
             order
                 .withdrawal_requested_at
-                .filter(|_| self.content.kind == Kind::Withdrawal)
+                .filter(|_| matches!(self.content.kind, Kind::Withdrawal | Kind::WithdrawalNotice))
                 .unwrap_or(order.created_at),
         );
         self.content.facts.push(self.row("order.number", order.id.number()));
@@ -343,6 +348,7 @@ impl Draft<'_> {
             ("code", code),
             ("amount", amount),
             ("time", time),
+            ("order", &self.order_number),
         ];
         let values = values.map(|(name, value)| (name, &**value));
         let text = |part| {

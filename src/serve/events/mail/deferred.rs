@@ -22,6 +22,13 @@ const RETRY_DELAY_MAX: DurationMillis = DurationMillis::from_secs(900);
 /// Outlasts a provider's daily quota, and a weekend.
 const AGE_MAX: DurationMillis = DurationMillis::from_secs(3 * 86_400);
 
+/// Each has a list of its own, because one event can cause a mail to both.
+#[derive(Clone, Copy)]
+pub(super) enum Recipient {
+    Buyer,
+    Seller,
+}
+
 #[derive(Clone)]
 pub(super) struct Entry {
     pub(super) shard: ShardId,
@@ -50,10 +57,14 @@ pub(super) struct Deferred {
 
 impl Deferred {
     /// All entries are due at once, because the restart may have corrected `mail.url`.
-    pub(super) fn load(data_dir: &Path) -> Deferred {
+    pub(super) fn load(data_dir: &Path, recipient: Recipient) -> Deferred {
+        let name = match recipient {
+            Recipient::Buyer => "deferred-mail",
+            Recipient::Seller => "deferred-seller-mail",
+        };
         let files = Files {
-            positions: AtomicFile { magic: *b"FSDEFER1", path: data_dir.join("deferred-mail") },
-            events: AtomicFile { magic: *b"FSDEFEV1", path: data_dir.join("deferred-mail-events") },
+            positions: AtomicFile { magic: *b"FSDEFER1", path: data_dir.join(name) },
+            events: AtomicFile { magic: *b"FSDEFEV1", path: data_dir.join(format!("{name}-events")) },
         };
         let report = |error: &_| warn!(%error, "the deferred mail is lost");
         let positions: Option<Vec<_>> =
@@ -164,8 +175,12 @@ mod tests {
         let payload = EventPayload::ConfirmationRequest(Default::default());
         let event =
             Event { sequence: 7, occurred_at: UnixMillis(9), restore_id: OmittedIfDefault(0), payload };
-        assert!(Deferred::load(directory.path()).add(ShardId(2), &event, RETRY_DELAY_MIN, false).await);
-        let entries = Deferred::load(directory.path()).entries.into_inner();
+        assert!(
+            Deferred::load(directory.path(), Recipient::Buyer)
+                .add(ShardId(2), &event, RETRY_DELAY_MIN, false)
+                .await
+        );
+        let entries = Deferred::load(directory.path(), Recipient::Buyer).entries.into_inner();
         let entries = entries.into_iter().map(|entry| (entry.shard, entry.sequence, entry.event));
         assert_eq!(Vec::from_iter(entries), [(ShardId(1), 300, None), (ShardId(2), 7, Some(event))]);
         let rows: Option<Vec<(ShardId, u64, UnixMillis)>> =

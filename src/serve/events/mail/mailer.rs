@@ -37,7 +37,8 @@ impl Channel {
             | Kind::OrderCancellation
             | Kind::Withdrawal
             | Kind::SaleCancellation => Channel::Orders,
-            Kind::Expired | Kind::DrawLoss | Kind::WaitCancellation => Channel::Bulk,
+            // A channel sends one mail per event, and the buyer's mail about a withdrawal is in another.
+            Kind::Expired | Kind::DrawLoss | Kind::WaitCancellation | Kind::WithdrawalNotice => Channel::Bulk,
         }
     }
 

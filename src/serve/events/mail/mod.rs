@@ -1,4 +1,4 @@
-//! Sends mail to buyers. Each shard's leader mails its events, and the leader of the sign-in shard mails the codes.
+//! Sends mail. Each shard's leader mails its events, and the leader of the sign-in shard mails the codes.
 
 mod compose;
 mod deferred;
@@ -27,17 +27,20 @@ pub(super) fn start(config: &Config, tasks: &mut EventDeliveryTasks, registry: &
     let Some(mail) = &config.mail else { return };
     let composer = Arc::new(compose::Composer::new(config, mail));
     let mailer = Arc::new(Mailer::new(mail, Arc::downgrade(&tasks.node), registry));
-    let notifier = Arc::new(Notifier {
-        node: Arc::downgrade(&tasks.node),
-        composer: Arc::clone(&composer),
-        mailer: Arc::clone(&mailer),
-        deferred: deferred::Deferred::load(&tasks.node.config().data_dir),
-        told_buyers: Default::default(),
+    let notifiers = [deferred::Recipient::Buyer, deferred::Recipient::Seller].map(|recipient| {
+        Arc::new(Notifier {
+            recipient,
+            node: Arc::downgrade(&tasks.node),
+            composer: Arc::clone(&composer),
+            mailer: Arc::clone(&mailer),
+            deferred: deferred::Deferred::load(&tasks.node.config().data_dir, recipient),
+            told_buyers: Default::default(),
+        })
     });
     for (name, channel) in
         config::MAIL_CONSUMERS.into_iter().zip([Channel::Urgent, Channel::Orders, Channel::Bulk])
     {
-        let destination = NoticeDestination::new(channel, &notifier);
+        let destination = NoticeDestination::new(channel, notifiers.clone(), mail.connections);
         let consumer = Consumer { name: name.to_owned(), kind: ConsumerKind::Mail, host: None };
         let timing = DeliveryTiming {
             backoff_max: SINK_BACKOFF_MAX,
@@ -50,7 +53,9 @@ pub(super) fn start(config: &Config, tasks: &mut EventDeliveryTasks, registry: &
         tasks.spawn(sign_ins::follow_revocations(Arc::clone(&tasks.node), email.tokens.clone()));
         tasks.spawn(sign_ins::send_codes(Arc::clone(&tasks.node), composer, mailer));
     }
-    tasks.spawn(notifier.retry_deferred());
+    for notifier in notifiers {
+        tasks.spawn(notifier.retry_deferred());
+    }
 }
 
 fn now() -> UnixMillis {

@@ -1,4 +1,4 @@
-//! Selects the events that buyers are mailed about, and sends or defers their mail.
+//! Selects the events that buyers or the seller are mailed about, and sends or defers their mail.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::compose::{Composer, Notice};
-use super::deferred::{Deferred, Entry, RETRY_DELAY_MIN};
+use super::deferred::{Deferred, Entry, RETRY_DELAY_MIN, Recipient};
 use super::mailer::{Channel, Letter, Mailer};
 use super::now;
 use super::shard_reader::{ShardReader, unavailable};
@@ -27,6 +27,7 @@ use super::shard_reader::{ShardReader, unavailable};
 const TOLD_BUYERS_MAX: usize = 1_000_000;
 
 pub(super) struct Notifier {
+    pub(super) recipient: Recipient,
     pub(super) node: Weak<Node>,
     pub(super) composer: Arc<Composer>,
     pub(super) mailer: Arc<Mailer>,
@@ -61,6 +62,9 @@ impl Notifier {
     fn kind(&self, event: &Event) -> Option<Kind> {
         let is_verified = |buyer| self.composer.verified_address(buyer).is_some();
         let kind = match &event.payload {
+            payload if matches!(self.recipient, Recipient::Seller) => {
+                matches!(payload, EventPayload::Withdrawal(_)).then_some(Kind::WithdrawalNotice)?
+            }
             EventPayload::Order(order) => {
                 let is_final = matches!(order.capture, CaptureStatus::External | CaptureStatus::Captured);
                 (is_final && order.status == OrderStatus::Confirmed).then_some(Kind::Confirmation)?
@@ -256,33 +260,39 @@ impl Notifier {
 /// Mails the events of one channel.
 pub(super) struct NoticeDestination {
     channel: Channel,
-    notifier: Arc<Notifier>,
+    notifiers: [Arc<Notifier>; 2],
+    connections: usize,
     /// The events of each shard's current batch that are done, so that a retry of the batch skips them.
     done: Mutex<HashMap<ShardId, BTreeSet<u64>>>,
 }
 
 impl NoticeDestination {
-    pub(super) fn new(channel: Channel, notifier: &Arc<Notifier>) -> NoticeDestination {
-        NoticeDestination { channel, notifier: Arc::clone(notifier), done: Mutex::default() }
+    pub(super) fn new(
+        channel: Channel,
+        notifiers: [Arc<Notifier>; 2],
+        connections: usize,
+    ) -> NoticeDestination {
+        NoticeDestination { channel, notifiers, connections, done: Mutex::default() }
     }
 
     fn done(&self) -> MutexGuard<'_, HashMap<ShardId, BTreeSet<u64>>> {
         self.done.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn kind(&self, event: &Event) -> Option<Kind> {
-        self.notifier.kind(event).filter(|&kind| Channel::of(kind) == self.channel)
+    fn mail_for(&self, event: &Event) -> Option<(&Arc<Notifier>, Kind)> {
+        let mut mails = self.notifiers.iter().filter_map(|notifier| Some((notifier, notifier.kind(event)?)));
+        mails.find(|&(_, kind)| Channel::of(kind) == self.channel)
     }
 }
 
 impl EventDestination for NoticeDestination {
     /// Small, because a failover repeats the batch.
     fn batch_events_max(&self) -> usize {
-        4 * self.notifier.mailer.connections
+        4 * self.connections
     }
 
     fn wants(&self, event: &Event) -> bool {
-        self.kind(event).is_some()
+        self.mail_for(event).is_some()
     }
 
     async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError> {
@@ -290,8 +300,8 @@ impl EventDestination for NoticeDestination {
         let done = self.done().get(&shard).cloned().unwrap_or_default();
         let mut sends = Vec::new();
         for event in batch.events.iter().filter(|event| !done.contains(&event.sequence)) {
-            sends.extend(self.kind(event).map(|kind| async move {
-                let result = self.notifier.mail_or_defer(shard, event, kind).await;
+            sends.extend(self.mail_for(event).map(|(notifier, kind)| async move {
+                let result = notifier.mail_or_defer(shard, event, kind).await;
                 result.map_err(|error| DeliveryError::Unreachable(error.to_string()))?;
                 self.done().entry(shard).or_default().insert(event.sequence);
                 Ok(())
@@ -299,7 +309,7 @@ impl EventDestination for NoticeDestination {
         }
         // Every send runs to its end, because the server may already have a mail whose send is cancelled.
         let results: Vec<Result<(), DeliveryError>> =
-            stream::iter(sends).buffer_unordered(self.notifier.mailer.connections).collect().await;
+            stream::iter(sends).buffer_unordered(self.connections).collect().await;
         results.into_iter().collect::<Result<(), _>>()?;
         self.done().remove(&shard);
         Ok(())
