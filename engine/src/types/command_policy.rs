@@ -98,7 +98,8 @@ impl Command {
             Command::ReportTask(report) => report.result.required_state_machine_version(),
             Command::PutProduct(put) => state_machine_version_for_terms(&put.terms),
             Command::EditReservation(edit) if edit.included_tax.is_some() => 4,
-            Command::SaveProduct(save) if save.details.total_min.is_some() => 4,
+            Command::SaveProduct(save) if save.details.needs_rules_4() => 4,
+            Command::SyncLane(sync) if sync.shared_state.details.needs_rules_4() => 4,
             Command::SaveProduct(save) if save.details.needs_rules_3() => 3,
             Command::SyncLane(sync)
                 if sync.shared_state.details.needs_rules_3() || *sync.shared_state.cancellation_round > 0 =>

@@ -55,6 +55,8 @@ pub struct SaleTerms {
 pub struct ProductDetails {
     /// The merchant's stock keeping unit, copied to each order.
     pub sku: Option<Sku>,
+    /// The product's place on the sale page. Lower numbers come first.
+    pub position: OmittedIfDefault<Option<u32>>,
     /// The text shown to buyers.
     pub description: Option<LongText>,
     /// The title of the article of which the product is a variant, if its group has several articles.
@@ -82,6 +84,10 @@ pub struct ProductDetails {
 impl ProductDetails {
     pub(super) fn needs_rules_3(&self) -> bool {
         self.article.is_some() || *self.requires_code
+    }
+
+    pub(super) fn needs_rules_4(&self) -> bool {
+        self.total_min.is_some() || self.position.is_some()
     }
 }
 

@@ -68,6 +68,9 @@ pub struct ProductJson {
     pub offer_seconds: Option<u64>,
     /// The title under which the sale page shows the product with its other variants.
     pub article: Option<String>,
+    /// The sale page shows lower numbers first, and null last.
+    #[schema(required, format = Int64)]
+    pub position: Option<u32>,
     /// Whether the product is hidden from buyers without an access code.
     #[serde(default)]
     #[schema(required)]
@@ -133,6 +136,7 @@ impl ProductJson {
             ref sku,
             ref description,
             ref article,
+            position,
             ref image_url,
             ref metadata,
             requires_code,
@@ -169,6 +173,7 @@ impl ProductJson {
             waitlist: has_waitlist,
             offer_seconds: offer_duration.map(|offer| offer.0 / 1_000),
             article: article.as_deref().map(String::from),
+            position: *position,
             requires_code: *requires_code,
         }
     }

@@ -17,6 +17,9 @@ pub struct SalePageProductJson {
     pub name: String,
     #[schema(required)]
     pub article: Option<String>,
+    /// The sale page shows lower numbers first, and null last.
+    #[schema(required, format = Int64)]
+    pub position: Option<u32>,
     #[schema(required)]
     pub description: Option<String>,
     #[schema(required)]
@@ -69,6 +72,7 @@ impl SalePageProductJson {
             sku: _,
             ref description,
             ref article,
+            position,
             ref image_url,
             metadata: _,
             requires_code: _,
@@ -83,6 +87,7 @@ impl SalePageProductJson {
             id: id.to_string(),
             name: name.to_string(),
             article: article.as_deref().map(String::from),
+            position: *position,
             description: description.as_deref().map(String::from),
             image_url: image_url.as_deref().map(String::from),
             photos,

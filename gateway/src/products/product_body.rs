@@ -87,6 +87,9 @@ pub(crate) struct ProductBody {
     #[schema(schema_with = schemas::title_or_null)]
     #[serde(default, deserialize_with = "deserialize_some")]
     article: Option<Option<String>>,
+    #[schema(maximum = 4_294_967_295_u64, format = Int64)]
+    #[serde(default, deserialize_with = "deserialize_some_integer")]
+    position: Option<Option<u32>>,
     #[serde(default, deserialize_with = "deserialize_some")]
     requires_code: Option<Option<bool>>,
     // Read-only fields, accepted so that a client can send back a product that it retrieved.
@@ -119,6 +122,7 @@ pub(crate) struct ValidatedProduct {
     has_waitlist: Option<bool>,
     offer_duration: Option<Option<DurationMillis>>,
     article: Option<Option<ProductName>>,
+    position: Option<Option<u32>>,
     requires_code: Option<bool>,
 }
 
@@ -141,6 +145,7 @@ impl ValidatedProduct {
                 has_waitlist: None,
                 offer_duration: None,
                 article: None,
+                position: None,
                 requires_code: None,
             }
         )
@@ -159,6 +164,7 @@ impl ValidatedProduct {
             has_waitlist: self.has_waitlist.unwrap_or(stored.has_waitlist),
             offer_duration: self.offer_duration.unwrap_or(stored.offer_duration),
             article: OmittedIfDefault(self.article.clone().unwrap_or(stored.article.0)),
+            position: self.position.map_or(stored.position, OmittedIfDefault),
             requires_code: self.requires_code.map_or(stored.requires_code, OmittedIfDefault),
         }
     }
@@ -208,6 +214,7 @@ impl JsonBody for ProductBody {
             "an integer from 1 to 86400 (1209600 if `payment` is \"external\"), or null to use `hold_seconds`",
         ),
         ("article", "up to 200 characters of text without control characters, or null"),
+        ("position", "an integer from 0 to 4294967295 by which the sale page sorts, or null"),
         ("requires_code", "true to hide the product from buyers without an access code, or false"),
     ];
 }
@@ -248,6 +255,7 @@ impl ProductBody {
             has_waitlist: self.waitlist.map(Option::unwrap_or_default),
             offer_duration: self.offer_seconds.map(|seconds| seconds.map(DurationMillis::from_secs)),
             article: parse_clearable("article", &self.article)?,
+            position: self.position,
             requires_code: self.requires_code.map(Option::unwrap_or_default),
         })
     }

@@ -66,6 +66,7 @@ const _: fn(&ProductDetails) = |view| {
         has_waitlist: _,
         offer_duration: _,
         total_min: _,
+        position: _,
     } = view;
 };
 const _: fn(&ReservationView) = |view| {

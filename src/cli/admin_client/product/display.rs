@@ -61,6 +61,7 @@ pub(super) fn format_product(product: ProductJson) -> String {
         ("buyable", product.current_stock.buyable.map(|units| format!("{units}, within its quotas"))),
         ("hidden", product.requires_code.then(|| "requires an access code".to_owned())),
         ("article", product.article),
+        ("position", product.position.map(|position| position.to_string())),
         ("sku", product.sku),
         ("image", product.image_url),
         ("description", product.description.as_deref().map(catalog::text::abbreviate)),

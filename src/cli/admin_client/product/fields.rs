@@ -63,6 +63,9 @@ pub(super) struct ProductFieldArgs {
     /// The title under which the sale page shows the product with its other variants.
     #[arg(long, value_name = "TITLE")]
     article: Option<String>,
+    /// The product's place on the sale page. Lower numbers come first.
+    #[arg(long, value_name = "N")]
+    position: Option<u32>,
     /// Hide the product from buyers without an access code; `false` turns it off.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", value_parser = BoolishValueParser::new())]
     requires_code: Option<bool>,
@@ -80,6 +83,7 @@ enum ClearableField {
     #[value(alias = "image_url")]
     ImageUrl,
     Metadata,
+    Position,
     #[value(alias = "max_per_buyer_in_group")]
     MaxPerBuyerInGroup,
     #[value(alias = "opens_at")]
@@ -130,6 +134,7 @@ impl ProductFieldArgs {
             ("waitlist", json!(self.waitlist)),
             ("offer_seconds", json!(self.offer_seconds)),
             ("article", json!(self.article)),
+            ("position", json!(self.position)),
             ("requires_code", json!(self.requires_code)),
         ]);
         self.schedule.apply_to_body(&mut body)?;
