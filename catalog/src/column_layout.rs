@@ -109,6 +109,7 @@ const SHARED_ALIASES: HeaderAliases = &[
     ("waitlist", "waitlist"),
     ("requires_code", "requirescode"),
     ("article", "articletitle"),
+    ("position", "pageposition"),
     ("offer_seconds", "offerseconds"),
     ("lanes", "lanes"),
     ("expected_sold", "expectedsold"),

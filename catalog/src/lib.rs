@@ -18,6 +18,7 @@ mod location_columns;
 mod message;
 pub mod money;
 mod number;
+mod page_layout;
 mod parent_rows;
 mod parsed_product;
 mod plain_sheet;

@@ -26,6 +26,8 @@ pub(crate) struct ParsedProduct {
     /// The id to use if no product has this SKU yet.
     pub(crate) id: String,
     pub(crate) id_is_explicit: bool,
+    /// Whether the article's title is only the row's `group` cell.
+    pub(crate) is_article_from_group: bool,
     pub(crate) sku: Option<String>,
     /// A JSON object with the fields that are sent to the API unchanged.
     pub(crate) api_fields: Value,
@@ -106,6 +108,7 @@ impl ParsedProduct {
         let image_url = record.or_warn(read_image_url(record, &mut warnings), &mut warnings)?;
         let fields = [
             ("article", json!(article)),
+            ("position", json!(read_count("position", 0..=u32::MAX.into())?)),
             ("requires_code", json!(record.parse("requires_code", parse_bool)?)),
             ("sku", json!(sku)),
             ("name", json!(name)),
@@ -130,6 +133,9 @@ impl ParsedProduct {
             row_number: record.row.number,
             id,
             id_is_explicit: record.text("id").is_some(),
+            is_article_from_group: article.is_some()
+                && article.as_deref() == record.text("group")
+                && record.text("article").is_none(),
             sku,
             api_fields: fields
                 .into_iter()
@@ -174,8 +180,9 @@ fn place_in_group(
 }
 
 /// The fields that a JSON `null` clears.
-const CLEARABLE_FIELDS: [&str; 7] = [
+const CLEARABLE_FIELDS: [&str; 8] = [
     "article",
+    "position",
     "description",
     "image_url",
     "opens_at",

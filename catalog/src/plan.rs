@@ -16,7 +16,7 @@ use crate::product::{self, FieldChange};
 use crate::report::FieldError;
 use crate::{
     Catalog, ImportAction, ImportPlan, ImportReport, Message, ParseOptions, PlannedProduct, StockMeaning,
-    message, money, product_id, text,
+    message, money, page_layout, product_id, text,
 };
 
 /// The state that an import is planned against.
@@ -45,7 +45,7 @@ pub struct ChargeLimits {
 impl Catalog {
     /// Computes the API requests that make the products in `cluster` match this catalog.
     pub fn plan(self, cluster: ClusterState<'_>) -> ImportPlan {
-        let Catalog { parsed_products, mut report, options, now } = self;
+        let Catalog { mut parsed_products, mut report, options, now } = self;
         let mut planner = Planner::new(cluster, &options, now, &report);
         let matches: Vec<_> = parsed_products.iter().map(|parsed| planner.find_existing(parsed)).collect();
         let mut rows_per_id: HashMap<String, usize> = HashMap::new();
@@ -56,6 +56,11 @@ impl Catalog {
                     .or_default() += 1;
             }
         }
+        let rows = parsed_products.iter_mut().zip(&matches);
+        page_layout::arrange(
+            rows.filter_map(|(parsed, found)| Some((parsed, *found.as_ref().ok()?))),
+            cluster.products,
+        );
         let mut planned_products = Vec::new();
         for (mut parsed, match_result) in parsed_products.into_iter().zip(matches) {
             let planned_product = match_result.and_then(|existing| {

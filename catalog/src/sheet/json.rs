@@ -41,10 +41,12 @@ pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error>
     if column_by_key.is_empty() {
         return Err(Error::Unreadable("no line is a valid JSON object; write one object per line".into()));
     }
-    // Only in the API's own products is `article` known to be a title.
-    if column_by_key.contains_key("requires_code") && !column_by_key.contains_key("article_title") {
-        let column = column_by_key.remove("article");
-        column_by_key.extend(column.map(|column| ("article_title".to_owned(), column)));
+    // Only in the API's own products are these keys known to be about the sale page.
+    for (key, header) in [("article", "article_title"), ("position", "page_position")] {
+        if column_by_key.contains_key("requires_code") && !column_by_key.contains_key(header) {
+            let column = column_by_key.remove(key);
+            column_by_key.extend(column.map(|column| (header.to_owned(), column)));
+        }
     }
     let mut cells: Vec<_> = column_by_key
         .into_iter()

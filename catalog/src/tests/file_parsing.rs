@@ -41,7 +41,7 @@ fn shopify_variants_inherit_from_their_parent_product() {
     let expected = json!({
         "sku": "Trail Runner - 43", "name": "Trail Runner - 43", "stock": 10, "payment": "provider",
         "price": {"amount": 13450, "currency": "eur"}, "image_url": "https://shop.example/runner.jpg",
-        "description": "Light, fast & limited.\n- 240 g\n- 6 mm drop",
+        "description": "Light, fast & limited.\n- 240 g\n- 6 mm drop", "position": 300,
     });
     assert_eq!(old_header_plan["products"][2]["product"], expected);
     assert_eq!(old_header_plan["products"][4]["sku"], "004217");

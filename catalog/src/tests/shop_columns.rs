@@ -189,7 +189,7 @@ fn translated_woocommerce_headers_are_read() {
         let plan = plan_import(format!("{headers}\n{rows}"));
         let expected = json!({
             "sku": "cap-s", "name": "Cap - S", "stock": 4, "price": {"amount": 3000, "currency": "eur"},
-            "payment": "provider", "paused": true,
+            "payment": "provider", "paused": true, "position": 100,
         });
         assert_eq!(planned_values(&plan, "/product"), json!([expected]), "{plan}");
         assert_eq!(plan["ignored_columns"], json!([]));

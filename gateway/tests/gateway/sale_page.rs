@@ -63,6 +63,8 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
     assert!(fixture.get("/shop/phone").await.text().contains("<title>&lt;A &amp; B&gt;</title>"));
     let sale = fixture.get("/v1/shop/phone").await;
     assert_eq!(sale.header("cache-control"), Some("public, max-age=1"));
+    let mut settings = fixture.get("/v1/groups/phone").bearer_token(VIEWER_TOKEN).await.assert_status(200);
+    settings.as_object_mut().expect("an object").remove("page_url");
     let expected = json!({
         "group": "phone", "identity": "jwt", "payment_form": "test_cards", "captcha": null,
         "shop": {
@@ -70,13 +72,13 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
             "contact": "shipping", "stripe_receipts": false, "seller": null, "terms_url": null, "privacy_url": null,
             "withdrawal_url": null,
         },
-        "sale": fixture.get("/v1/groups/phone").bearer_token(VIEWER_TOKEN).await.assert_status(200),
+        "sale": settings, "cancelled": false,
         "email_sign_in": false, "mails": [], "language": "en", "messages": {},
         "products": [{
             "id": "phone.red", "name": "Phone", "article": null, "description": null, "image_url": null,
             "price": { "amount": 99_900, "currency": "usd" }, "max_per_buyer": 1, "max_per_buyer_in_group": null,
             "hold_seconds": sale.json()["products"][0]["hold_seconds"], "payment": "external", "waitlist": false,
-            "require_charges": false, "opens_at": null, "closes_at": null, "revision": 1,
+            "require_charges": false, "opens_at": null, "closes_at": null, "revision": 1, "position": null,
         }],
     });
     assert_eq!(sale.assert_status(200), expected);
