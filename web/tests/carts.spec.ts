@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { figure, fill, open, rowsOf, signIn, submit, unitsOf } from "./console";
 import { expect, inspect, MARKUP, test } from "./fixtures";
-import { button, fillAddress, giveUp, listAll, reach, step, switchBuyer } from "./shop";
+import { button, fillAddress, giveUp, listAll, radio, reach, resume, step, switchBuyer } from "./shop";
 
 const price = (amount: number) => ({ amount, currency: "eur" });
 
@@ -63,6 +63,52 @@ test("a buyer pays once for two articles, and one line is returned", async ({ pa
     expect(await listAll(cluster, "orders", "drop")).toMatchObject([
         { lines: [{ returned_quantity: 0 }, { returned_quantity: 1 }] },
     ]);
+});
+
+test("a buyer fills the basket before and in a queue, and has it at their turn", async ({
+    page,
+    cluster,
+}) => {
+    for (const [position, name] of ["Hoodie, Kids", "Hoodie, Adults", "Cap"].entries()) {
+        await cluster.product(`wait.${position}`, {
+            name,
+            article: name.split(",")[0],
+            position,
+            max_per_buyer: 3,
+        });
+    }
+    await cluster.product("wait.pin", { name: "Pin", price: price(500), requires_code: true });
+    const group = "/v1/groups/wait";
+    await cluster.call("PATCH", group, { carts: true, shipping: { DE: 490 } });
+    await cluster.call("PUT", `${group}/access`, { mode: "queue", max_active: 1, paused: true });
+    await cluster.call("PUT", `${group}/code-sets/fans`, { unlocks: ["wait.pin"] });
+    await cluster.call("POST", `${group}/code-sets/fans/codes`, { codes: ["FAN CLUB"] });
+    await page.goto(`${cluster.url}/shop/wait#code=fan-club`);
+    await expect(radio(page, "Pin")).toBeChecked();
+    await button(page, "Add to basket").click();
+    await radio(page, "Hoodie").check();
+    await expect(page.locator(".variants span")).toHaveText(["Hoodie", "Cap", "Pin", "Kids", "Adults"]);
+    // What the code unlocks needs no turn, whatever is selected.
+    await expect(button(page, "Check out")).toBeVisible();
+    await radio(page, "Adults").check();
+    await page.getByLabel("Quantity").selectOption("2");
+    await button(page, "Join the queue").click();
+    await reach(page, "You are in the queue");
+    await radio(page, "Cap").check();
+    await radio(page, "Hoodie").check();
+    await page.reload();
+    await expect(radio(page, "Adults")).toBeChecked();
+    await button(page, "Add to basket").click();
+    await expect(page.locator(".totals > div")).toHaveText(["Total€263.00", "ShippingTo be added"]);
+    await expect(button(page, "Check out")).toBeHidden();
+    await inspect(page, "queue-basket");
+
+    await cluster.call("PATCH", `${group}/access`, { paused: false });
+    await resume(page);
+    await reach(page, "It’s your turn");
+    await button(page, "Check out").click();
+    await reach(page, "Shipping details");
+    expect(await listAll(cluster, "reservations", "wait")).toMatchObject([{ amount: 26300 }]);
 });
 
 test("pasted headers and columns do not become codes", async ({ page, cluster }) => {

@@ -7,7 +7,7 @@ import type { Page } from "@playwright/test";
 import { figure, fill, open, rowsOf, signIn, submit } from "./console";
 import { test as base, Cluster, expect, inspect, MARKUP } from "./fixtures";
 import { GatedSite } from "./gated-site";
-import { button, inSeconds, TURNSTILE } from "./shop";
+import { button, inSeconds, TURNSTILE, uploadImage } from "./shop";
 
 const test = base.extend<{ site: GatedSite }>({
     site: async ({ cluster }, use, { line }) => {
@@ -168,7 +168,18 @@ test("a branded German page asks for a CAPTCHA and counts down", async ({ page, 
         await button(page, "I am human").click();
         await expect(page).toHaveTitle("Sie sind im Warteraum · Nordlicht");
         await expect(page.locator(".countdown")).toContainText("01Std.");
-        await inspect(page, "gate-scheduled");
+        for (const width of [60, 1500]) {
+            const { id } = await uploadImage(page, site.cluster, width, 120);
+            await site.cluster.call("PATCH", "/v1/brand", { logo: id });
+            await expect(async () => {
+                await page.reload();
+                await expect(page.locator(".logo")).toHaveJSProperty("naturalWidth", width, {
+                    timeout: 2000,
+                });
+            }).toPass();
+            await expect(page.locator(".countdown")).toBeVisible();
+            await inspect(page, `gate-scheduled-logo-${width}`);
+        }
     } finally {
         await site.cluster.stop();
     }

@@ -2,7 +2,7 @@
 
 import { open, signIn, submit } from "./console";
 import { expect, inspect, test } from "./fixtures";
-import { button, fillAddress, inSeconds, listAll, reach, resume, step } from "./shop";
+import { button, fillAddress, inSeconds, listAll, radio, reach, resume, step } from "./shop";
 
 test("the page offers what is still on sale when a product closes", async ({ page, cluster }) => {
     await cluster.product("conf.early", { name: "Conference / Early bird" });
@@ -79,6 +79,93 @@ test("a buyer keeps a typed address, a hold and an order when the group is archi
     expect(await listAll(cluster, "orders", "last")).toMatchObject([{ metadata: { city: "Berlin" } }]);
 });
 
+test("a full quota sells out a scheduled product, and the waitlist gets the freed seat", async ({
+    page,
+    cluster,
+}) => {
+    await cluster.product("hall.door", { name: "Concert / Door", waitlist: true, opens_at: inSeconds(7200) });
+    await cluster.product("hall.presale", { name: "Concert / Presale" });
+    await cluster.call("PUT", "/v1/groups/hall/quotas/seats", {
+        capacity: 1,
+        products: ["hall.door", "hall.presale"],
+    });
+    const presale = "/v1/products/hall.presale";
+    const hold = await cluster.call("POST", `${presale}/reservations`, { quantity: 1 }, { buyer: "other" });
+    await page.goto(`${cluster.url}/shop/hall`);
+    await expect(page.locator(".step h2")).toHaveText("Sold out");
+    await expect(page.getByText("This waitlist gets no offers before")).toBeVisible();
+    await inspect(page, "quota-later");
+
+    await cluster.call("PATCH", presale, { waitlist: true });
+    await page.goto(`${cluster.url}/shop/hall?product=hall.door`);
+    await expect(page.getByText("This waitlist is for Concert / Presale at €129.00")).toBeVisible();
+    await expect(step(page, "Sold out")).toBeVisible();
+    await inspect(page, "quota-full");
+    await button(page, "Join the waitlist").click();
+    await reach(page, "You are on the waitlist");
+    await expect(radio(page, "Presale")).toBeChecked();
+    await cluster.call("DELETE", `/v1/reservations/${hold.id}`);
+    await reach(page, "An item is available for you");
+});
+
+test("a queue with a full quota is sold out, and gets the freed seat", async ({ page, cluster }) => {
+    await cluster.product("club.door", { name: "Door", opens_at: inSeconds(7200) });
+    await cluster.product("club.presale", { name: "Presale", payment: "none" });
+    const resize = (capacity: number) =>
+        cluster.call("PUT", "/v1/groups/club/quotas/seats", {
+            capacity,
+            products: ["club.door", "club.presale"],
+        });
+    await resize(1);
+    await cluster.call("POST", "/v1/products/club.presale/reservations", { quantity: 1 }, { buyer: "other" });
+    await cluster.call("PUT", "/v1/groups/club/access", { mode: "queue", max_active: 1 });
+    await page.goto(`${cluster.url}/shop/club`);
+    await button(page, "Join the queue").click();
+    await expect(page.getByText("You keep your place in the queue in case")).toBeVisible();
+    await reach(page, "Sold out");
+    await resize(2);
+    await resume(page);
+    await reach(page, "It’s your turn");
+});
+
+test("a sale without delivery asks for no address, and says when it is cancelled", async ({
+    page,
+    cluster,
+}) => {
+    await cluster.product("course", { name: "Online course" });
+    await cluster.call("PATCH", "/v1/groups/course", {
+        no_delivery: true,
+        tax_country: "DE",
+        tax_rates: { DE: 19, AT: 20 },
+        tax_included: false,
+    });
+    await page.goto(`${cluster.url}/shop/course`);
+    await expect(page.getByText("Plus tax")).toBeVisible();
+    await button(page, "Buy now").click();
+    await reach(page, "Contact details");
+    await expect(page.locator(".totals > div")).toHaveText(["Tax (19%)€24.51", "Total€153.51"]);
+    await expect(page.getByRole("main")).not.toContainText(/ship|address|country/i);
+    await page.getByLabel("Email").fill("ann@example.com");
+    await page.getByLabel("Full name").fill("Ann");
+    await inspect(page, "no-delivery");
+    await button(page, "Continue to payment").click();
+    await button(page, "Pay €153.51").click();
+    await reach(page, "Thank you for your order");
+    const [{ metadata, number }] = await listAll(cluster, "orders", "course");
+    expect(metadata).toEqual({ email: "ann@example.com", name: "Ann" });
+
+    await cluster.call("POST", "/v1/groups/course/cancellation");
+    await expect(page.getByText("The shop has cancelled this sale")).toBeVisible();
+    await page.reload();
+    await expect(page.getByText(number)).toBeVisible();
+    await expect(page.getByText("Your order is confirmed")).toBeHidden();
+    await inspect(page, "sale-cancelled-order");
+    await page.evaluate("localStorage.clear()");
+    await page.reload();
+    await expect(step(page, "This sale is cancelled")).toBeVisible();
+    await inspect(page, "sale-cancelled");
+});
+
 test("a buyer on a waitlist lowers the quantity and keeps the place", async ({ page, cluster }) => {
     await cluster.product("seat", { stock: 0, waitlist: true, max_per_buyer: 2 });
     await page.goto(`${cluster.url}/shop/seat`);
@@ -93,10 +180,10 @@ test("a buyer on a waitlist lowers the quantity and keeps the place", async ({ p
     await reach(page, "An item is available for you");
 });
 
-test("an entrant sees that a draw closes later", async ({ page, cluster }) => {
+test("an entrant sees that a draw closes later, and can browse", async ({ page, cluster }) => {
     const closeAt = (closes_at: string) =>
         cluster.call("PUT", "/v1/groups/print/access", { mode: "draw", closes_at });
-    await cluster.product("print");
+    for (const size of ["A2", "A3"]) await cluster.product(`print.${size}`, { name: `Print, ${size}` });
     await closeAt("2090-03-01T12:00:00Z");
     await page.goto(`${cluster.url}/shop/print`);
     await button(page, "Enter the draw").click();
@@ -104,5 +191,7 @@ test("an entrant sees that a draw closes later", async ({ page, cluster }) => {
     expect((await closeAt("2090-03-02T12:00:00Z")).draw.entries).toBe(1);
     await page.reload();
     await expect(page.getByText(/They were to close at .*Mar 1/)).toBeVisible();
+    await radio(page, "A3").check();
+    await expect(page.getByText("Your entry is for Print, A2.")).toBeVisible();
     await inspect(page, "draw-postponed");
 });

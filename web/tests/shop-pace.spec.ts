@@ -1,8 +1,8 @@
 // How often a waiting sale page polls, and that it still notices an opening and a turn. The page's timers are faked.
 
 import type { Page } from "@playwright/test";
-import { type Cluster, expect, test } from "./fixtures";
-import { button, inSeconds, step } from "./shop";
+import { type Cluster, expect, inspect, test } from "./fixtures";
+import { button, inSeconds, radio, step, uploadImage } from "./shop";
 
 test.use({ hasRealPace: true });
 
@@ -69,6 +69,67 @@ test("a countdown opens the sale without a poll", async ({ page, cluster }) => {
     await page.route("**/v1/shop/drum/stock", (route) => route.abort());
     await page.clock.fastForward(1_801_000);
     await expect(step(page, "On sale now")).toBeVisible();
+});
+
+test("photos lead the page and load on demand, and browsing sends no API request", async ({
+    page,
+    cluster,
+}) => {
+    await cluster.product("look.coat", { name: "Coat", article: "Coat" });
+    const image_url = `${cluster.url}/missing.png`;
+    await cluster.product("look.hat", { name: "Hat", article: "Hat", image_url });
+    await cluster.call("PUT", "/v1/groups/look/access", { mode: "queue", max_active: 1 });
+    const images = await Promise.all(
+        [600, 1200, 800, 900].map((width) => uploadImage(page, cluster, width, 800)),
+    );
+    const ids = images.map(({ id }) => id);
+    const urls = images.map(({ url }) => url);
+    await cluster.call("PUT", "/v1/products/look.coat/photos", { photos: ids.slice(0, 3) });
+    await cluster.call("PUT", "/v1/products/look.hat/photos", { photos: ids.slice(3) });
+    await expect
+        .poll(async () => JSON.stringify(await cluster.call("GET", "/v1/shop/look")))
+        .toContain(ids[3]);
+
+    const paths: string[] = [];
+    page.on("request", (request) => paths.push(new URL(request.url()).pathname));
+    let release!: () => void;
+    const released = new Promise<void>((resolve) => (release = resolve));
+    await page.route("**/assets/*.png", (route) => released.then(() => route.continue()));
+    // Long timers never fire, so that the regular polls are not counted.
+    await page.addInitScript(`{
+        const schedule = setTimeout;
+        window.setTimeout = (task, delay) => (delay > 10000 ? 0 : schedule(task, delay));
+    }`);
+    await page.setViewportSize({ width: 375, height: 740 });
+    await page.goto(`${cluster.url}/shop/look`, { waitUntil: "commit" });
+    const title = page.getByRole("heading", { name: "Coat" });
+    const before = (await title.boundingBox())!;
+    release();
+    const photo = (number: number) => page.getByAltText(`Coat: Photo ${number} of 3`);
+    await expect(photo(1)).toHaveJSProperty("naturalWidth", 600);
+    await expect(photo(1)).toHaveCSS("object-fit", "contain");
+    const frame = (await photo(1).boundingBox())!;
+    expect(frame.width).toBeGreaterThan(320);
+    expect(frame.y + frame.height).toBeLessThan(before.y);
+    expect(await title.boundingBox()).toEqual(before);
+    expect(paths).not.toContain(urls[2]);
+
+    await button(page, "Photo 3 of 3").click();
+    await expect(photo(3)).toBeInViewport({ ratio: 0.9 });
+    await page.getByRole("group", { name: "Photos" }).press("ArrowLeft");
+    await expect(button(page, "Photo 2 of 3")).toHaveAttribute("aria-current", "true");
+    await page.setViewportSize({ width: 1280, height: 800 });
+    await inspect(page, "gallery");
+    await radio(page, "Hat").check();
+    await expect(page.getByAltText("Hat", { exact: true })).toHaveAttribute("src", urls[3]!);
+    await expect(page.locator(".gallery img")).toHaveCount(1);
+    expect(paths.filter((path) => path.startsWith("/v1/")).sort()).toEqual([
+        "/v1/groups/look/queue",
+        "/v1/orders",
+        "/v1/reservations",
+        "/v1/shop/look",
+        "/v1/shop/look/stock",
+    ]);
 });
 
 const ahead = Array.from({ length: 8 }, (_, index) => `ahead-${index}`);

@@ -8,7 +8,20 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { Cluster, expect, inspect, MARKUP, test } from "./fixtures";
-import { button, callSimulator, fillAddress, listAll, reach, simulatorUrl, step, TURNSTILE } from "./shop";
+import { GuidedShop } from "./guided-shop";
+import {
+    button,
+    giveUp,
+    inSeconds,
+    radio,
+    callSimulator,
+    fillAddress,
+    listAll,
+    reach,
+    simulatorUrl,
+    step,
+    TURNSTILE,
+} from "./shop";
 
 const SECRET = "a-secret-of-at-least-32-characters";
 const LOGO = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><path d="M16 3 31 29H1z"/></svg>`;
@@ -74,7 +87,6 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
     await page.goto(`${url}#token=${jwt(3600)}`);
     await expect(page.getByText("Signed in as zoë@example.com")).toBeVisible();
     expect(page.url()).toBe(url);
-    await button(page, "Join the queue").click();
     await reach(page, "You are in the queue");
     const other = await context.newPage();
     // An old link keeps the newer token.
@@ -112,6 +124,62 @@ test("a shop signs the buyer in, brands the page and collects the payment", asyn
     await reach(page, "Thank you for your order");
     await button(page, "Sign out").click();
     await expect(page.getByRole("link", { name: "Sign in to join" })).toBeVisible();
+});
+
+test.describe(() => {
+    // The browser does not know Caddy's CA.
+    test.use({ ignoreHTTPSErrors: true });
+    let shop: GuidedShop;
+    test.afterEach(() => shop.close());
+
+    test("a sign-in by code or link joins what the visitor chose, once", async ({ page, context }) => {
+        shop = new GuidedShop();
+        await shop.open(1);
+        const terms = "--price 900 --currency eur --max-per-buyer 2 --waitlist";
+        for (const [id, stock] of Object.entries({ "art.a": 5, "art.b": 5, gone: 0, line: 5 }))
+            await shop.run(`flashsale product put ${id} --name ${id} --stock ${stock} ${terms}`);
+        await shop.run(`flashsale access draw art --closes-at ${inSeconds(3600)}`);
+        await shop.run("flashsale access queue line --max-active 1");
+        const ask = async (email: string) => {
+            await page.getByLabel("Email").fill(email);
+            await button(page, "Sign in to").click();
+            await expect(page.getByLabel("Code from the email")).toBeFocused();
+            return shop.mail(email, "is your code");
+        };
+
+        await page.goto(`${shop.url}/shop/art`);
+        await radio(page, "art.b").check();
+        await page.getByLabel("Quantity").selectOption("2");
+        await inspect(page, "draw-signed-out");
+        const { Subject } = await ask("ann@example.org");
+        await page.getByLabel("Code from the email").fill(Subject.slice(0, 8));
+        await page.keyboard.press("Enter");
+        await reach(page, "You are in the draw");
+        await expect(page.locator(".facts")).toContainText("Art.bQuantity2");
+        await giveUp(page, "Withdraw my entry");
+        await reach(page, "Enter the draw");
+        await page.reload();
+        await expect(button(page, "Enter the draw")).toHaveAttribute("aria-disabled", "false");
+        await button(page, "Sign out").click();
+
+        await page.goto(`${shop.url}/shop/gone`);
+        const { link } = await ask("ben@example.org");
+        const tab = await context.newPage();
+        await tab.goto(link);
+        await button(tab, "Sign in").click();
+        await reach(tab, "You are on the waitlist");
+        await tab.close();
+        await button(page, "Sign out").click();
+
+        // The link opens in another browser.
+        await page.goto(`${shop.url}/shop/line`);
+        const mail = await ask("cat@example.org");
+        await page.evaluate("localStorage.clear()");
+        await page.goto("about:blank");
+        await page.goto(mail.link);
+        await button(page, "Sign in to join").click();
+        await reach(page, "It’s your turn");
+    });
 });
 
 const STRIPE = `

@@ -28,6 +28,17 @@ test("the page is under 60 KB compressed", async ({ cluster }) => {
     expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(60_000);
 });
 
+test("only web addresses in a description become links", async ({ page, cluster }) => {
+    const plain = `[x](javascript:alert(1)) **bold** https:// ${MARKUP}`;
+    const description = `See https://a.example/?b=1&c. (Or http://b.example/Fit_(EU)), [sizes](https://c.example/ö)! ${plain}`;
+    await cluster.product("links", { description });
+    await page.goto(`${cluster.url}/shop/links`);
+    const links = page.locator(".description *");
+    await expect(links).toHaveText(["https://a.example/?b=1&c", "http://b.example/Fit_(EU)", "sizes"]);
+    await expect(links.last()).toHaveAttribute("href", "https://c.example/ö");
+    await expect(page.locator(".description")).toContainText(`(EU)), sizes! ${plain}`);
+});
+
 test("a buyer waits in the queue, is declined, and pays with 3-D Secure", async ({ page, cluster }) => {
     for (const size of [9, 10, 11]) {
         const stock = size === 9 ? 0 : 5;

@@ -6,6 +6,7 @@ import { type Cluster, expect, MARKUP } from "./fixtures";
 
 export const step = (page: Page, name: string) => page.getByRole("heading", { level: 2, name, exact: true });
 export const button = (page: Page, name: string | RegExp) => page.getByRole("button", { name });
+export const radio = (page: Page, name: string | RegExp) => page.getByRole("radio", { name });
 export const inSeconds = (seconds: number) => new Date(Date.now() + seconds * 1000).toISOString();
 
 /** Waits for the step that follows another one. Its heading must have the focus. */
@@ -91,6 +92,27 @@ export async function enterShortDraw(cluster: Cluster, product_id: string) {
 
 export async function listAll(cluster: Cluster, kind: "orders" | "reservations", group: string) {
     return (await cluster.call("GET", `/v1/${kind}?group=${group}&consistent=true`)).data;
+}
+
+/** Draws and uploads an image. Its ellipse touches every edge, so that a screenshot shows any cropping. */
+export async function uploadImage(page: Page, cluster: Cluster, width: number, height: number) {
+    const data: string = await page.evaluate(`{
+        const canvas = Object.assign(document.createElement("canvas"), { width: ${width}, height: ${height} });
+        const pen = canvas.getContext("2d");
+        pen.fillStyle = "hsl(${width} 40% 85%)";
+        pen.fillRect(0, 0, ${width}, ${height});
+        pen.fillStyle = "hsl(${width} 40% 45%)";
+        pen.ellipse(${width / 2}, ${height / 2}, ${width / 2}, ${height / 2}, 0, 0, 2 * Math.PI);
+        pen.fill();
+        canvas.toDataURL().split(",")[1];
+    }`);
+    const response = await fetch(`${cluster.adminUrl}/v1/images`, {
+        method: "POST",
+        headers: { Authorization: `Bearer ${cluster.token("admin")}` },
+        body: Buffer.from(data, "base64"),
+    });
+    expect(response.status).toBe(200);
+    return (await response.json()) as { id: string; url: string };
 }
 
 /** Returns the address of the payment simulator of `flashsale up`. */

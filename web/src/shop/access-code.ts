@@ -39,8 +39,16 @@ export class AccessCode {
 
     set(text: string | null): void {
         store(this.storageKey, text);
+        store(`${this.storageKey} shown`, null);
         Object.assign(this, { check: null, error: null, checkedAt: -Infinity });
         notify();
+    }
+
+    /** Returns true once per code, so that what it unlocks does not replace the buyer's choice at each reload. */
+    showOnce(): boolean {
+        const wasShown = load(`${this.storageKey} shown`);
+        store(`${this.storageKey} shown`, true);
+        return !wasShown;
     }
 
     /** Takes a code from the URL's fragment, and returns whether it had one. */

@@ -23,6 +23,20 @@ export function payingItem(items: Item[]): Item | undefined {
     );
 }
 
+type CountedLine = CartLine & { returned_quantity?: number };
+
+/** Returns how many more units of the item the limits per buyer allow beside these lines. */
+export function allowance(item: Item, lines: CountedLine[]): number {
+    const owned = (isCounted: (productId: string) => boolean) =>
+        lines
+            .filter(({ product_id }) => isCounted(product_id))
+            .reduce((sum, line) => sum + line.quantity - (line.returned_quantity ?? 0), 0);
+    return Math.min(
+        item.max_per_buyer - owned((id) => sale.sharesLimit(item, id)),
+        (item.max_per_buyer_in_group ?? Infinity) - owned(() => true),
+    );
+}
+
 export const basket = {
     /** Omits the products that have left the page. */
     get lines(): (CartLine & { item: Item })[] {
@@ -31,6 +45,10 @@ export const basket = {
             const item = sale.item(line.product_id);
             return item ? { ...line, item } : [];
         });
+    },
+
+    get items(): Item[] {
+        return basket.lines.map(({ item }) => item);
     },
 
     replace(lines: CartLine[]): void {

@@ -10,7 +10,15 @@ import { profile } from "./theme";
 export function Picture(props: { url?: string | null; class: string; fallback: JSX.Element }): JSX.Element {
     const [failedUrl, setFailedUrl] = useState<string | null>();
     if (!props.url || props.url === failedUrl) return props.fallback;
-    return <img class={props.class} src={props.url} alt="" onError={() => setFailedUrl(props.url)} />;
+    return (
+        <img
+            class={props.class}
+            loading="lazy"
+            src={props.url}
+            alt=""
+            onError={() => setFailedUrl(props.url)}
+        />
+    );
 }
 
 export function Bag(props: { class: string }): JSX.Element {

@@ -12,7 +12,7 @@ import {
     type Reservation,
     type WaitlistEntry,
 } from "@flashsale/client";
-import { linesOf } from "./basket";
+import { allowance, linesOf } from "./basket";
 import { solveCaptcha } from "./captcha";
 import { now, until } from "./clock";
 import { hasCode, optional } from "./errors";
@@ -75,7 +75,7 @@ export class BuyerState {
     /** The last time that the buyer acted or returned, or that the reservation changed. Polls slow down after it. */
     private activeAt = now();
     private reservations = new Map<string, Reservation | null>();
-    private checkedWaitlists = new Set<string>();
+    protected checkedWaitlists = new Set<string>();
     private uncheckedWaitlist?: string;
     private readonly lifetime = new AbortController();
     private readonly storageKey: string;
@@ -160,18 +160,8 @@ export class BuyerState {
         const unlisted = this.newestFirst.filter(
             ({ order_id }) => order_id && !this.orders.some(({ id }) => id === order_id),
         );
-        const lines: (CartLine & { returned_quantity?: number })[] = [
-            ...other,
-            ...[...this.orders, ...unlisted].flatMap((purchase) => linesOf<Order | Reservation>(purchase)),
-        ];
-        const owned = (isCounted: (productId: string) => boolean) =>
-            lines
-                .filter(({ product_id }) => isCounted(product_id))
-                .reduce((sum, line) => sum + line.quantity - (line.returned_quantity ?? 0), 0);
-        return Math.min(
-            item.max_per_buyer - owned((id) => sale.sharesLimit(item, id)),
-            (item.max_per_buyer_in_group ?? Infinity) - owned(() => true),
-        );
+        const bought = [...this.orders, ...unlisted].flatMap((it) => linesOf<Order | Reservation>(it));
+        return allowance(item, [...other, ...bought]);
     }
 
     /** Looks once for an entry that the buyer made on another device. */
@@ -258,7 +248,7 @@ export class BuyerState {
         return Math.min(this.backoff.remainingMs, ...this.turnIntervals());
     }
 
-    private async readWaitlist(productId: string): Promise<WaitlistEntry | null> {
+    protected async readWaitlist(productId: string): Promise<WaitlistEntry | null> {
         try {
             return await optional(this.client.waitlist.retrieve(productId, POLL));
         } catch (error) {

@@ -13,6 +13,7 @@ import { basket, linesOf } from "./basket";
 import { BuyerState, isActive, REPLICA_LAG_MS, SAVED_IDS_MAX } from "./buyer-state";
 import { now } from "./clock";
 import { explain, hasCode, optional } from "./errors";
+import { followIntent } from "./intent";
 import { sale } from "./sale";
 import { type Details, loadDraft, storeDraft } from "./storage";
 import { notify } from "./updates";
@@ -78,7 +79,10 @@ export class Buyer extends BuyerState {
 
     protected override polled(): void {
         if (this.progressAtError !== this.progress) this.error = null;
-        if (this.pending && !document.hidden) void this.act("resend", () => this.sendPending());
+        // Either request can need a CAPTCHA, so the tab that the buyer sees sends it.
+        if (document.hidden) return;
+        if (this.pending) void this.act("resend", () => this.sendPending());
+        followIntent(this);
     }
 
     reserve([first, ...more]: CartLine[], metadata: Attempt["metadata"]): Promise<boolean> {
@@ -227,12 +231,16 @@ export class Buyer extends BuyerState {
         });
     }
 
-    joinWaitlist(productId: string, quantity: number): Promise<boolean> {
+    /** `keepsEntry` first looks for an entry from another device, whose quantity joining could lower. */
+    joinWaitlist(productId: string, quantity: number, { keepsEntry = false } = {}): Promise<boolean> {
         return this.act("continue", async () => {
             // Saved first, so that a reload finds the entry even if the response is lost.
             const others = this.saved.waitlists?.filter((id) => id !== productId) ?? [];
             this.save({ waitlists: [...others, productId].slice(-SAVED_IDS_MAX) });
-            this.waitlists.set(productId, await this.client.waitlist.join(productId, { quantity }));
+            this.checkedWaitlists.add(productId);
+            let entry = keepsEntry ? await this.readWaitlist(productId) : null;
+            if (entry?.status !== "waiting") entry = await this.client.waitlist.join(productId, { quantity });
+            this.waitlists.set(productId, entry);
         });
     }
 

@@ -17,10 +17,8 @@ export function CodeEntry({ item }: { item: Item | undefined }): JSX.Element | n
         if (isOpen) input.current?.focus();
     }, [isOpen]);
     const unlockedId = sale.items.find(({ isHidden }) => isHidden)?.id;
-    const isShown = useRef(false);
     useEffect(() => {
-        if (unlockedId && !isShown.current && !item?.isHidden) selection.select(unlockedId);
-        isShown.current = !!unlockedId;
+        if (unlockedId && sale.code.showOnce() && !item?.isHidden) selection.select(unlockedId);
     }, [unlockedId, item?.isHidden]);
 
     if (code.check) {

@@ -13,9 +13,9 @@ type Listed = Page["sales"][number];
 
 function Status({ status, sold_out, opens_at }: Listed): JSX.Element {
     if (status === "closed") return <Badge>{t("product.ended")}</Badge>;
+    if (sold_out) return <Badge>{t("product.sold_out")}</Badge>;
     if (status === "scheduled" && opens_at)
         return <Badge tone="info">{t("time.starts", { time: dateTime(opens_at) })}</Badge>;
-    if (sold_out) return <Badge>{t("product.sold_out")}</Badge>;
     return status === "open" ? (
         <Badge tone="success">{t("choose.open")}</Badge>
     ) : (

@@ -7,8 +7,9 @@ import "./summary.css";
 
 import { type JSX, render } from "preact";
 import { useEffect, useMemo, useRef } from "preact/hooks";
-import { Badge, Button } from "../shared/controls";
+import { Badge, Button, Notice } from "../shared/controls";
 import { Account, History } from "./account";
+import { basket } from "./basket";
 import { Brand, Legal } from "./brand";
 import { Buyer } from "./buyer";
 import { Captcha, isChallenged } from "./captcha";
@@ -87,21 +88,26 @@ function Browse({ buyer, item }: { buyer: Buyer | null; item: Item | undefined }
     if (buyer?.pending && buyer.busy !== "continue") {
         return <Step icon="spinner" title={t("choose.checking.title")} lead={t("choose.checking.lead")} />;
     }
+    if (sale.isCancelled)
+        return <Step icon="info" title={t("page.cancelled.title")} lead={t("page.cancelled.lead")} />;
     if (!item && sale.hasCodes && sale.page?.products.length === 0)
         return <Step icon="lock" title={t("code.needed.title")} lead={t("code.needed.lead")} />;
     if (!item) return <Step icon="info" title={t("choose.ended.title")} lead={t("choose.ended.lead")} />;
-    if (sale.mode === "queue" && !item.isHidden && !sale.code.skipsQueue)
-        return <Queue buyer={buyer} item={item} />;
+    // A turn runs out also while the buyer looks at something that needs none.
+    const hasTurn = sale.mode === "queue" && buyer?.place?.status === "admitted";
+    if (hasTurn || sale.needsTurn([item, ...basket.items])) return <Queue buyer={buyer} item={item} />;
     if (sale.mode === "draw" && sale.draw) return <Draw buyer={buyer} item={item} draw={sale.draw} />;
     return <Choose buyer={buyer} item={item} />;
 }
 
 function Unavailable({ canSignIn }: { canSignIn: boolean }): JSX.Element {
+    const reason = sale.isCancelled ? "cancelled" : "missing";
     return (
         <main class="unavailable">
+            {sale.isCancelled && <Brand />}
             <h1 class="visually-hidden">{t("page.sale")}</h1>
             {sale.isMissing ? (
-                <Step icon="bag" title={t("page.missing.title")} lead={t("page.missing.lead")}>
+                <Step icon="bag" title={t(`page.${reason}.title`)} lead={t(`page.${reason}.lead`)}>
                     {canSignIn && <SignIn label="sign_in.to_see_order" />}
                 </Step>
             ) : sale.poller.backoff.isBusy ? (
@@ -111,6 +117,7 @@ function Unavailable({ canSignIn }: { canSignIn: boolean }): JSX.Element {
                     <Button onClick={() => sale.poller.wake()}>{t("page.retry")}</Button>
                 </Step>
             )}
+            <Legal />
         </main>
     );
 }
@@ -173,6 +180,9 @@ function App(): JSX.Element {
                     {!isLoaded && <Skeleton />}
                 </div>
                 <div class="steps">
+                    {sale.isCancelled && (orderId ?? reservation) && (
+                        <Notice tone="warning">{t("page.cancelled.lead")}</Notice>
+                    )}
                     {!isLoaded ? (
                         <Skeleton />
                     ) : signInLink ? (
@@ -184,7 +194,7 @@ function App(): JSX.Element {
                     ) : (
                         <>
                             <Browse buyer={buyer} item={item} />
-                            <CodeEntry item={item} />
+                            {!sale.isMissing && <CodeEntry item={item} />}
                         </>
                     )}
                     {buyer && !reservation && !order && <History buyer={buyer} shownId={item?.id} />}

@@ -53,7 +53,12 @@ export function Step({ title, icon, tone, lead, buyer, isPage, children }: StepP
         document.title = [title, profile?.name].filter(Boolean).join(" · ");
         // The first step leaves the focus at the top of the page. So does browsing through the variants.
         const isBrowsing = document.activeElement?.closest(".variants");
-        if (shownTitle !== undefined && shownTitle !== title && !isBrowsing) heading.current?.focus();
+        // A sign-in removes the focused form, and can return to the same step.
+        const needsFocus = shownTitle !== title || document.activeElement === document.body;
+        if (shownTitle !== undefined && needsFocus && !isBrowsing) {
+            heading.current?.focus();
+            heading.current?.scrollIntoView({ block: "nearest" });
+        }
         shownTitle = title;
     }, [title]);
     return (

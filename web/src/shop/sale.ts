@@ -28,6 +28,8 @@ export type Item = ShopProduct & {
     /** Whether only the buyer's access code shows it. */
     isHidden: boolean;
     status: "scheduled" | "open" | "sold_out" | "paused" | "closed";
+    /** The opening time, while it is ahead. A full quota can sell the item out before it. */
+    startsAt: string | null;
     available: number;
     held: number;
 };
@@ -54,6 +56,7 @@ class Sale {
     frontPage: FrontPage | null = null;
     page: Shop | null = null;
     isMissing = false;
+    isCancelled = false;
     mode: ShopStock["mode"] = "open";
     queue: QueueStatus | null = null;
     draw: Draw | null = null;
@@ -110,12 +113,13 @@ class Sale {
             const stock = this.stock.get(product.id);
             if (!stock || (product.isHidden && !this.code.check)) return [];
             const { available, held } = stock;
-            let status: Item["status"] = available > 0 ? "open" : "sold_out";
-            if (product.opens_at && until(product.opens_at) > 0) status = "scheduled";
+            const startsAt = product.opens_at && until(product.opens_at) > 0 ? product.opens_at : null;
+            let status: Item["status"] = startsAt ? "scheduled" : "open";
+            if (available === 0) status = "sold_out";
             if (stock.status === "paused" || stock.status === "frozen") status = "paused";
             if (stock.status === "closed" || (product.closes_at && until(product.closes_at) <= 0))
                 status = "closed";
-            return { ...product, status, available, held };
+            return { ...product, status, startsAt, available, held };
         });
     }
 
@@ -126,6 +130,28 @@ class Sale {
     /** Returns the product of a reservation. */
     reserved(id: string): Item | Product | undefined {
         return this.item(id) ?? this.archived.get(id) ?? undefined;
+    }
+
+    /** Returns a product's own image and its article's photos, or else the sale's image. */
+    photos(product: { image_url?: string | null; photos?: string[] } | undefined): string[] {
+        const urls = [product?.image_url ?? [], product?.photos ?? []].flat();
+        const fallback = this.settings?.image_url;
+        return urls.length === 0 && fallback ? [fallback] : [...new Set(urls)];
+    }
+
+    /** Returns whether buying these items together takes a turn in the queue. */
+    needsTurn(items: Item[]): boolean {
+        return this.mode === "queue" && !this.code.skipsQueue && items.some(({ isHidden }) => !isHidden);
+    }
+
+    /** Returns the item whose waitlist to offer for `item`. Room in a quota goes only to products that have opened. */
+    waitlistFor(item: Item): Item {
+        if (item.status !== "sold_out" || !item.startsAt) return item;
+        const opened = this.items.filter(
+            ({ status, startsAt, waitlist, isHidden }) =>
+                status === "sold_out" && !startsAt && waitlist && !isHidden,
+        );
+        return opened.find(({ articleKey }) => articleKey === item.articleKey) ?? opened[0] ?? item;
     }
 
     /** Returns whether a product's units count against the item's `max_per_buyer`. */
@@ -139,7 +165,7 @@ class Sale {
     /** The earliest opening, if nothing is on sale before it. */
     get opensAt(): string | undefined {
         const items = this.items.filter(({ status }) => status !== "closed");
-        const times = items.map(({ opens_at }) => (opens_at && until(opens_at) > 0 ? opens_at : ""));
+        const times = items.map(({ startsAt }) => startsAt ?? "");
         return times.sort()[0] || undefined;
     }
 
@@ -153,14 +179,10 @@ class Sale {
         try {
             await this.read(mayBeOutdated);
             this.isMissing = false;
+            this.isCancelled = false;
         } catch (error) {
             if (!hasCode(error, "not_found", "invalid_request")) throw error;
-            // The buyer may still have a hold or an order.
-            this.page ??= await this.client.shop.settings(this.group).catch((error: unknown) => {
-                if (!hasCode(error, "not_found", "invalid_request")) throw error;
-                return null;
-            });
-            if (this.page) applySettings(this.page);
+            if (!this.isMissing || !this.page) await this.readSettings();
             this.stock.clear();
             this.isMissing = true;
         }
@@ -170,6 +192,18 @@ class Sale {
         const ms =
             this.hasTurn || mayBeOutdated ? LIVE_POLL_MS : Math.max(this.pollMs, isIdle ? SLOW_POLL_MS : 0);
         return ms * (1 - Math.random() / 4);
+    }
+
+    /** Reads what remains of a sale without products. The buyer may still have a hold or an order. */
+    private async readSettings(): Promise<void> {
+        try {
+            const page = await this.client.shop.settings(this.group);
+            this.isCancelled = !!page.cancelled;
+            this.page ??= page;
+            applySettings(page);
+        } catch (error) {
+            if (!hasCode(error, "not_found", "invalid_request")) throw error;
+        }
     }
 
     private async read(mayBeOutdated: boolean): Promise<void> {

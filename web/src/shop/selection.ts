@@ -6,17 +6,32 @@ import { load, store } from "./storage";
 import { notify } from "./updates";
 
 const storageKey = `${sale.group}:`;
+const quantityKey = `${sale.group} quantity`;
+const variantsKey = `${sale.group} variants`;
 let productId = new URLSearchParams(location.search).get("product") ?? load<string>(storageKey);
+// The link in a mail names no product, and must lead back to this one.
+store(storageKey, productId);
+let hasBrowsed = false;
 
 /** Returns what can be bought now, or else soonest. */
-export function bestOf(items: Item[]): Item | undefined {
+function bestOf(items: Item[]): Item | undefined {
     const rank = ({ status }: Item) => ["open", "scheduled", "paused", "sold_out", "closed"].indexOf(status);
-    const opening = ({ status, opens_at }: Item) => (status === "scheduled" && opens_at) || "";
-    return [...items].sort((a, b) => rank(a) - rank(b) || opening(a).localeCompare(opening(b)))[0];
+    const lacksWaitlist = ({ status, waitlist }: Item) => Number(status === "sold_out" && !waitlist);
+    const opening = ({ startsAt }: Item) => startsAt ?? "";
+    return [...items].sort(
+        (a, b) =>
+            rank(a) - rank(b) || lacksWaitlist(a) - lacksWaitlist(b) || opening(a).localeCompare(opening(b)),
+    )[0];
+}
+
+/** Returns the variant that the buyer last chose of an article, unless another is easier to get. */
+export function preferredOf(variants: Item[]): Item | undefined {
+    const chosen = load<Record<string, string>>(variantsKey);
+    return bestOf([...variants.filter(({ id, articleKey }) => chosen?.[articleKey] === id), ...variants]);
 }
 
 export const selection = {
-    quantity: 1,
+    quantity: load<number>(quantityKey) ?? 1,
     /** The order that the page shows instead of the sale. */
     orderId: new URLSearchParams(location.search).get("order"),
 
@@ -27,7 +42,11 @@ export const selection = {
     },
 
     select(id: string): void {
+        const previous = sale.item(productId);
+        if (previous)
+            store(variantsKey, { ...load<object>(variantsKey), [previous.articleKey]: previous.id });
         productId = id;
+        hasBrowsed = true;
         store(storageKey, id);
         // Otherwise the link's variant would replace this choice after a reload or a sign-in.
         const url = new URL(location.href);
@@ -40,15 +59,16 @@ export const selection = {
 
     setQuantity(quantity: number): void {
         selection.quantity = quantity;
+        store(quantityKey, quantity);
         notify();
     },
 
-    /** Returns the selected item. A draw entry fixes the choice until the draw is decided. */
+    /** Returns the selected item. An entrant of a draw starts at their entry's, and a loser stays at it. */
     item(buyer: Buyer | null): Item | undefined {
         const { items } = sale;
         const entry = buyer?.entry;
         const isFixed =
-            entry?.status === "entered" ||
+            (entry?.status === "entered" && !hasBrowsed) ||
             buyer?.waitlists.get(entry?.product_id ?? "")?.status === "waiting";
         // The default is kept, so that the selection does not move under the buyer's finger when it sells out.
         if ((sale.item(productId)?.status ?? "closed") === "closed") productId = bestOf(items)?.id ?? null;

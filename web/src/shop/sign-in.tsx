@@ -8,6 +8,7 @@ import { solveCaptcha } from "./captcha";
 import { until } from "./clock";
 import { explain, hasCode } from "./errors";
 import { endLink, handOverUrl, signIn } from "./identity";
+import { type Intent, setIntent } from "./intent";
 import { type Key, t } from "./messages";
 import { Form, Step } from "./parts";
 import { sale } from "./sale";
@@ -53,15 +54,21 @@ function useAction(): Action {
     return { ...state, run };
 }
 
-export function SignIn({ label }: { label: Key }): JSX.Element {
+type SignInProps = { label: Key; joins?: Intent };
+
+export function SignIn({ label, joins }: SignInProps): JSX.Element {
     const url = sale.page?.shop.login_url;
     const byEmail = sale.page?.email_sign_in;
     if (!url && !byEmail) return <Notice>{t("sign_in.at_shop")}</Notice>;
     return (
         <>
-            {byEmail && <EmailForm label={label} />}
+            {byEmail && <EmailForm label={label} joins={joins} />}
             {url && (
-                <a class={byEmail ? "button" : "button primary"} href={handOverUrl(url)}>
+                <a
+                    class={byEmail ? "button" : "button primary"}
+                    href={handOverUrl(url)}
+                    onClick={() => setIntent(joins)}
+                >
                     {t(byEmail ? "sign_in.with_account" : label)}
                 </a>
             )}
@@ -69,7 +76,7 @@ export function SignIn({ label }: { label: Key }): JSX.Element {
     );
 }
 
-function EmailForm({ label }: { label: Key }): JSX.Element {
+function EmailForm({ label, joins }: SignInProps): JSX.Element {
     const stored = load<Pending>("sign-in");
     const pending = stored && until(stored.expiresAt) > 0 ? stored : null;
     const [email, setEmail] = useState(stored?.email ?? "");
@@ -86,11 +93,16 @@ function EmailForm({ label }: { label: Key }): JSX.Element {
         const { sign_in_id, expires_at } = await client.signIn.start({ email, group: sale.group });
         store("sign-in", { id: sign_in_id, email: email.trim(), expiresAt: expires_at } satisfies Pending);
         setCode("");
+        setIntent(joins);
+    };
+    const finish = (id: string) => {
+        setIntent(joins);
+        return verify(id, code);
     };
     const restart = () => Promise.resolve(store("sign-in", null));
     const isEarly = label === "sign_in.to_be_ready" || !!sale.opensAt || sale.queue?.state === "scheduled";
     return pending ? (
-        <Form key="code" onSubmit={() => run(() => verify(pending.id, code), explainVerify)}>
+        <Form key="code" onSubmit={() => run(() => finish(pending.id), explainVerify)}>
             <Field
                 label={t("sign_in.code")}
                 hint={t("sign_in.code_hint", { email: pending.email })}
@@ -111,7 +123,7 @@ function EmailForm({ label }: { label: Key }): JSX.Element {
                 )}
             </Field>
             <Button type="submit" variant="primary" busy={busy}>
-                {t("sign_in.button")}
+                {t(joins ? label : "sign_in.button")}
             </Button>
             <div class="secondary">
                 <Button variant="plain" onClick={() => run(restart, explain)}>
@@ -150,6 +162,12 @@ function EmailForm({ label }: { label: Key }): JSX.Element {
 export function FinishSignIn({ link }: { link: string }): JSX.Element {
     const { busy, error, run } = useAction();
     const [id = "", secret = ""] = link.split(".");
+    // A mail app may open the link in a browser that knows no intent. Only a queue can be joined without a choice.
+    const joinsQueue = !load("sign-in") && sale.needsTurn(sale.items) && sale.queue?.state !== "ended";
+    const finish = () => {
+        if (joinsQueue) setIntent("queue");
+        return verify(id, secret);
+    };
     const describe = (error: unknown) =>
         hasCode(error, "unauthenticated", "invalid_request", "forbidden")
             ? t("sign_in.ended")
@@ -157,8 +175,8 @@ export function FinishSignIn({ link }: { link: string }): JSX.Element {
     return (
         <Step icon="lock" title={t("sign_in.link_title")} lead={t("sign_in.link_lead")}>
             {error && <Notice tone="danger">{error}</Notice>}
-            <Button variant="primary" busy={busy} onClick={() => run(() => verify(id, secret), describe)}>
-                {t("sign_in.button")}
+            <Button variant="primary" busy={busy} onClick={() => run(finish, describe)}>
+                {t(joinsQueue ? "sign_in.to_join" : "sign_in.button")}
             </Button>
             <div class="secondary">
                 <Button variant="plain" onClick={endLink}>

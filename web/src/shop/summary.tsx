@@ -7,6 +7,8 @@ import { count, dateTime, money } from "../shared/format";
 import { isUnpaid, refundedUnits, unlistedTax } from "../shared/order";
 import { linesOf } from "./basket";
 import { Bag, Picture } from "./brand";
+import { Gallery } from "./gallery";
+import { LinkedText } from "./linked-text";
 import { language, t } from "./messages";
 import { type Item, sale } from "./sale";
 
@@ -28,7 +30,7 @@ function Stock({ item }: { item: Item }): JSX.Element {
 }
 
 function Description({ text }: { text: string }): JSX.Element {
-    const paragraph = <p class="description">{text}</p>;
+    const paragraph = <LinkedText text={text} />;
     if (text.length <= SHORT_DESCRIPTION) return paragraph;
     return (
         <details>
@@ -80,11 +82,13 @@ export function Product({ item }: { item: Item }): JSX.Element {
         ...limitNotes(item),
         item.closes_at && item.status !== "closed" && t("product.ends", { time: dateTime(item.closes_at) }),
     ];
-    const { title, description, image_url } = sale.settings ?? {};
+    const { title, description } = sale.settings ?? {};
+    const photos = sale.photos(item);
     const text = [...new Set([description, item.description])].filter(Boolean).join("\n\n");
     const terms = item.payment === "none" ? "" : priceTerms(item.price.currency);
     return (
         <div class="product stack">
+            <Gallery key={photos.join()} name={item.title} urls={photos} />
             <div>
                 <h1>{title ?? item.title}</h1>
                 {title && title !== item.title && <p class="muted">{item.title}</p>}
@@ -97,7 +101,6 @@ export function Product({ item }: { item: Item }): JSX.Element {
                 </p>
                 {terms && <p class="notes muted">{terms}</p>}
             </div>
-            <Picture class="photo" url={item.image_url ?? image_url} fallback={<Bag class="placeholder" />} />
             {text && <Description text={text} />}
         </div>
     );
@@ -161,7 +164,8 @@ export function Totals({ purchase, order, isPaid }: PurchaseProps): JSX.Element 
                     tax_rate ? taxName("charge.tax_included", tax_rate) : t("charge.tax_stated"),
                     money(includedTax, currency),
                 )}
-            {isPending && row(t("charge.pending"), t("charge.to_be_added"))}
+            {isPending &&
+                row(t(sale.settings?.no_delivery ? "charge.tax" : "charge.pending"), t("charge.to_be_added"))}
             <div class="total">
                 <dt>{t(isPaid && hasPayment ? "order.total_paid" : "order.total")}</dt>
                 <dd>{money(amount, currency)}</dd>
@@ -190,7 +194,7 @@ export function Order({ purchase, order, isPaid }: PurchaseProps): JSX.Element {
                     <div class="line" key={product_id}>
                         <Picture
                             class="thumbnail"
-                            url={item?.image_url ?? sale.settings?.image_url}
+                            url={sale.photos(item)[0]}
                             fallback={<Bag class="thumbnail" />}
                         />
                         <p>

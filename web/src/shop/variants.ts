@@ -1,10 +1,15 @@
 // Splits product names such as "Trail runner, size 42" into a common title and a label for each variant.
 
-type Named = { id: string; name: string; article?: string | null };
+type Named = { id: string; name: string; article?: string | null; position?: number | null };
 type Labelled<T> = T & { title: string; label: string };
 
 const SEPARATORS = /\s+[-–—/|·]\s+|[,:]\s+/g;
 const SIZES = ["XXS", "XS", "S", "M", "L", "XL", "XXL", "2XL", "XXXL", "3XL", "4XL"];
+
+/** Products without a position come last. */
+function firstPosition(...products: Named[]): number {
+    return Math.min(...products.map(({ position }) => position ?? Number.MAX_SAFE_INTEGER));
+}
 
 /** Returns the products in display order. Without any `article`, they are all variants of one. */
 export function articles<T extends Named>(products: T[]): (Labelled<T> & { articleKey: string })[] {
@@ -16,6 +21,7 @@ export function articles<T extends Named>(products: T[]): (Labelled<T> & { artic
     }
     return [...groups]
         .sort(([a], [b]) => a.localeCompare(b, undefined, { numeric: true }))
+        .sort(([, a], [, b]) => firstPosition(...a) - firstPosition(...b))
         .flatMap(([articleKey, members]) =>
             variants(members).map((variant) => ({
                 ...variant,
@@ -49,5 +55,7 @@ function variants<T extends Named>(products: T[]): Labelled<T>[] {
                 label: label || product.id.slice(product.id.indexOf(".") + 1),
             };
         })
-        .sort((a, b) => collator.compare(order(a.label), order(b.label)));
+        .sort(
+            (a, b) => firstPosition(a) - firstPosition(b) || collator.compare(order(a.label), order(b.label)),
+        );
 }

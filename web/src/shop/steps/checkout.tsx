@@ -144,7 +144,7 @@ export function Checkout({ buyer, reservation }: Props): JSX.Element {
             <Step
                 icon="spinner"
                 title={t("checkout.calculating.title")}
-                lead={t("checkout.calculating.lead")}
+                lead={t(`checkout.calculating.${sale.settings?.no_delivery ? "tax_lead" : "lead"}`)}
                 buyer={buyer}
             >
                 {details}
@@ -201,7 +201,7 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
             icon={isRefunded ? "info" : "check"}
             tone={isRefunded ? undefined : "success"}
             title={isRefunded ? t("order.refunded") : t("order.thanks")}
-            lead={`${isRefunded ? "" : state} ${t("order.keep_number")}`}
+            lead={`${isRefunded || sale.isCancelled ? "" : state} ${t("order.keep_number")}`}
             buyer={buyer}
         >
             <Facts

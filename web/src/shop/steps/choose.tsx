@@ -3,16 +3,17 @@
 import type { CartLine, WaitlistEntry } from "@flashsale/client";
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect } from "preact/hooks";
-import { Badge, Button, Field, Notice } from "../../shared/controls";
-import { count, money } from "../../shared/format";
-import { basket, payingItem } from "../basket";
+import { Button, Field, Notice } from "../../shared/controls";
+import { count, dateTime, money } from "../../shared/format";
+import { allowance, basket, payingItem } from "../basket";
 import type { Buyer } from "../buyer";
 import { t } from "../messages";
 import { Countdown, Figure, Form, GiveUp, Step, type Heading } from "../parts";
 import { type Item, sale } from "../sale";
 import { selection } from "../selection";
 import { SignIn } from "../sign-in";
-import { consent, ContactFields, enteredContact } from "./contact";
+import { Basket, reserve } from "./basket";
+import { ContactFields } from "./contact";
 import { Variants } from "./options";
 
 const QUANTITY_MAX = 100;
@@ -22,14 +23,19 @@ export type ChoiceProps = { buyer: Buyer | null; item: Item };
 type OrderFormProps = ChoiceProps & {
     /** The most that can be had, apart from the buyer's limit. */
     available?: number;
-    label: string;
-    onSubmit: (buyer: Buyer, quantity: number) => unknown;
+    /** Without these, or without a buyer, the form only records the choice. */
+    label?: string;
+    onSubmit?: (buyer: Buyer, quantity: number) => unknown;
     /** Offers to add the units to the basket. */
     hasBasket?: boolean;
     children?: ComponentChildren;
 };
 
-/** Asks for a quantity within the buyer's limit, or for signing in. */
+function limitOf(buyer: Buyer | null, item: Item, others: CartLine[] = []): number {
+    return buyer ? buyer.allowance(item, others) : allowance(item, others);
+}
+
+/** Asks for a quantity within the buyer's limit. */
 export function OrderForm({
     buyer,
     item,
@@ -39,14 +45,13 @@ export function OrderForm({
     hasBasket,
     children,
 }: OrderFormProps): JSX.Element {
-    if (!buyer) return <SignIn label="sign_in.to_continue" />;
     const others = hasBasket ? basket.without(item.id) : [];
-    const max = Math.min(buyer.allowance(item, others), available, QUANTITY_MAX);
+    const max = Math.min(limitOf(buyer, item, others), available, QUANTITY_MAX);
     if (max < 1)
         return (
             <Notice>
                 {t(
-                    buyer.allowance(item) > 0 && others.length > 0
+                    limitOf(buyer, item) > 0 && others.length > 0
                         ? "basket.limit_reached"
                         : "choose.limit_reached",
                 )}
@@ -54,10 +59,11 @@ export function OrderForm({
         );
     const quantity = Math.min(selection.quantity, max);
     const add = () => basket.replace([...others, { product_id: item.id, quantity }]);
-    // Once the basket has a line, it has the only button that buys.
-    const canBuy = !hasBasket || basket.lines.length === 0;
+    // Once the basket has a line, it has the only button that buys. A waitlist keeps its own.
+    const canSubmit =
+        buyer && onSubmit && (!hasBasket || basket.lines.length === 0 || item.status !== "open");
     return (
-        <Form onSubmit={() => (canBuy ? onSubmit(buyer, quantity) : add())}>
+        <Form onSubmit={() => (canSubmit ? onSubmit(buyer, quantity) : hasBasket && add())}>
             {max > 1 && (
                 <Field label={t("product.quantity")}>
                     {(attributes) => (
@@ -75,8 +81,8 @@ export function OrderForm({
                     )}
                 </Field>
             )}
-            {canBuy && children}
-            {canBuy && (
+            {canSubmit && children}
+            {canSubmit && (
                 <Button type="submit" variant="primary" busy={buyer.busy === "continue"}>
                     {label}
                 </Button>
@@ -88,11 +94,6 @@ export function OrderForm({
             )}
         </Form>
     );
-}
-
-function reserve(buyer: Buyer, { payment }: Item, lines: CartLine[]): Promise<boolean> {
-    // Without a payment, the reservation is the order, so it must carry the contact details.
-    return buyer.reserve(lines, payment === "none" ? { ...enteredContact(buyer), ...consent() } : {});
 }
 
 function Buy({ buyer, item }: ChoiceProps): JSX.Element {
@@ -111,40 +112,44 @@ function Buy({ buyer, item }: ChoiceProps): JSX.Element {
     );
 }
 
-function Basket({ buyer }: { buyer: Buyer }): JSX.Element | null {
-    const { lines } = basket;
-    const paying = payingItem(lines.map(({ item }) => item));
-    if (!paying) return null;
-    const isOrder = paying.payment === "none";
+/** The quantity of an item that cannot be bought yet. */
+function Prepare({ buyer, item }: ChoiceProps): JSX.Element | null {
+    return item.available > 0 && item.status !== "closed" ? (
+        <OrderForm buyer={buyer} item={item} available={item.available} hasBasket={basket.accepts(item)} />
+    ) : null;
+}
+
+/** Lets a buyer in or before a queue make the choice for their turn. */
+export function ChooseAhead({ buyer, item }: ChoiceProps): JSX.Element | null {
+    if (sale.items.length < 2 && Math.min(limitOf(buyer, item), item.available) < 2) return null;
     return (
-        <section class="basket">
-            <Form onSubmit={() => reserve(buyer, paying, lines)}>
-                <h3>{t("basket.title")}</h3>
-                <ul>
-                    {lines.map(({ quantity, item: { id, name, price, status } }) => (
-                        <li key={id}>
-                            <span>
-                                {count(quantity)} × {name}{" "}
-                                {status === "sold_out" && <Badge>{t("product.sold_out")}</Badge>}
-                            </span>
-                            <span class="number">{money(price.amount * quantity, price.currency)}</span>
-                            <button
-                                type="button"
-                                class="link"
-                                onClick={() => basket.replace(basket.without(id))}
-                            >
-                                {t("basket.remove")} <span class="visually-hidden">{name}</span>
-                            </button>
-                        </li>
-                    ))}
-                </ul>
-                <p class="muted">{t("basket.not_held")}</p>
-                {isOrder && <ContactFields buyer={buyer} />}
-                <Button type="submit" variant="primary" busy={buyer.busy === "continue"}>
-                    {isOrder ? t("choose.place_order") : t("basket.check_out")}
-                </Button>
-            </Form>
+        <section class="part stack">
+            <header>
+                <h3>{t("choose.early.title")}</h3>
+                <p class="muted">{t("choose.early.lead")}</p>
+            </header>
+            <Variants item={item} />
+            <Prepare buyer={buyer} item={item} />
+            <Basket buyer={buyer} />
         </section>
+    );
+}
+
+/** Explains the waitlist of `listed`, which the page offers for an item that has not opened. */
+function WaitlistNote({ item, listed }: { item: Item; listed: Item }): JSX.Element | null {
+    if (!item.startsAt) return null;
+    const time = dateTime(item.startsAt);
+    if (listed.id === item.id) {
+        // Before the whole sale, the countdown says it all.
+        return item.status === "scheduled" && sale.opensAt ? null : (
+            <Notice>{t("waitlist.begins", { time })}</Notice>
+        );
+    }
+    const price = money(listed.price.amount, listed.price.currency);
+    return (
+        <Notice tone="info">
+            {t("waitlist.instead", { product: item.name, time, other: listed.name, price })}
+        </Notice>
     );
 }
 
@@ -179,7 +184,7 @@ export function WaitlistPlace({ buyer, entry }: { buyer: Buyer; entry: WaitlistE
 function describe(item: Item): Heading {
     const { status, held, hold_seconds } = item;
     // A free item must not promise that a basket with paid ones needs no payment.
-    const others = basket.accepts(item) ? basket.lines.map((line) => line.item) : [];
+    const others = basket.accepts(item) ? basket.items : [];
     const payment = payingItem([item, ...others])?.payment;
     const minutes = Math.floor(hold_seconds / 60);
     const hold = minutes > 1 && minutes < 120 ? "choose.hold_minutes" : "choose.hold";
@@ -220,13 +225,18 @@ type ChooseProps = ChoiceProps & {
 
 export function Choose({ buyer, item, heading, canBuy = true, above, children }: ChooseProps): JSX.Element {
     const isOpen = item.status === "open";
-    const hasWaitlist =
-        item.waitlist && (["sold_out", "scheduled"].includes(item.status) || (isOpen && !canBuy));
+    const isScheduled = item.status === "scheduled";
+    const listed = buyer?.waitlists.get(item.id)?.status === "waiting" ? item : sale.waitlistFor(item);
+    const hasWaitlist = listed.waitlist && (item.status === "sold_out" || isScheduled || (isOpen && !canBuy));
     useEffect(() => {
-        if (hasWaitlist) buyer?.checkWaitlist(item.id);
-    }, [buyer, hasWaitlist, item.id]);
+        if (hasWaitlist) buyer?.checkWaitlist(listed.id);
+    }, [buyer, hasWaitlist, listed.id]);
+    const joinWaitlist = (buyer: Buyer, quantity: number) => {
+        selection.select(listed.id);
+        return buyer.joinWaitlist(listed.id, quantity);
+    };
 
-    const entry = buyer?.waitlists.get(item.id);
+    const entry = buyer?.waitlists.get(listed.id);
     const isWaiting = buyer && entry?.status === "waiting" && item.status !== "closed";
     const lead = t(buyer?.getsMail("offer") ? "waitlist.lead_mail" : "waitlist.lead");
     const waiting: Heading = { icon: "people", title: t("waitlist.title"), lead };
@@ -237,22 +247,33 @@ export function Choose({ buyer, item, heading, canBuy = true, above, children }:
     return (
         <Step {...shown} buyer={buyer}>
             {above}
-            {item.status === "scheduled" && item.opens_at && (
-                <Countdown label="time.starts" to={item.opens_at} />
-            )}
+            {isScheduled && item.startsAt && <Countdown label="time.starts" to={item.startsAt} />}
             <Variants item={item} />
-            {isWaiting && <WaitlistPlace buyer={buyer} entry={entry} />}
-            {!isWaiting && isOpen && canBuy && <Buy buyer={buyer} item={item} />}
-            {!isWaiting && hasWaitlist && (
+            {(hasWaitlist || isWaiting) && <WaitlistNote item={item} listed={listed} />}
+            {isWaiting ? (
+                <WaitlistPlace buyer={buyer} entry={entry} />
+            ) : isOpen && canBuy ? (
+                <Buy buyer={buyer} item={item} />
+            ) : hasWaitlist ? (
                 <OrderForm
                     buyer={buyer}
-                    item={item}
+                    item={listed}
                     label={t("waitlist.join")}
-                    onSubmit={(buyer, quantity) => buyer.joinWaitlist(item.id, quantity)}
+                    onSubmit={joinWaitlist}
+                    hasBasket={isScheduled && basket.accepts(item)}
                 />
+            ) : (
+                canBuy && <Prepare buyer={buyer} item={item} />
             )}
-            {buyer && canBuy && <Basket buyer={buyer} />}
-            {!buyer && !hasWaitlist && item.status === "scheduled" && <SignIn label="sign_in.to_be_ready" />}
+            <Basket buyer={buyer} />
+            {!buyer &&
+                (isScheduled ? (
+                    <SignIn label="sign_in.to_be_ready" />
+                ) : hasWaitlist ? (
+                    <SignIn label="sign_in.to_wait" joins="waitlist" />
+                ) : (
+                    canBuy && (isOpen || basket.lines.length > 0) && <SignIn label="sign_in.to_continue" />
+                ))}
             {children}
         </Step>
     );

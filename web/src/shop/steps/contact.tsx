@@ -6,6 +6,7 @@ import { useMemo } from "preact/hooks";
 import { Field } from "../../shared/controls";
 import type { Buyer } from "../buyer";
 import { now } from "../clock";
+import { LinkedText } from "../linked-text";
 import { type Key, language, rich, t } from "../messages";
 import { sale } from "../sale";
 import type { Details } from "../storage";
@@ -63,7 +64,7 @@ const isPickup = (delivery?: string) => !!sale.rates?.pickup && (delivery === "p
 /** Returns the fields to ask for. The sale's rates may need more than `shop.contact` does. */
 function fields(delivery?: string): readonly Name[] {
     const contact = sale.page?.shop.contact ?? "none";
-    if (isPickup(delivery))
+    if (sale.settings?.no_delivery || isPickup(delivery))
         return contact === "shipping" ? ["email", "name"] : contact === "email" ? EMAIL_FIELDS : [];
     if (ships() || contact === "shipping") return SHIPPING_FIELDS;
     const needsCountry = Object.keys(sale.rates?.tax_rates ?? {}).some((country) => country !== "*");
@@ -119,7 +120,7 @@ export function contactFacts(
     const address = [name, line1, line2, place, countryName(country ?? "")].filter(Boolean).join(separator);
     return {
         [t("contact.email")]: email,
-        [t("contact.ship_to")]: line1 && address,
+        [t("contact.ship_to")]: sale.settings?.no_delivery ? undefined : line1 && address,
         [t("contact.pickup")]: !line1 && isPickup(delivery) ? sale.rates?.pickup?.instructions : undefined,
     };
 }
@@ -147,7 +148,7 @@ function Delivery({ buyer }: { buyer: Buyer }): JSX.Element | null {
                         <span>{t(key)}</span>
                     </label>
                 ))}
-                {chosen === "pickup" && <p class="description">{pickup.instructions}</p>}
+                {chosen === "pickup" && <LinkedText text={pickup.instructions} />}
             </div>
         </fieldset>
     );
@@ -218,7 +219,7 @@ function Inputs({ buyer, names }: { buyer: Buyer; names: readonly Name[] }): JSX
     return (
         <div class="fields">
             {input("email", t("contact.email"), "email")}
-            {input("name", t("contact.name"), "shipping name")}
+            {input("name", t("contact.name"), names.includes("line1") ? "shipping name" : "name")}
             {names.includes("country") && (
                 <Field label={t("contact.country")}>
                     {(attributes) => (

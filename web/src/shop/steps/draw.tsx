@@ -2,12 +2,13 @@
 
 import type { Draw as DrawState, DrawEntry } from "@flashsale/client";
 import type { JSX } from "preact";
+import { Notice } from "../../shared/controls";
 import { count, dateTime } from "../../shared/format";
 import type { Buyer } from "../buyer";
 import { until } from "../clock";
 import { t } from "../messages";
 import { Countdown, Facts, GiveUp, Message, Step } from "../parts";
-import { sale } from "../sale";
+import { type Item, sale } from "../sale";
 import { SignIn } from "../sign-in";
 import { type ChoiceProps, Choose, OrderForm, WaitlistPlace } from "./choose";
 import { Variants } from "./options";
@@ -31,10 +32,11 @@ function Postponed({ draw }: { draw: DrawState }): JSX.Element | null {
 }
 
 function Ticket({ entry, draw }: { entry: DrawEntry; draw: DrawState }): JSX.Element {
+    const item = sale.item(entry.product_id);
     return (
         <Facts
             rows={{
-                [t("product.option")]: sale.items.length > 1 && sale.item(entry.product_id)?.label,
+                [t("product.option")]: sale.items.length > 1 && (item?.articleKey ? item.name : item?.label),
                 [t("product.quantity")]: entry.quantity > 1 && count(entry.quantity),
                 [t("draw.ticket")]: <code>{entry.ticket}</code>,
                 [t("draw.commitment")]: draw.commitment && <code>{draw.commitment}</code>,
@@ -47,7 +49,7 @@ export function Draw({ buyer, item, draw }: ChoiceProps & { draw: DrawState }): 
     const entry = buyer?.entry;
     const isOpen = ["scheduled", "open"].includes(draw.status) && until(draw.closes_at) > 0;
     if (buyer && entry?.status === "entered")
-        return <Entered buyer={buyer} entry={entry} draw={draw} isOpen={isOpen} />;
+        return <Entered buyer={buyer} item={item} entry={entry} draw={draw} isOpen={isOpen} />;
 
     const waitlisted = entry && buyer?.waitlists.get(entry.product_id);
     if (buyer && entry?.status === "lost" && waitlisted?.status === "waiting") {
@@ -72,13 +74,17 @@ export function Draw({ buyer, item, draw }: ChoiceProps & { draw: DrawState }): 
     }
     if (!isOpen)
         return (
-            <Step icon="ticket" title={t("draw.closed.title")} lead={t("draw.closed.lead")} buyer={buyer} />
+            <Step icon="ticket" title={t("draw.closed.title")} lead={t("draw.closed.lead")} buyer={buyer}>
+                <Variants item={item} />
+            </Step>
         );
     if (draw.opens_at && until(draw.opens_at) > 0) {
         return (
             <Step icon="ticket" title={t("draw.soon.title")} lead={t("draw.soon.lead")}>
                 <Message text={draw.message} />
                 <Countdown label="draw.opens" to={draw.opens_at} />
+                <Variants item={item} />
+                <OrderForm buyer={buyer} item={item} />
                 {!buyer && <SignIn label="sign_in.to_be_ready" />}
             </Step>
         );
@@ -95,13 +101,15 @@ export function Draw({ buyer, item, draw }: ChoiceProps & { draw: DrawState }): 
                 label={t("draw.enter")}
                 onSubmit={(buyer, quantity) => buyer.enterDraw(item.id, quantity)}
             />
+            {!buyer && <SignIn label="sign_in.to_enter" joins="draw" />}
         </Step>
     );
 }
 
-type EnteredProps = { buyer: Buyer; entry: DrawEntry; draw: DrawState; isOpen: boolean };
+type EnteredProps = { buyer: Buyer; item: Item; entry: DrawEntry; draw: DrawState; isOpen: boolean };
 
-function Entered({ buyer, entry, draw, isOpen }: EnteredProps): JSX.Element {
+function Entered({ buyer, item, entry, draw, isOpen }: EnteredProps): JSX.Element {
+    const entered = sale.item(entry.product_id);
     return (
         <Step
             icon={until(draw.round_due_at) > 0 ? "ticket" : "spinner"}
@@ -118,6 +126,10 @@ function Entered({ buyer, entry, draw, isOpen }: EnteredProps): JSX.Element {
             <Postponed draw={draw} />
             <Ticket entry={entry} draw={draw} />
             {draw.commitment && <p class="footnote">{t("draw.commitment_note")}</p>}
+            <Variants item={item} />
+            {entered && entered.id !== item.id && (
+                <Notice>{t("draw.entered.other", { product: entered.name })}</Notice>
+            )}
             {isOpen && (
                 <GiveUp
                     buyer={buyer}

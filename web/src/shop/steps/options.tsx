@@ -3,9 +3,10 @@
 import type { JSX } from "preact";
 import { Field } from "../../shared/controls";
 import { money } from "../../shared/format";
+import { Bag, Picture } from "../brand";
 import { t } from "../messages";
 import { type Item, sale } from "../sale";
-import { bestOf, selection } from "../selection";
+import { preferredOf, selection } from "../selection";
 
 const TILES_MAX = 24;
 
@@ -13,7 +14,7 @@ export function Variants({ item }: { item: Item }): JSX.Element {
     const { items } = sale;
     const variantsOf = (key: string) => items.filter(({ articleKey }) => articleKey === key);
     const articles = [...new Set(items.map(({ articleKey }) => articleKey))].flatMap((key) => {
-        const best = bestOf(variantsOf(key));
+        const best = preferredOf(variantsOf(key));
         return best ? { ...best, label: key, id: key === item.articleKey ? item.id : best.id } : [];
     });
     return (
@@ -64,10 +65,13 @@ function Options({
             </div>
         );
     }
+    // On a phone, the gallery is out of sight from here.
+    const hasPictures = name === "article" && new Set(items.map((other) => sale.photos(other)[0])).size > 1;
+    const isList = hasPictures || items.some(({ label }) => label.length > 12);
     return (
         <fieldset class="variants">
             <legend>{t(`product.${name}`)}</legend>
-            <div class={items.some(({ label }) => label.length > 12) ? "options" : "options tiles"}>
+            <div class={isList ? "options" : "options tiles"}>
                 {items.map((other) => (
                     <label key={name === "article" ? other.label : other.id} data-status={other.status}>
                         <input
@@ -77,6 +81,13 @@ function Options({
                             disabled={other.status === "closed"}
                             onChange={() => selection.select(other.id)}
                         />
+                        {hasPictures && (
+                            <Picture
+                                class="thumbnail"
+                                url={sale.photos(other)[0]}
+                                fallback={<Bag class="thumbnail" />}
+                            />
+                        )}
                         <span>{other.label}</span> <small>{note(other)}</small>
                     </label>
                 ))}

@@ -70,7 +70,7 @@ async function loadStripe(buyer: Buyer): Promise<Stripe> {
 /** Stripe copies the address to the payment, for fraud checks, disputes and methods such as Afterpay. */
 function tokenParams({ metadata }: Reservation): ConfirmationTokenCreateParams {
     const { name, phone, line1, line2, city, state, postal_code, country } = metadata;
-    if (!name || !line1) return {};
+    if (!name || !line1 || sale.settings?.no_delivery) return {};
     const address = {
         line1,
         line2: line2 ?? null,

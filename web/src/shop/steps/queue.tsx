@@ -10,11 +10,20 @@ import { Countdown, Figure, GiveUp, Message, Step, Timer, waitText } from "../pa
 import { follow } from "../queue-place";
 import { sale } from "../sale";
 import { SignIn } from "../sign-in";
-import { type ChoiceProps, Choose, WaitlistPlace } from "./choose";
+import { type ChoiceProps, Choose, ChooseAhead, WaitlistPlace } from "./choose";
 
 function estimate(queue: Place | QueueStatus | null): string | undefined {
     if (queue?.stock_unlikely_to_last) return t("queue.unlikely");
     return waitText(queue?.estimated_wait_seconds);
+}
+
+/** A queue waits for a scheduled product even if its quota is full. Freed room then goes to the queue. */
+function isSoldOut(state: QueueStatus["state"] | undefined): boolean {
+    const isGone = sale.items.every(
+        ({ status, held, isHidden }) =>
+            isHidden || status === "closed" || (status === "sold_out" && held === 0),
+    );
+    return state === "sold_out" || (state === "waiting_for_stock" && isGone);
 }
 
 function Leave({ buyer }: { buyer: Buyer }): JSX.Element {
@@ -96,7 +105,7 @@ function Join({ buyer, item }: ChoiceProps): JSX.Element {
     }
     let [title, lead] = [t("queue.join"), t("queue.join_lead")];
     if (state === "scheduled") lead = t("queue.join_early");
-    if (state === "sold_out") [title, lead] = [t("product.sold_out"), t("queue.sold_out.join")];
+    if (isSoldOut(state)) [title, lead] = [t("product.sold_out"), t("queue.sold_out.join")];
     if (status === "expired") [title, lead] = [t("queue.expired.title"), t("queue.expired.lead")];
     if (status === "done") [title, lead] = [t("queue.done.title"), t("queue.done.lead")];
     return (
@@ -118,9 +127,10 @@ function Join({ buyer, item }: ChoiceProps): JSX.Element {
                     {t("queue.join")}
                 </Button>
             ) : (
-                <SignIn label="sign_in.to_join" />
+                <SignIn label="sign_in.to_join" joins="queue" />
             )}
             <Waitlisted buyer={buyer} item={item} />
+            <ChooseAhead buyer={buyer} item={item} />
         </Step>
     );
 }
@@ -134,13 +144,12 @@ function Waiting({ buyer, item, place }: ChoiceProps & { buyer: Buyer; place: Pl
         paused: t("queue.paused"),
         waiting_for_stock: t("queue.no_stock"),
     };
+    const phase = isEarly ? "early" : "waiting";
+    const heading = isSoldOut(state)
+        ? { title: t("product.sold_out"), lead: t("queue.sold_out.waiting") }
+        : { title: t(`queue.${phase}.title`), lead: t(`queue.${phase}.lead`) };
     return (
-        <Step
-            icon="people"
-            title={isEarly ? t("queue.early.title") : t("queue.waiting.title")}
-            lead={isEarly ? t("queue.early.lead") : t("queue.waiting.lead")}
-            buyer={buyer}
-        >
+        <Step icon="people" {...heading} buyer={buyer}>
             {startsAt && <Countdown label="time.starts" to={startsAt} />}
             {!isEarly && (
                 <Figure
@@ -154,8 +163,9 @@ function Waiting({ buyer, item, place }: ChoiceProps & { buyer: Buyer; place: Pl
                 />
             )}
             <Message text={place.message} />
-            <Leave buyer={buyer} />
             <Waitlisted buyer={buyer} item={item} />
+            <ChooseAhead buyer={buyer} item={item} />
+            <Leave buyer={buyer} />
         </Step>
     );
 }
