@@ -36,7 +36,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .description(
             "The proof lists every entry's ticket, and no buyer IDs. It is available from the commitment on, \
              and has the signature and the winners once the draw is `done`. Check it with `flashsale draw \
-             verify`.",
+             verify`. It can be cached for a second, or for a minute once the draw is `done`. Returns 409 \
+             before the commitment, 503 while the node builds the proof, and 404 once the draw is purged.",
         )
         .raw_response("application/json", "Returns the proof.")
         .response_headers(&[("ETag", "The proof's version. Send it in `If-None-Match` to skip a download.")])
@@ -47,7 +48,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Use this if the nodes cannot reach a beacon relay. The node verifies the signature. Repeating \
-             the request has no further effect.",
+             the request has no further effect. A wrong signature or `round` gets 400. Returns 409 before \
+             the commitment, or if the node is configured for another beacon.",
         )
         .request_body::<BeaconSignatureBody>()
         .json_response::<AccessModeJson>(200, "The signature is recorded, and the draw continues.")

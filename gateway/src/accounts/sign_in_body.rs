@@ -20,7 +20,7 @@ pub(crate) struct SignInBody {
 
 impl JsonBody for SignInBody {
     const FIELDS: &'static [FieldSpec] =
-        &[("token", "a `viewer`, `service` or `admin` token of this cluster")];
+        &[("token", "a `viewer`, `support`, `service` or `admin` token of this cluster")];
 }
 
 impl SignInBody {

@@ -84,8 +84,13 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     put("/v1/cluster/nodes/{id}/replacement", "replace_node", "Replace a node")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
-            "Advances the replacement as far as possible without waiting. Repeat the request until \
-             `done` is `true`, or use `flashsale cluster replace`, which does this for you.",
+            "Advances the replacement as far as possible without waiting. Repeat the request until `done` is \
+             `true`, or use `flashsale cluster replace`, which does this for you. The request is safe to \
+             repeat after any failure. Send it to a third node, because the old and the new node return 503. \
+             The new node needs an ID that the cluster has never used. Returns 409 if another member is \
+             unreachable, or if the new node is unreachable, belongs to another cluster or has its own \
+             history. Also returns 409 if the old node is not a member and was not replaced by this new \
+             node, or if a different node is already replacing it. Completed steps are kept.",
         )
         .request_body::<NodeReplacementBody>()
         .json_response::<ReplacementStatus>(200, "Returns the progress of the replacement.")
@@ -93,6 +98,10 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Operator, replace_node);
     get("/v1/cluster/shards/{id}/snapshot", "get_snapshot", "Download a shard snapshot")
         .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "The snapshot has every write to the shard that was acknowledged before the request. After a \
+             503, use another node.",
+        )
         .raw_response(BINARY_MEDIA_TYPE, "Returns the snapshot file, which includes checksums.")
         .response_headers(&[("Log-Index", "The last log index that the snapshot includes.")])
         .register(table, RouteCategory::Operator, download_snapshot);
@@ -100,12 +109,18 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Used by `flashsale backup`. Briefly pauses transfers between lanes, and captures a snapshot of \
-             each shard that has a lane.",
+             each shard that has a lane. The snapshots have every write that was acknowledged before the \
+             request. Returns 503 if one of the shards has no leader, or the pause would exceed 2 seconds; \
+             repeat the request.",
         )
         .json_response::<ConsistentCut>(200, "Returns the name of each shard's capture.")
         .register(table, RouteCategory::Operator, create_consistent_cut);
     get("/v1/cluster/shards/{id}/capture", "get_capture", "Download a shard's snapshot from a cut")
         .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "Any node serves a capture. It expires after an hour, or 3 minutes after a download. After a 404 \
+             or 503, take a new cut.",
+        )
         .parameters([parameters::make_required(parameters::optional_query_parameter(
             "name",
             backup_snapshot_name_schema(),
@@ -123,7 +138,11 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     };
     get("/v1/cluster/shards/{id}/journal", "get_journal_page", "Download a page of a shard's journal")
         .requires_auth(AuthRequirement::Role(Role::Admin))
-        .description("Used by `flashsale backup`. Erased buyers are redacted.")
+        .description(
+            "Used by `flashsale backup`. Erased buyers are redacted. The binary format is internal. Returns \
+             503 if this node has not applied `through`, or is still fetching the next event; use another \
+             node.",
+        )
         .parameters([
             position_parameter("after", "The sequence number of the event before the page."),
             position_parameter(
@@ -138,7 +157,11 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Operator, download_journal_page);
     get("/v1/cluster/shards/{id}/archive", "get_archive_file", "Download an archive file")
         .requires_auth(AuthRequirement::Role(Role::Admin))
-        .description("Used by `flashsale backup`. After a conflict, continue with a newer snapshot.")
+        .description(
+            "Used by `flashsale backup`. Returns 409 if the file was replaced, or still has restored orders \
+             or an erased buyer; continue with a newer snapshot. Returns 503 if this node has not applied \
+             `log_index`, or lacks the file; use another node.",
+        )
         .parameters([
             parameters::make_required(parameters::optional_query_parameter(
                 "file",

@@ -35,8 +35,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     put("/v1/products/{id}", "put_product", "Create or replace a product")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
-            "Omitted sale terms are reset to their defaults. Omitted `sku`, `description`, `image_url`, \
-             `metadata`, `paused`, `waitlist` and `offer_seconds` are kept. `stock` is the initial stock.",
+            "Omitted limits per buyer, `hold_seconds`, `opens_at`, `closes_at`, `payment` and `lanes` are \
+             reset to their defaults. Other omitted fields are kept. `stock` is the initial stock.",
         )
         .parameters([
             parameters::if_match_header(),

@@ -39,7 +39,14 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Compares a CSV, XLSX or JSON Lines file of up to 16 MiB and 20,000 rows with the existing \
-             products, and returns the requests that would import it. Changes nothing.",
+             products, and returns the requests that would import it. Changes nothing. The file can expand \
+             to 32 MiB, and must arrive within two minutes. For larger files, or a cluster with over 50,000 \
+             products, use `flashsale product import`. A child process reads the file. It gets 30 seconds \
+             and half of the node's free memory, from 32 to 512 MiB, and ends when the client closes or \
+             half-closes the connection. An invalid option, or a file that is unreadable or over a limit, \
+             gets 400. If an option can solve the problem, the error has a stable `reason`, such as \
+             `currency_missing` or `mapping_needed`. Returns 503 if the node is still busy with another \
+             preview after `limits.request_timeout`.",
         )
         .parameters(query_parameters())
         .binary_body()

@@ -30,8 +30,10 @@ const EXPECTED_SIGNATURE_FORMAT: &str = "the provider's signature of the body, i
 pub(crate) fn declare_routes(table: &mut RouteTable) {
     post(PROVIDER_WEBHOOK_PATH, "receive_stripe_event", "Receive a Stripe webhook event")
         .description(
-            "Called by the payment provider. The event must be signed and no larger than 256 KiB. After \
-             a 200 response, it does not need to be resent.",
+            "Called by the payment provider. The event can have up to 256 KiB. A 200 means that it is stored \
+             durably or needs no action. An event about an unknown payment also gets 200, because other \
+             applications can share the account and the provider would resend it for three days. A signature \
+             that is invalid or too old gets 400. After a 503, the provider should resend the event.",
         )
         .parameters([parameters::make_required(parameters::optional_header(
             "Stripe-Signature",

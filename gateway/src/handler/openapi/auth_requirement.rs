@@ -12,7 +12,7 @@ pub(super) const TOKEN_SCHEME: &str = "token";
 /// Name of the security scheme of the web console's session cookie.
 pub(super) const SESSION_SCHEME: &str = "session";
 
-/// The callers that may use a route, as documented in `docs/reference/api.md`.
+/// The callers that may use a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AuthRequirement {
     /// Any client that can reach the listener.

@@ -61,13 +61,11 @@ fn introduction(buyer_auth: &BuyerAuth) -> String {
 fn token_description(buyer_auth: &BuyerAuth) -> &'static str {
     match buyer_auth {
         BuyerAuth::Jwt(_) => {
-            "A buyer's JWT, whose `sub` claim is the buyer ID, or an API token. An API token has one of \
-             three roles: `viewer` has read access, `service` can also act for buyers, and `admin` has full \
-             access."
+            "A buyer's JWT, whose `sub` claim is the buyer ID, or an API token with the role `viewer`, \
+             `support`, `service` or `admin`."
         }
         BuyerAuth::Open | BuyerAuth::Service => {
-            "An API token with one of three roles: `viewer` has read access, `service` can also act for \
-             buyers, and `admin` has full access."
+            "An API token with the role `viewer`, `support`, `service` or `admin`."
         }
     }
 }
