@@ -9,8 +9,7 @@ use crate::{
     access, accounts, cluster, events, gates, groups, orders, products, reservations, sale_page, storefront,
 };
 
-/// Builds the router for a set of routes. The sections of the OpenAPI document are declared in the same order
-/// as in `docs/reference/api.md`.
+/// Builds the router for a set of routes.
 pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
     let mut table = RouteTable::new(context.clone(), route_set);
     table.start_section(
