@@ -5,13 +5,15 @@ use std::str::FromStr;
 
 use engine::access::{AccessCommand, AccessMode, BeaconRound, DrawSettings, QueueSettings};
 use engine::command::{Cancel, InitShard, PutProduct, Reserve, SaveProduct, UpgradeStateMachine};
-use engine::operator::Activity;
+use engine::limits::{self, IMAGE_PART_BYTES};
+use engine::operator::{Activity, StaffRole, StaffToken};
 use engine::saga::PaymentParams;
+use engine::storefront::{ImageFormat, ImageId, ImagePart, StorefrontCommand};
 use engine::{
     ActivityId, AdjustmentId, ApplyOutcome, Batch, Command, DurationMillis, Event, EventBlock,
     IdempotencyFingerprint, Money, OrderId, PaymentMode, ProductDetails, Proposal, RefundId, ReservationId,
     ReturnId, SaleTerms, ScopedIdempotencyKey, Shard, ShardId, ShardResponse, SnapshotLoader, UnixMillis,
-    limits, snapshot,
+    snapshot,
 };
 
 /// Friday, 27 November 2026, midnight.
@@ -252,4 +254,26 @@ pub(crate) fn with_payment_amount(mut response: ShardResponse) -> ShardResponse 
 pub(crate) fn env_number(name: &str) -> Option<u64> {
     std::env::var_os(name)
         .map(|value| value.to_string_lossy().parse().expect("the variable must be a number"))
+}
+
+pub(crate) fn image_id(number: u16) -> ImageId {
+    ImageId { format: ImageFormat::Png, hash: number.into() }
+}
+
+pub(crate) fn upload(image: u16, image_bytes: u32, index: u32) -> StorefrontCommand {
+    let len = image_bytes.saturating_sub(index * IMAGE_PART_BYTES).min(IMAGE_PART_BYTES);
+    let part = ImagePart { image: image_id(image), index, bytes: vec![7; len as usize].into() };
+    StorefrontCommand::Upload { image_bytes, part }
+}
+
+pub(crate) fn create_token(number: u8, name: &str) -> Command {
+    Command::CreateToken(Box::new(StaffToken {
+        name: parse_valid(name),
+        role: StaffRole::Support,
+        credential: [number; 16],
+        session_proof: [1; 16],
+        session_key: [2; 16],
+        created_by: parse_valid("admin"),
+        created_at: START_TIME,
+    }))
 }

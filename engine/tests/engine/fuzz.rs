@@ -23,8 +23,8 @@ use engine::{
 };
 
 use crate::fixtures::{
-    ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, activity, apply, env_number,
-    load_snapshot, parse_valid, refund_id, reserve_one_unit, return_id, usd,
+    ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, activity, apply, create_token,
+    env_number, load_snapshot, parse_valid, refund_id, reserve_one_unit, return_id, upload, usd,
 };
 use crate::{sample_access, sample_shards};
 
@@ -86,7 +86,7 @@ fn cart_commands_with_arbitrary_values_never_panic() {
     };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
         let Some(batch) = harness::decode_batch(bytes) else { return false };
-        let mut shard = shard_with_rules_3(batch.proposals).0;
+        let mut shard = shard_with_rules(3, batch.proposals).0;
         apply(&mut shard, UnixMillis::NEVER, []);
         harness::check_state_hash(&shard);
         true
@@ -140,7 +140,7 @@ fn after_sale_commands_with_arbitrary_values_never_panic() {
     };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
         let Some(batch) = harness::decode_batch(bytes) else { return false };
-        let mut shard = shard_with_rules_3(cart_proposals()).0;
+        let mut shard = shard_with_rules(3, cart_proposals()).0;
         apply(&mut shard, START_TIME, batch.proposals);
         harness::check_state_hash(&shard);
         true
@@ -154,6 +154,9 @@ fn after_sale_proposals() -> Vec<Proposal> {
         Command::EditOrder(order, MetadataPatch::Clear),
         Command::CountRefusals(vec![(parse_valid("x.a"), u64::MAX); 2]),
         Command::Revoke([1; 16], Some(START_TIME)),
+        Command::Storefront(Box::new(upload(1, 9, 0))),
+        create_token(2, "ann"),
+        Command::SetOrderNote(order, Some(parse_valid("note"))),
         Command::CancelSale(parse_valid("x")),
     ];
     let recorded =
@@ -161,9 +164,9 @@ fn after_sale_proposals() -> Vec<Proposal> {
     recorded.map(|recorded| Proposal::new(Command::Recorded(Box::new(recorded)))).collect()
 }
 
-fn shard_with_rules_3(proposals: Vec<Proposal>) -> (Shard, ApplyOutput) {
+fn shard_with_rules(version: u16, proposals: Vec<Proposal>) -> (Shard, ApplyOutput) {
     let (mut shard, upgrade) =
-        (Shard::new(sample_shards::SHARD), Command::UpgradeStateMachine(UpgradeStateMachine { version: 3 }));
+        (Shard::new(sample_shards::SHARD), Command::UpgradeStateMachine(UpgradeStateMachine { version }));
     apply(&mut shard, START_TIME, [INIT_SHARD, upgrade].map(Proposal::new));
     let output = apply(&mut shard, START_TIME, proposals);
     (shard, output)
@@ -171,9 +174,9 @@ fn shard_with_rules_3(proposals: Vec<Proposal>) -> (Shard, ApplyOutput) {
 
 #[test]
 fn snapshot_loader_never_panics() {
-    let (shard_with_carts, output) = shard_with_rules_3(cart_proposals());
+    let (shard_with_carts, output) = shard_with_rules(3, cart_proposals());
     output.assert_all_succeeded();
-    let (cancelled_shard, output) = shard_with_rules_3([cart_proposals(), after_sale_proposals()].concat());
+    let (cancelled_shard, output) = shard_with_rules(4, [cart_proposals(), after_sale_proposals()].concat());
     output.assert_all_succeeded();
     let samples = [
         shard_with_carts,

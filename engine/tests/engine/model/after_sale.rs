@@ -55,6 +55,9 @@ enum Step {
     Dispute(usize, &'static str),
     Correct(usize, &'static str),
     Resend(usize),
+    Note(usize, Option<&'static str>),
+    /// Every token has the same name.
+    CreateToken(u8),
     /// The flag says whether the order's own buyer asks.
     CancelOrder(usize, bool),
     AllowCancelling(bool),
@@ -84,6 +87,7 @@ struct Purchase {
     pending_refund: Option<u64>,
     dispute: Option<&'static str>,
     city: &'static str,
+    note: Option<&'static str>,
     is_announced: bool,
     resend_count: usize,
     /// Whether the cancellation has started a refund since it was last requested.
@@ -129,6 +133,7 @@ struct Model {
     funnel: Funnel,
     activity: Vec<u64>,
     revoked: Vec<u8>,
+    tokens: Vec<u8>,
     situations: BTreeSet<String>,
 }
 
@@ -146,6 +151,8 @@ fn cancellations_corrections_and_activity_match_model() {
         8 => (choice(), prop::bool::weighted(0.8)).prop_map(|(choice, is_owner)| Step::CancelOrder(choice, is_owner)),
         3 => prop::bool::weighted(0.8).prop_map(Step::AllowCancelling),
         4 => choice().prop_map(Step::Resend),
+        4 => (choice(), prop::option::of(Just("note"))).prop_map(|(choice, note)| Step::Note(choice, note)),
+        2 => (0..3_u8).prop_map(Step::CreateToken),
         4 => Just(Step::CancelSale),
         3 => (0..3_u8).prop_map(Step::ForceErase),
         1 => (1..9_u64).prop_map(Step::CountRefusals),
@@ -252,6 +259,21 @@ impl Model {
                 let refusal = conflict(ConflictingStatus::BuyerErased).filter(|_| purchase.buyer.is_none());
                 (Command::EditOrder(order_id(order), MetadataPatch::Merge(patch)), refusal)
             }
+            Step::Note(choice, note) => {
+                let (order, purchase) = self.choose(choice, Purchase::is_order)?;
+                purchase.note = purchase.buyer.and(note);
+                let refusal = conflict(ConflictingStatus::BuyerErased).filter(|_| purchase.buyer.is_none());
+                (Command::SetOrderNote(order_id(order), note.map(parse_valid)), refusal)
+            }
+            Step::CreateToken(token) => {
+                let is_new = !self.tokens.contains(&token);
+                let is_taken = self.tokens.iter().any(|other| !self.revoked.contains(other));
+                self.tokens.extend((is_new && !is_taken).then_some(token));
+                (
+                    create_token(token, "ann"),
+                    conflict(ConflictingStatus::TokenNameTaken).filter(|_| is_new && is_taken),
+                )
+            }
             Step::Resend(choice) => {
                 let is_sale_cancelled = self.cancelled_by.is_some();
                 let (order, purchase) = self.choose(choice, Purchase::is_order)?;
@@ -304,7 +326,11 @@ impl Model {
                 } else if own.iter().any(|it| it.pending_refund.is_some()) {
                     conflict(ConflictingStatus::BuyerHasOpenPayment)
                 } else {
-                    own.iter_mut().for_each(|it| (it.buyer, it.city) = (None, ""));
+                    for purchase in &mut own {
+                        purchase.buyer = None;
+                        purchase.city = "";
+                        purchase.note = None;
+                    }
                     None
                 };
                 (Command::ForceEraseBuyer(parse_valid(&format!("b{buyer}"))), refusal)
@@ -400,6 +426,7 @@ impl Model {
             pending_refund: None,
             dispute: None,
             city: "",
+            note: None,
             is_announced: false,
             resend_count: 0,
             was_tried: false,
@@ -451,6 +478,8 @@ impl Model {
             let pending = pending_refunds(subject, number).into_iter().map(|refund| refund.price.amount);
             assert_eq!(Vec::from_iter(pending), Vec::from_iter(purchase.pending_refund));
             assert_eq!(activity_numbers(subject, &Query::OrderActivity(order.id)), purchase.activity);
+            let note = ShardResponse::OrderNote(purchase.note.map(parse_valid));
+            assert_eq!(subject.shard.query(&Query::OrderNote(order.id)), Ok(note));
             let announcements = subject.events.iter().filter(
                 |event| matches!(&event.payload, EventPayload::SaleCancellation(it) if it.id == order.id),
             );
@@ -478,6 +507,10 @@ impl Model {
         };
         assert_eq!(Vec::from_iter(revoked.iter().map(|it| it.credential[0])), self.revoked);
         assert_eq!(report.timeline.last().map(|point| point.totals).unwrap_or_default(), self.funnel);
+        let Ok(ShardResponse::StaffTokens(tokens)) = subject.shard.query(&Query::StaffTokens(0)) else {
+            panic!("expected tokens")
+        };
+        assert_eq!(Vec::from_iter(tokens.iter().map(|(token, _)| token.credential[0])), self.tokens);
         let sold = self.purchases.values().filter(|it| it.is_order() && !it.is_restocked).count();
         assert_eq!(report.products.iter().map(|product| product.sold_units).sum::<u64>(), sold as u64);
         assert!(subject.shard.snapshot().audit_stock(None).iter().all(|audit| audit.is_consistent()));

@@ -46,6 +46,7 @@ mod sale;
 mod step_generators;
 mod step_resolution;
 mod steps;
+mod storefront;
 mod together;
 mod trace;
 

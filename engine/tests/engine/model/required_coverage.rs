@@ -354,6 +354,8 @@ const AFTER_SALE_SITUATIONS: &[(&str, &str)] = &[
     ("ResendConfirmation", "done, Conflict(SaleCancelled), Conflict(Order(Refunded))"),
     ("CancelSale", "done"),
     ("Revoke", "done"),
+    ("SetOrderNote", "done, Conflict(BuyerErased)"),
+    ("CreateToken", "done, Conflict(TokenNameTaken)"),
     ("CountRefusals", "done"),
     ("cancellation ends", "Card Held, Card Paying, External Held, External Paying"),
     ("cancellation refunds", "nothing, 50, 100, 100 after a dispute"),

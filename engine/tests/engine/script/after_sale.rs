@@ -11,7 +11,7 @@ use engine::{ActivityId, Command, MetadataPatch, Query};
 use super::print::{format_amount, format_optional, format_sales_stats};
 use super::tokenizer::Tokenizer;
 use super::{clock, id_names, parse};
-use crate::fixtures::{activity, parse_valid};
+use crate::fixtures::{activity, create_token, parse_valid};
 
 pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Command> {
     Some(match verb {
@@ -21,6 +21,8 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Com
             Command::EditOrder(words.parse_order_id(), MetadataPatch::Merge(parse::parse_metadata(words)))
         }
         "resend" => Command::ResendConfirmation(words.parse_order_id()),
+        "set-note" => Command::SetOrderNote(words.parse_order_id(), words.next_word().map(parse_valid)),
+        "create-token" => create_token(words.parse("a number"), words.next_word()?),
         "clear-order" => Command::EditOrder(words.parse_order_id(), MetadataPatch::Clear),
         "cancel-order" => {
             let order = words.parse_order_id();
@@ -84,6 +86,8 @@ pub(crate) fn parse_query(verb: &str, words: &mut Tokenizer<'_>) -> Option<Query
         }
         "order-activity" => Query::OrderActivity(words.parse_order_id()),
         "known" => Query::KnownBuyers(std::iter::from_fn(|| words.next_word().map(parse_valid)).collect()),
+        "note" => Query::OrderNote(words.parse_order_id()),
+        "tokens" => Query::StaffTokens(words.next_word().map_or(0, parse_valid)),
         "revoked" => Query::Revocations,
         "lane-terms" => Query::LaneTerms(words.parse("a product")),
         "sale-report" => Query::Report(words.parse("a group"), words.next_word().map(parse_valid)),

@@ -14,6 +14,7 @@ mod reservation_edit;
 mod runner;
 mod sale;
 mod session;
+mod storefront;
 mod tokenizer;
 
 pub(crate) use runner::{diff, run};

@@ -16,7 +16,7 @@ use engine::{
 
 use super::archive::ArchiveStepRunner;
 use super::tokenizer::Tokenizer;
-use super::{access, after_sale, carts, id_names, payment_provider, reservation_edit, sale};
+use super::{access, after_sale, carts, id_names, payment_provider, reservation_edit, sale, storefront};
 use crate::fixtures::{parse_valid, reserve_one_unit, sale_terms, usd};
 
 /// A parsed command and its options.
@@ -43,6 +43,7 @@ pub(crate) fn parse_command_line(
     let command = match verb {
         "archive-orders" | "restore" | "rewrite" => archiver.parse_command(verb, &mut words, shard),
         _ => after_sale::parse_command(verb, &mut words)
+            .or_else(|| storefront::parse_command(verb, &mut words))
             .unwrap_or_else(|| parse_command(verb, &mut words, shard, now)),
     };
     while let Some(word) = words.next_word() {
@@ -177,6 +178,7 @@ fn parse_put_product(words: &mut Tokenizer<'_>, shard: &Shard, now: UnixMillis) 
             "cancelled" => round = words.parse("a round"),
             "sku" => details.get_or_insert_default().sku = Some(words.parse("a SKU")),
             "metadata" => details.get_or_insert_default().metadata = parse_metadata(words),
+            "position" => details.get_or_insert_default().position.0 = Some(words.parse("a number")),
             "total-min" => details.get_or_insert_default().total_min.0 = Some(words.parse_money()),
             "editable" => details.get_or_insert_default().buyer_can_edit = true,
             "needs-charges" => details.get_or_insert_default().require_charges = true,

@@ -15,7 +15,7 @@ use engine::{
     PaymentTotals, ProductAudit, Refusal, SalesStats, ShardResponse, Stock, UnixMillis, limits,
 };
 
-use super::{access, after_sale, carts, clock, id_names, sale};
+use super::{access, after_sale, carts, clock, id_names, sale, storefront};
 
 pub(crate) fn format_response(response: &ShardResponse) -> String {
     match response {
@@ -79,6 +79,12 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         ShardResponse::Activity(entries) => format_list(entries, after_sale::format_activity),
         ShardResponse::Grant(grant) => format!("{grant:?}"),
         ShardResponse::Buyers(buyers) => format_list(buyers, ToString::to_string),
+        ShardResponse::Storefront(view) => storefront::format_view(view),
+        ShardResponse::ImagePart(bytes) => format!("{} bytes", bytes.len()),
+        ShardResponse::OrderNote(note) => note.as_deref().unwrap_or("no note").to_owned(),
+        ShardResponse::StaffTokens(page) => format_list(page, |(token, revoked_at)| {
+            token.name.to_string() + &format_optional(" revoked at ", revoked_at.map(clock::format_time))
+        }),
         ShardResponse::Revocations(list) => format_list(list, after_sale::format_revocation),
         ShardResponse::Report(view) => after_sale::format_report(view).join("\n"),
     }

@@ -26,7 +26,8 @@ pub(crate) fn parse_settings(words: &mut Tokenizer<'_>, shard: &Shard) -> Comman
             "per-card" => settings.max_orders_per_card = Some(words.parse("a number")),
             "no-rates" => settings.rates = None,
             "if-revision" => if_revision = words.parse("a number"),
-            "ship" | "free-from" | "pickup" | "tax" | "included" | "added" | "step" | "currency" => {
+            "ship" | "free-from" | "pickup" | "tax" | "taxed-in" | "included" | "added" | "step"
+            | "currency" => {
                 parse_rate(word, words, settings.rates.get_or_insert_with(no_rates));
             }
             _ => words.parse_option(word),
@@ -57,6 +58,7 @@ fn parse_rate(word: &str, words: &mut Tokenizer<'_>, rates: &mut Rates) {
     match word {
         "ship" => drop(rates.shipping.insert(country(), words.parse_amount())),
         "tax" => drop(rates.tax.insert(country(), words.parse("a rate in millionths"))),
+        "taxed-in" => rates.tax_country.0 = Some(country()),
         "pickup" => {
             rates.pickup = Some(Pickup { country: country(), instructions: parse_valid("At the door") })
         }

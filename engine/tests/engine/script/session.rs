@@ -9,10 +9,10 @@ use engine::{
 };
 
 use super::archive::{ArchiveStepRunner, lines_or_fallback};
-use super::id_names::SHARD;
+use super::id_names::{self, SHARD};
 use super::parse::{self, ParsedCommand};
 use super::tokenizer::Tokenizer;
-use super::{access, after_sale, carts, clock, id_names, print, sale};
+use super::{access, after_sale, carts, clock, print, sale, storefront};
 use crate::fixtures::{
     ApplyOutput, INIT_SHARD, apply_batch, reload_from_snapshot, snapshot_contains, take_decoded_events,
 };
@@ -192,7 +192,9 @@ impl ScriptSession {
                 lines_or_fallback(files.collect(), "none")
             }
             _ => self
-                .format_query_result(&after_sale::parse_query(verb, words)?)
+                .format_query_result(
+                    &after_sale::parse_query(verb, words).or_else(|| storefront::parse_query(verb, words))?,
+                )
                 .lines()
                 .map(Into::into)
                 .collect(),

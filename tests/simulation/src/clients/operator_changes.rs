@@ -1,14 +1,15 @@
-//! Simulates operators whose changes are recorded in the activity log. They cancel sales, correct orders, revoke
-//! tokens, and run a giveaway whose buyers cancel their orders or are erased.
+//! Simulates operators whose changes are recorded in the activity log. They cancel sales, correct orders, replace
+//! the logo, create and revoke tokens, and run a giveaway whose buyers cancel their orders or are erased.
 
 use std::sync::Arc;
 
 use engine::command::{CancelFreeOrder, Reserve};
-use engine::operator::{Activity, RecordedCommand};
+use engine::operator::{Activity, RecordedCommand, StaffRole, StaffToken};
 use engine::sale::{SaleSettings, SetSale};
+use engine::storefront::{ImageFormat, ImageId, ImagePart, StorefrontCommand};
 use engine::{
-    ActivityId, BuyerId, Command, CommandResult, GroupId, Metadata, MetadataPatch, OrderId, PaymentMode,
-    Query, RefundId, ReservationId, ShardId, ShardResponse,
+    ActivityId, ActivityText, BuyerId, Command, CommandResult, GroupId, Metadata, MetadataPatch, OrderId,
+    PaymentMode, Query, RefundId, Refusal, ReservationId, ShardId, ShardResponse, UnixMillis,
 };
 use node::Node;
 use node::shard::request::ShardOp;
@@ -34,7 +35,7 @@ pub(super) async fn run(client: SimClient) {
             let set = SetSale { group: group_of(&gift), settings, if_revision: 0 };
             is_set_up = submit_recorded(&client, gift.shard, Command::SetSale(Box::new(set))).await.is_some();
         }
-        match client.rng.below(6) {
+        match client.rng.below(7) {
             0 => revoke_token(&client, gift.shard).await,
             1 => {
                 let command = Command::RecordActivity(Box::new(new_activity(&client, gift.shard)));
@@ -47,6 +48,7 @@ pub(super) async fn run(client: SimClient) {
                 };
                 client.call_random_node(submit).await;
             }
+            3 => replace_logo(&client, gift.shard).await,
             _ => order_gift(&client, &gift).await,
         }
     }
@@ -80,9 +82,37 @@ async fn order_gift(client: &SimClient, gift: &SimProduct) {
     }
 }
 
+/// Panics unless an acknowledged upload can be read.
+async fn replace_logo(client: &SimClient, shard: ShardId) {
+    let image = ImageId { format: ImageFormat::Png, hash: client.rng.next_u64().into() };
+    let part = ImagePart { image, index: 0, bytes: image.hash.to_le_bytes().into() };
+    let expected =
+        CommandResult::Done { response: ShardResponse::ImagePart(Arc::clone(&part.bytes)), replayed: false };
+    let submit = |command| submit_recorded(client, shard, Command::Storefront(Box::new(command)));
+    if submit(StorefrontCommand::Upload { image_bytes: 16, part }).await.is_some()
+        && let Some(result) =
+            client.send_with_retry(shard, || ShardOp::Query(Query::ImagePart(image, 0))).await
+        && !matches!(result, CommandResult::Refused(Refusal::NotReady | Refusal::TooLate))
+    {
+        assert_eq!(result, expected);
+        submit(StorefrontCommand::SetBrand { logo: Some(Some(image)), color: None }).await;
+    }
+}
+
 /// Checks that an acknowledged revocation is listed.
 async fn revoke_token(client: &SimClient, shard: ShardId) {
     let token = u128::from(client.rng.next_u64()).to_le_bytes();
+    let name: ActivityText = format!("staff-{}", token[0]).parse().expect("valid text");
+    let staff = StaffToken {
+        name: name.clone(),
+        role: StaffRole::Support,
+        credential: token,
+        session_proof: token,
+        session_key: token,
+        created_by: name,
+        created_at: UnixMillis(client.unix_millis()),
+    };
+    submit_recorded(client, shard, Command::CreateToken(Box::new(staff))).await;
     if submit_recorded(client, shard, Command::Revoke(token, None)).await.is_some()
         && let Some(ShardResponse::Revocations(revoked)) = read(client, shard, Query::Revocations).await
         && !revoked.iter().any(|it| it.credential == token)

@@ -39,6 +39,8 @@ pub(super) async fn change_order(client: &SimClient, order: OrderId, change_numb
     }
     if client.rng.percent_chance(15) {
         operator_changes::correct_order(client, order).await;
+        let note = format!("change {change_number}").parse().ok();
+        client.submit(order.shard(), Command::SetOrderNote(order, note), None).await;
     }
     if client.rng.percent_chance(10) {
         client.submit(order.shard(), Command::ResendConfirmation(order), None).await;

@@ -14,7 +14,7 @@ use crate::clients::HIDDEN_PRODUCT;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 44] = [
+const COMMON_COUNTERS: [&str; 47] = [
     "lines refunded",
     "gate commands",
     "late confirmations",
@@ -44,6 +44,9 @@ const COMMON_COUNTERS: [&str; 44] = [
     "forced erasures",
     "activities recorded",
     "revocations",
+    "staff tokens",
+    "storefront commands",
+    "order notes",
     "refusal counts",
     "sales cancelled",
     "cancellations: orders refunded by the provider",
@@ -118,6 +121,9 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         Command::ForceEraseBuyer(_) => "forced erasures",
         Command::RecordActivity(_) => "activities recorded",
         Command::Revoke(..) => "revocations",
+        Command::CreateToken(_) => "staff tokens",
+        Command::Storefront(_) => "storefront commands",
+        Command::SetOrderNote(..) => "order notes",
         Command::CountRefusals(_) => "refusal counts",
         Command::CancelSale(_) => "sales cancelled",
         Command::AdvanceProviderCursor(..) => "event polls with new events",

@@ -205,9 +205,12 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
     match op {
         ShardOp::Query(Query::Product(id)) => Some(product_creation_index(id)),
         ShardOp::Query(Query::Reservation(id, _)) => Some(reservation_creation_index(id)),
-        ShardOp::Query(Query::Order(id, _) | Query::Refunds { order: id, .. } | Query::OrderActivity(id)) => {
-            Some(order_creation_index(id))
-        }
+        ShardOp::Query(
+            Query::Order(id, _)
+            | Query::Refunds { order: id, .. }
+            | Query::OrderActivity(id)
+            | Query::OrderNote(id),
+        ) => Some(order_creation_index(id)),
         ShardOp::Query(Query::Refund(id)) => {
             Some(reference.order_history()?.refunds.get(id).and_then(ValueHistory::creation_index))
         }
@@ -223,6 +226,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             Command::SyncOrder(id)
             | Command::RequestWithdrawal(id, _)
             | Command::EditOrder(id, _)
+            | Command::SetOrderNote(id, _)
             | Command::ResendConfirmation(id) => Some(order_creation_index(id)),
             _ => None,
         },
@@ -236,6 +240,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         ShardOp::Query(Query::Withdrawals { .. } | Query::SignInRevocation) => None,
         ShardOp::Query(Query::Cancellation(_) | Query::OrdersNeedingAttention { .. }) => None,
         ShardOp::Query(Query::Activity(_) | Query::Revocations | Query::Report(..)) => None,
+        ShardOp::Query(Query::Storefront(_) | Query::ImagePart(..) | Query::StaffTokens(_)) => None,
     }
 }
 

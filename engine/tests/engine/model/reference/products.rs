@@ -110,6 +110,7 @@ impl ModelShard {
     ) -> CommandSuccess {
         let (id, terms) = (&put.product, put.terms.clone());
         let created = !self.products.contains_key(id);
+        let old_opening = self.products.get(id).map(|product| product.terms.opens_at);
         let (now, total_units) = (self.now, terms.stock);
         let product = self.products.entry(id.clone()).or_insert_with(|| Product {
             terms: terms.clone(),
@@ -128,6 +129,7 @@ impl ModelShard {
             product.terms = terms;
             product.revision += 1;
         }
+        self.move_queue_with(id, old_opening);
         self.product_success(id, created)
     }
 

@@ -178,6 +178,25 @@ impl ModelShard {
             .any(|id| id.group() == group && self.is_on_sale(id) && self.available_units(id) > 0)
     }
 
+    pub(crate) fn move_queue_with(&mut self, product: &ProductId, old: Option<UnixMillis>) {
+        let group = self.products.iter().filter(|(id, it)| id.group() == product.group() && !it.is_archived);
+        let openings = Vec::from_iter(group.map(|(_, it)| Some(it.terms.opens_at)));
+        if self.active_state_machine_version() < 4 || old <= Some(self.now) || openings.contains(&old) {
+            return;
+        }
+        let mut queues = self.access.queues.iter_mut();
+        let Some(queue) = queues.find(|it| &*it.group == product.group() && it.settings.opens_at == old)
+        else {
+            return;
+        };
+        let new = self.products[product].terms.opens_at;
+        if Some(new) > old {
+            queue.settings.opens_at = openings.into_iter().filter(|&time| time > old).min().flatten();
+        } else if queue.entries.iter().all(|entry| entry.status != EntryStatus::Admitted) {
+            queue.settings.opens_at = Some(new.max(self.now));
+        }
+    }
+
     pub(super) fn queue_state(&self, queue: &Queue) -> QueueState {
         let group_products = self.products.keys().filter(|id| id.group() == &*queue.group);
         let unfinished_products: Vec<_> =
