@@ -14,7 +14,7 @@ jobs:
       fail-fast: false
       matrix:
         # Most areas in a job share one build.
-        areas: [slow, s3 stripe conformance gate benchmarks, deployment fuzz, sinks]
+        areas: [slow, s3 stripe conformance gate deployment benchmarks, fuzz, sinks]
     runs-on: ubuntu-24.04
     # The scripts install Debian's packages, which needs Debian and root.
     container: rust:1.95-bookworm
@@ -23,6 +23,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # The chart's check reads the manifests of 0.3.0 from the history.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/setup-node@v4
         with:
           node-version: 22

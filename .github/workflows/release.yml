@@ -19,6 +19,9 @@ jobs:
           persist-credentials: false
       - name: Check that the tag names the source's version
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - name: Check that the chart has that version
+        run: |
+          grep --fixed-strings --line-regexp "version: ${GITHUB_REF_NAME#v}" deploy/helm/flashsale/Chart.yaml
       # In Debian's ordering, only ~ makes a pre-release older than its release.
       - run: deploy/package --version "$(echo "${GITHUB_REF_NAME#v}" | tr - '~')" --out packages
       - uses: actions/upload-artifact@v4

@@ -1,3 +1,4 @@
+# Generated from deploy/helm/flashsale by deploy/helm/generate.
 # Create the two secrets (deploy/README.md), then run: kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

@@ -1,9 +1,11 @@
-# Opens the client port to all sources, the admin port to this namespace, and the peer port to flashsale pods. This is
-# defense in depth on top of certificates and tokens. Probes come from the pod's host, which is always allowed.
+# Generated from deploy/helm/flashsale by deploy/helm/generate.
+# Defense in depth on top of certificates and tokens. Probes come from the pod's host, which is always allowed.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: flashsale
+  labels:
+    app.kubernetes.io/name: flashsale
 spec:
   podSelector:
     matchLabels:

@@ -1,9 +1,12 @@
-# Maps pod ordinals to node ids. A node that lost its data cannot rejoin under its id, so give its pod a new id here
+# Generated from deploy/helm/flashsale by deploy/helm/generate.
+# Maps pod ordinals to node ids. A node that lost its data cannot rejoin under its id, so its pod needs a new one
 # (deploy/README.md).
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: flashsale-ids
+  labels:
+    app.kubernetes.io/name: flashsale
 data:
   "1": "1"
   "2": "2"
@@ -13,6 +16,8 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: flashsale
+  labels:
+    app.kubernetes.io/name: flashsale
 spec:
   serviceName: flashsale-nodes
   replicas: 3
@@ -49,19 +54,19 @@ spec:
               app.kubernetes.io/name: flashsale
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Covers the leadership transfer, `limits.drain_notice` (10 s) and up to 10 s for in-flight requests.
       terminationGracePeriodSeconds: 90
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
         seccompProfile:
           type: RuntimeDefault
       containers:
         - name: node
-          image: flashsale
+          image: "flashsale:0.4.0-dev"
+          imagePullPolicy: IfNotPresent
           command: ["sh", "-ec"]
           args:
             - exec flashsale --log-format json serve --config /etc/flashsale/cluster/cluster.toml --node "$(cat "/etc/flashsale/ids/$ORDINAL")"
@@ -104,10 +109,10 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 2
           resources:
+            limits:
+              memory: 2Gi
             requests:
               cpu: "1"
-              memory: 2Gi
-            limits:
               memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
@@ -138,11 +143,11 @@ spec:
             name: flashsale-ids
         - name: tls
           secret:
-            secretName: flashsale-tls
+            secretName: "flashsale-tls"
             defaultMode: 0440
         - name: tokens
           secret:
-            secretName: flashsale-tokens
+            secretName: "flashsale-tokens"
             defaultMode: 0440
   volumeClaimTemplates:
     - metadata:

@@ -1,8 +1,11 @@
+# Generated from deploy/helm/flashsale by deploy/helm/generate.
 # Routes clients to ready nodes. It does not expose operator routes or metrics.
 apiVersion: v1
 kind: Service
 metadata:
   name: flashsale
+  labels:
+    app.kubernetes.io/name: flashsale
 spec:
   selector:
     app.kubernetes.io/name: flashsale
@@ -16,6 +19,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: flashsale-nodes
+  labels:
+    app.kubernetes.io/name: flashsale
+    app.kubernetes.io/component: nodes
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

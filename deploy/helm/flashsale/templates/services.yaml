@@ -1,0 +1,48 @@
+{{- $name := include "flashsale.name" . }}
+{{- $scheme := include "flashsale.scheme" . -}}
+# Routes clients to ready nodes. It does not expose operator routes or metrics.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  {{- include "flashsale.metadata" . | nindent 2 }}
+  {{- with .Values.service.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  {{- if ne .Values.service.type "ClusterIP" }}
+  type: {{ .Values.service.type }}
+  externalTrafficPolicy: Local
+  {{- end }}
+  selector:
+    app.kubernetes.io/name: {{ $name }}{{ if eq .Values.service.target "gateways" }}-gateway{{ end }}
+  ports:
+    - name: {{ $scheme }}
+      port: {{ eq $scheme "https" | ternary 443 80 }}
+      targetPort: {{ $scheme }}
+{{- range include "flashsale.sets" . | fromYamlArray }}
+---
+# Gives each node a DNS name. Nodes must resolve each other before any of them is ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .name }}-nodes
+  {{- include "flashsale.metadata" $ | nindent 2 }}
+    app.kubernetes.io/component: nodes
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: {{ .name }}
+  ports:
+    - name: {{ $scheme }}
+      port: 8080
+      targetPort: {{ $scheme }}
+    - name: operators
+      port: 7080
+      targetPort: operators
+    - name: peers
+      port: 9080
+      targetPort: peers
+{{- end }}

@@ -1,0 +1,59 @@
+"""What the chart makes of values, without a cluster."""
+
+import json
+import re
+import tomllib
+import unittest
+from pathlib import Path
+
+from processes import CommandError, run
+
+CHART = Path(__file__).parents[1] / "flashsale"
+
+
+class ValuesTest(unittest.TestCase):
+    def test_config_reaches_cluster_toml_unchanged(self) -> None:
+        config = {
+            "shop": {"enabled": False, "groups": [], "seller": 'Zoë "Z" <a&b> \\ 100%s\n{{ .Release.Name }} 🎟'},
+            "events": {"retention_bytes": 107374182400},
+            "limits": {"drain_notice": "0s", "verifier": {"min_score": 0.7}},
+            "payment": {"account": [{"name": "a", "retired": True}, {"name": "007"}]},
+            "sink": [{"name": "a", "topics": {"inventory-reserved": "x", "a.b": "y"}}, {"name": "b"}],
+            "storage": {"prefault_bytes": 0},
+        }
+        values = json.dumps({"config": config}, ensure_ascii=False)
+        manifest = run("helm", "template", CHART, "--show-only=templates/config.yaml", "--values=-", stdin=values)
+        rendered = tomllib.loads(manifest.partition("cluster.toml: |")[2])
+        del rendered["storage"]["data"]
+        for name, section in config.items():
+            # As text, 3 and 3.0 differ.
+            self.assertEqual(json.dumps(rendered[name], sort_keys=True), json.dumps(section, sort_keys=True))
+
+    def test_schema_has_every_section_of_cluster_toml(self) -> None:
+        reference = (CHART.parents[2] / "cluster.toml").read_text()
+        schema = json.loads((CHART / "values.schema.json").read_text())
+        sections = re.findall(r"^(?:# )?\[+(\w+)\]+$", reference, re.MULTILINE)
+        self.assertEqual(set(schema["properties"]["config"]["properties"]), set(sections))
+
+    def test_mistakes_are_explained(self) -> None:
+        messages = {
+            "replicaCount=5": "'replicaCount' not allowed",
+            "config.limit.per_ip=off": "'limit' not allowed",
+            "config.cluster.replicas=2": "1, 3, 5, 7",
+            "config.limits.per_ip=false": 'write "off" in quotes',
+            "config.node[0].id=1": "set count, ids and zones",
+            "config.storage.data=/data": "configure storage.volume",
+            "config.tls.directory=tls": "set secrets.tls",
+            "image.repository=registry:5000/flashsale:1": "set image.tag",
+            "storage.count=2": "3 replicas need as many storage nodes",
+            "storage.count=4,storage.ids.2=4": "flashsale-2 and flashsale-4 both have node id 4",
+            "storage.resources.requests.memory=2GB": "write it like 2Gi",
+            "gateways.count=126": "at most 128",
+            "service.target=gateways": "raise gateways.count",
+            "ingress.enabled=true": "set ingress.host",
+            "ingress.enabled=true,ingress.host=shop.example.net": "set config.limits.trusted_proxies",
+            "serviceMonitor.enabled=true,config.tls.http_certificate=a.crt": "set serviceMonitor.tlsConfig",
+        }
+        for values, message in messages.items():
+            with self.subTest(values), self.assertRaisesRegex(CommandError, message):
+                run("helm", "template", "flashsale", CHART, "--set", values)
