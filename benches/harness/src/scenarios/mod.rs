@@ -62,7 +62,7 @@ pub(crate) enum Scenario {
     Kept(kept_connections::Options),
     /// Measures the leader's CPU time per refusal, if a follower receives the attempt and if the leader does.
     Followers(follower_refusals::Options),
-    /// Measures the latency of holds while their shard shuffles a queue, decides a draw or restocks.
+    /// Measures the latency of holds while their shard stores images, shuffles a queue, decides a draw or restocks.
     Stall(fair_access::stall::Options),
     /// Measures how past orders affect a node's memory, restart time and order lists.
     History(history::Options),

@@ -1,5 +1,5 @@
-//! Measures how three large steps on one product delay reservations of another product on the same shard. The
-//! steps are shuffling a waiting-room queue when it opens, deciding a draw, and a restock.
+//! Measures how large steps delay the reservations of another product on the same shard. The steps are uploading
+//! images, shuffling a waiting-room queue when it opens, deciding a draw, and a restock.
 //!
 //! During each step, reservation requests (holds) for the other product are sent at a fixed rate. Latency
 //! counts from each request's scheduled time, and includes retries. The restocked units go to the draw's
@@ -9,7 +9,8 @@ use std::cell::{Cell, RefCell};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
-use cluster::{ApiRequest, let_time_pass};
+use cluster::{ADMIN_TOKEN, ApiRequest, http_client_builder, let_time_pass};
+use engine::limits::{ALL_IMAGES_BYTES_MAX, IMAGE_BYTES_MAX};
 use serde_json::{Value, json};
 
 use super::fixture::{ClusterFixture, DISTANT_OPENING_DELAY, json_f64, sleep_until};
@@ -79,6 +80,8 @@ pub(crate) async fn run(options: &Options, binary: &Path) {
     let fill_time = started_at.elapsed();
     let_time_pass(SETTLE_TIME).await;
     steps.push(probe.measure("quiet", SystemTime::now(), let_time_pass(BASELINE_DURATION)).await);
+    let image_bytes = if options.quick { IMAGE_BYTES_MAX.into() } else { ALL_IMAGES_BYTES_MAX };
+    steps.push(probe.measure("images", SystemTime::now(), upload_images(fixture, image_bytes)).await);
     let opens_at = SystemTime::now() + Duration::from_secs(2);
     fixture.set_queue(queue_product, 1_000, 3_600, opens_at).await;
     let shuffled = fixture.wait_for_sale_state(queue_product, "the queue admits", |state| {
@@ -132,6 +135,24 @@ pub(crate) async fn run(options: &Options, binary: &Path) {
         "joins_per_second": buyer_count as f64 / fill_time.as_secs_f64(), "steps": steps,
     });
     if options.json { println!("{result}") } else { print(&result) }
+}
+
+async fn upload_images(fixture: &ClusterFixture, total_bytes: u64) {
+    let client = http_client_builder().build().unwrap();
+    let url = format!("http://{}/v1/images", fixture.cluster.ports.http_address(1));
+    for number in 0..total_bytes / u64::from(IMAGE_BYTES_MAX) {
+        let mut file = format!("RIFF\x04\0\0\0WEBP{number}").into_bytes();
+        file.resize(IMAGE_BYTES_MAX as usize, 0);
+        client
+            .post(&url)
+            .bearer_auth(ADMIN_TOKEN)
+            .body(file)
+            .send()
+            .await
+            .unwrap()
+            .error_for_status()
+            .unwrap();
+    }
 }
 
 impl LatencyProbe<'_> {
