@@ -1,6 +1,7 @@
 import type { ClientOptions } from "./options.js";
 import { draws, queue, waitlist } from "./resources/access.js";
 import { gates } from "./resources/gates.js";
+import { brand, images, photos } from "./resources/images.js";
 import {
     activity,
     buyers,
@@ -29,6 +30,9 @@ import { newShared, type Shared, Transport } from "./transport.js";
 export class Flashsale {
     readonly products: ReturnType<typeof products>;
     readonly groups: ReturnType<typeof groups>;
+    readonly images: ReturnType<typeof images>;
+    readonly photos: ReturnType<typeof photos>;
+    readonly brand: ReturnType<typeof brand>;
     readonly quotas: ReturnType<typeof quotas>;
     readonly codes: ReturnType<typeof codes>;
     readonly shop: ReturnType<typeof shop>;
@@ -62,6 +66,9 @@ export class Flashsale {
         const transport = new Transport(options, shared);
         this.products = products(transport);
         this.groups = groups(transport);
+        this.images = images(transport);
+        this.photos = photos(transport);
+        this.brand = brand(transport);
         this.quotas = quotas(transport);
         this.codes = codes(transport);
         this.shop = shop(transport);

@@ -665,6 +665,8 @@ export interface components {
             object: string | null;
             /** @description The name of the operator's token. */
             operator: string;
+            /** @description The `number` of the order that `object` names. */
+            order_number?: string;
             /** @description The action in English. */
             summary: string;
         };
@@ -1035,6 +1037,29 @@ export interface components {
             round?: number | null;
             /** @description Must be the beacon's signature of the draw's round, as 96 hexadecimal digits. */
             signature: string;
+        };
+        /** @description The logo and color of the shop's pages and mail. */
+        Brand: {
+            /** @description `#rrggbb`, or null for `default_color`. */
+            color: string | null;
+            /** @description The configuration's `shop.color`. */
+            default_color: string | null;
+            /** @description The configuration's `shop.logo_url`. */
+            default_logo_url: string | null;
+            /** @description The id of an image, or null for `default_logo_url`. */
+            logo: string | null;
+        };
+        /**
+         * @description The values to change. An omitted field keeps its value.
+         * @example {
+         *       "color": "#0a7d55"
+         *     }
+         */
+        BrandPatch: {
+            /** @description Must be a color like "#0a7d55" or "rgb(10, 125, 85)", or null for `shop.color`. */
+            color?: string | null;
+            /** @description Must be an id from POST /v1/images, or null for `shop.logo_url`. */
+            logo?: string | null;
         };
         /** @description The credentials of a buyer who has signed in. */
         BuyerToken: {
@@ -2104,6 +2129,10 @@ export interface components {
             listed: boolean;
             /** Format: int64 */
             max_orders_per_card: number | null;
+            /** @description Whether nothing is shipped or collected. The sale page then asks for no address. */
+            no_delivery: boolean;
+            /** @description For operators, the link to the sale page, or only its path without `shop.url`. Omitted if there is no page. */
+            page_url?: string;
             pickup: components["schemas"]["Pickup"] | null;
             /**
              * Format: int64
@@ -2114,6 +2143,8 @@ export interface components {
             shipping: {
                 [key: string]: number;
             };
+            /** @description With `no_delivery`, the country whose rate every buyer pays. */
+            tax_country: string | null;
             /** @description Whether prices and shipping include the tax. Null without `tax_rates`. */
             tax_included: boolean | null;
             /** @description Percentages by country. `*` stands for all others. */
@@ -2150,6 +2181,8 @@ export interface components {
              * @description The number of products skipped because they are archived, or frozen after a failed stock check.
              */
             skipped: number;
+            /** @description How the group's queue or draw does not fit a new opening time. Omitted if it does. */
+            warnings?: string[];
         };
         /**
          * @description The settings to change. An omitted field keeps its value, and null clears it. `shipping` and `tax_rates` are
@@ -2184,11 +2217,15 @@ export interface components {
              * @description Must be an integer from 1 to 4294967295, or null for no limit.
              */
             max_orders_per_card?: number | null;
+            /** @description Must be true if nothing is shipped or collected, or false. */
+            no_delivery?: boolean | null;
             pickup?: components["schemas"]["PickupDescription"] | null;
             /** @description Must be an object of amounts by country, like {"DE": 490, "EU": 990, "*": 1990}, or null. */
             shipping?: {
                 [key: string]: number | null;
             } | null;
+            /** @description Must be a two-letter code like DE, whose rate every buyer pays with `no_delivery`; or null. */
+            tax_country?: string | null;
             /** @description Must be true if prices and shipping include the tax, or false if it is added. */
             tax_included?: boolean | null;
             /** @description Must be an object of percentages by country, like {"DE": 19, "AT": 20}, or null. */
@@ -2230,6 +2267,21 @@ export interface components {
              * @enum {string}
              */
             stage: "handing_over";
+        };
+        /** @description An uploaded image. */
+        Image: {
+            /** @description The hash of the content, and an extension. */
+            id: string;
+            /** @description The path at which every node serves the image. */
+            url: string;
+        };
+        /** @description The space that the cluster's images take, and the articles that have photos. */
+        ImageUsage: {
+            articles: components["schemas"]["Photos"][];
+            /** Format: int64 */
+            max_bytes: number;
+            /** Format: int64 */
+            used_bytes: number;
         };
         /** @description How a column of a file is read. */
         ImportColumn: {
@@ -2715,6 +2767,15 @@ export interface components {
             next_cursor: string | null;
         };
         /**
+         * @description A note that only staff can read.
+         * @example {
+         *       "note": "Asked to ship after Monday."
+         *     }
+         */
+        OrderNote: {
+            note: string | null;
+        };
+        /**
          * @description The metadata to correct. It is merged by key.
          * @example {
          *       "metadata": {
@@ -2801,6 +2862,24 @@ export interface components {
         PaymentProblem: {
             code: string;
             decline_code?: string | null;
+        };
+        /** @description The photos of an article. */
+        Photos: {
+            photos: components["schemas"]["Image"][];
+            /** @description One of the article's products. */
+            product_id: string;
+        };
+        /**
+         * @description An article's photos, in the order in which the sale page shows them.
+         * @example {
+         *       "photos": [
+         *         "9f2c41d07be8a35c6e1d04b7a9c83f52.jpg"
+         *       ]
+         *     }
+         */
+        PhotosRequest: {
+            /** @description The ids of uploaded images. A repeated one counts once. */
+            photos: string[];
         };
         /** @description Where buyers can collect an order. */
         Pickup: {
@@ -3008,6 +3087,7 @@ export interface components {
          *       "offer_seconds": null,
          *       "opens_at": null,
          *       "payment": "provider",
+         *       "position": null,
          *       "price": {
          *         "amount": 12900,
          *         "currency": "usd"
@@ -3061,6 +3141,11 @@ export interface components {
             opens_at?: string | null;
             /** @enum {string} */
             payment: "provider" | "external" | "none";
+            /**
+             * Format: int64
+             * @description The sale page shows lower numbers first, and null last.
+             */
+            position: number | null;
             price: components["schemas"]["Price"];
             /** @description Whether you must set a reservation's `charges` before it can be paid. */
             require_charges: boolean;
@@ -3208,6 +3293,11 @@ export interface components {
             paused?: boolean | null;
             /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
             payment?: ("provider" | "external" | "none") | null;
+            /**
+             * Format: int64
+             * @description Must be an integer from 0 to 4294967295 by which the sale page sorts, or null.
+             */
+            position?: number | null;
             price: components["schemas"]["PriceDescription"];
             /** @description Must be true to refuse payment until a reservation's `charges` are set, or false. */
             require_charges?: boolean | null;
@@ -3264,6 +3354,7 @@ export interface components {
          *           "offer_seconds": null,
          *           "opens_at": null,
          *           "payment": "provider",
+         *           "position": null,
          *           "price": {
          *             "amount": 12900,
          *             "currency": "usd"
@@ -3343,6 +3434,11 @@ export interface components {
             paused?: boolean | null;
             /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
             payment?: ("provider" | "external" | "none") | null;
+            /**
+             * Format: int64
+             * @description Must be an integer from 0 to 4294967295 by which the sale page sorts, or null.
+             */
+            position?: number | null;
             /** @description Must be an object with `amount` and `currency`. */
             price?: {
                 /** Format: int64 */
@@ -4205,6 +4301,8 @@ export interface components {
         };
         /** @description The settings and products of a group's sale page. */
         SalePage: {
+            /** @description Whether the seller has cancelled the sale. Only its settings can then be retrieved. */
+            cancelled: boolean;
             captcha: components["schemas"]["CaptchaWidget"] | null;
             /** @description Whether buyers can sign in by email. */
             email_sign_in: boolean;
@@ -4246,6 +4344,13 @@ export interface components {
             opens_at: string | null;
             /** @enum {string} */
             payment: "provider" | "external" | "none";
+            /** @description The paths of the article's uploaded photos. Omitted if it has none. */
+            photos?: string[];
+            /**
+             * Format: int64
+             * @description The sale page shows lower numbers first, and null last.
+             */
+            position: number | null;
             price: components["schemas"]["Price"];
             require_charges: boolean;
             /** Format: int64 */
@@ -4352,7 +4457,7 @@ export interface components {
         };
         /** @description Parameters for signing in. */
         SessionInput: {
-            /** @description Must be a `viewer`, `service` or `admin` token of this cluster. */
+            /** @description Must be a `viewer`, `support`, `service` or `admin` token of this cluster. */
             token: string;
         };
         /** @description The state hashes of a shard's replicas at one log index. */
@@ -4696,8 +4801,12 @@ export interface components {
              */
             refunding: number;
         };
-        /** @description An API token, without its secret. */
+        /** @description An API token. */
         Token: {
+            /** @description Omitted for a token from the configuration. */
+            created_at?: string;
+            /** @description The name of the token that created this one. */
+            created_by?: string;
             name: string;
             /** Format: date-time */
             revoked_at: string | null;
@@ -4706,10 +4815,28 @@ export interface components {
              * @enum {string}
              */
             role: "viewer" | "support" | "service" | "admin";
+            /** @description The secret. Only the response to its creation has it. */
+            token?: string;
         };
         /** @description The API tokens of a node. */
         TokenList: {
             data: components["schemas"]["Token"][];
+        };
+        /**
+         * @description Parameters for creating a staff token.
+         * @example {
+         *       "name": "Support desk",
+         *       "role": "support"
+         *     }
+         */
+        TokenRequest: {
+            /** @description Must be a person's name of up to 100 characters, with a letter or digit. */
+            name: string;
+            /**
+             * @description Must be "viewer", "support" or "admin"; a service token belongs in `auth.tokens`.
+             * @enum {string}
+             */
+            role: "viewer" | "support" | "admin";
         };
         /** @description An order of a cancelled sale that the cluster cannot refund. */
         UnrefundedOrder: {

@@ -39,8 +39,12 @@ export const activity = (transport: Transport) => ({
 });
 
 export const tokens = (transport: Transport) => ({
-    /** Returns the names and roles of the operators' tokens that the node is configured with. */
+    /** Returns the names and roles of the operators' tokens: those in the node's configuration, and created ones. */
     list: (options?: RequestOptions): Promise<api.TokenList> => transport.get(v1`/tokens`, options),
+
+    /** Only this result has the secret. After an error with `outcomeUnknown`, revoke the name and create it again. */
+    create: (body: api.TokenRequest, options?: RequestOptions): Promise<api.Token> =>
+        transport.send({ method: "POST", path: v1`/tokens`, body, once: true }, options),
 
     /** Permanently invalidates the token and its sessions on every node. */
     revoke: (name: string, options?: RequestOptions): Promise<api.Token> =>

@@ -15,6 +15,14 @@ export const orders = (transport: Transport) => ({
     update: (id: string, body: api.OrderPatch, options?: IdempotentOptions): Promise<api.Order> =>
         transport.send({ method: "PATCH", path: v1`/orders/${id}`, body, keyed: true }, options),
 
+    /** Returns the note that only operators can read. */
+    retrieveNote: (id: string, options?: RequestOptions): Promise<api.OrderNote> =>
+        transport.get(v1`/orders/${id}/note`, options),
+
+    /** Replaces the note. `null` removes it. */
+    putNote: (id: string, body: api.OrderNote, options?: RequestOptions): Promise<api.OrderNote> =>
+        transport.send({ method: "PUT", path: v1`/orders/${id}/note`, body }, options),
+
     /** Cancels a free order and puts its units back on sale, if the group has `buyers_cancel_free_orders`. */
     cancel: (id: string, options?: RequestOptions): Promise<api.Order> =>
         transport.send({ method: "POST", path: v1`/orders/${id}/cancel` }, options),
