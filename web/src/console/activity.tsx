@@ -1,28 +1,11 @@
-// The activity log, and the tokens whose names appear in it.
+// The activity log.
 
-import type { Activity, Token } from "@flashsale/client";
+import type { Activity } from "@flashsale/client";
 import type { JSX } from "preact";
-import { Badge, Notice } from "../shared/controls";
-import { dateTime, label, money } from "../shared/format";
-import {
-    client,
-    type Column,
-    Empty,
-    FormDialog,
-    href,
-    Loaded,
-    navigate,
-    PagedTable,
-    PageHeader,
-    Section,
-    Table,
-    toast,
-    useLoad,
-    usePages,
-    useSession,
-} from "./kit";
-import { DialogButton, SearchBar, useDraft } from "./kit/form";
-import { isUuid } from "./orders/filter";
+import { dateTime, money } from "../shared/format";
+import { client, type Column, Empty, href, navigate, PagedTable, PageHeader, usePages } from "./kit";
+import { SearchBar, useDraft } from "./kit/form";
+import { ProductLink } from "./products/names";
 
 export const ACTIVITY_COLUMNS: Column<Activity>[] = [
     {
@@ -39,12 +22,24 @@ export const ACTIVITY_COLUMNS: Column<Activity>[] = [
     { header: "Date", cell: ({ created_at }) => dateTime(created_at), numeric: true },
 ];
 
+/** The actions whose object is a product. A group, gate or token can have the same id. */
+const PRODUCT_ACTION = /_(product|photos|stock|waitlist)$/;
+
+function Subject({
+    entry: { action, order_number },
+    object,
+}: {
+    entry: Activity;
+    object: string;
+}): JSX.Element {
+    if (order_number) return <a href={href(["orders", object])}>Order {order_number}</a>;
+    if (PRODUCT_ACTION.test(action)) return <ProductLink id={object} />;
+    return <a href={href(["activity"], { object })}>{object}</a>;
+}
+
 const OBJECT_COLUMN: Column<Activity> = {
-    header: "Object",
-    cell: ({ object }) =>
-        object && (
-            <a href={isUuid(object) ? href(["orders", object]) : href(["activity"], { object })}>{object}</a>
-        ),
+    header: "Item",
+    cell: (entry) => entry.object && <Subject entry={entry} object={entry.object} />,
 };
 
 /** Turns an order's number into its id. */
@@ -55,7 +50,6 @@ async function objectId(text: string, signal: AbortSignal): Promise<string> {
 }
 
 export function ActivityPage({ query }: { query: URLSearchParams }): JSX.Element {
-    const { canEdit } = useSession();
     const filter = { operator: query.get("operator") || null, object: query.get("object") || null };
     const operator = useDraft(filter.operator ?? "");
     const object = useDraft(filter.object ?? "");
@@ -73,13 +67,13 @@ export function ActivityPage({ query }: { query: URLSearchParams }): JSX.Element
                 Enter a complete id or name, in the same case.
             </Empty>
         ) : (
-            <Empty title="No changes yet">What operators change appears here, with their token's name.</Empty>
+            <Empty title="No changes yet">What staff change appears here, with their token's name.</Empty>
         );
     return (
         <>
             <PageHeader title="Activity" />
             <SearchBar
-                label="Object"
+                label="Item"
                 placeholder="Order number or id, product id, group or gate"
                 {...object}
                 onSubmit={() => {
@@ -90,8 +84,8 @@ export function ActivityPage({ query }: { query: URLSearchParams }): JSX.Element
                 }}
             >
                 <input
-                    aria-label="Operator"
-                    placeholder="Operator"
+                    aria-label="Staff member"
+                    placeholder="Staff member"
                     value={operator.value}
                     onInput={(event) => operator.onChange(event.currentTarget.value)}
                 />
@@ -103,65 +97,6 @@ export function ActivityPage({ query }: { query: URLSearchParams }): JSX.Element
                 columns={ACTIVITY_COLUMNS.toSpliced(1, 0, OBJECT_COLUMN)}
                 rowKey={({ id }) => id}
             />
-            {canEdit && <Tokens onChange={pages.reload} />}
         </>
-    );
-}
-
-function Tokens({ onChange }: { onChange: () => void }): JSX.Element {
-    const load = useLoad("tokens", (signal) => client.tokens.list({ signal }));
-    function reload(): void {
-        load.reload();
-        onChange();
-    }
-    const columns: Column<Token>[] = [
-        { header: "Name", cell: ({ name }) => <a href={href(["activity"], { operator: name })}>{name}</a> },
-        { header: "Role", cell: ({ role }) => label(role) },
-        {
-            header: "Access",
-            cell: ({ name, revoked_at }) =>
-                revoked_at ? (
-                    <Badge tone="danger">Revoked {dateTime(revoked_at)}</Badge>
-                ) : (
-                    <DialogButton label="Revoke">
-                        {(close) => <RevokeDialog name={name} onChange={reload} onClose={close} />}
-                    </DialogButton>
-                ),
-            numeric: true,
-        },
-    ];
-    return (
-        <Section title="Tokens" description="From this node's configuration">
-            <Loaded load={load} rows={3}>
-                {({ data }) => (
-                    <Table label="Tokens" columns={columns} rows={data} rowKey={({ name }) => name} />
-                )}
-            </Loaded>
-        </Section>
-    );
-}
-
-type RevokeProps = { name: string; onChange: () => void; onClose: () => void };
-
-function RevokeDialog({ name, onChange, onClose }: RevokeProps): JSX.Element {
-    const isOwn = useSession().name === name;
-    async function submit(): Promise<void> {
-        await client.tokens.revoke(name);
-        toast("Token revoked");
-        onChange();
-    }
-    return (
-        <FormDialog
-            title="Revoke this token?"
-            submitLabel="Revoke"
-            danger
-            onSubmit={submit}
-            onClose={onClose}
-        >
-            <p>
-                Every node refuses the token <strong>{name}</strong> and its sessions. This cannot be undone.
-            </p>
-            {isOwn && <Notice tone="warning">You are signed in with this token.</Notice>}
-        </FormDialog>
     );
 }

@@ -24,6 +24,7 @@ import {
     useStore,
 } from "./kit";
 import type { Feed } from "./live/feed";
+import { ProductLink } from "./products/names";
 
 const MAX_SEARCHED_ORDERS = 20_000;
 
@@ -178,7 +179,7 @@ const COLUMNS: Column<OpenAlarm>[] = [
     { header: "Payment at the provider", cell: ({ payment_id }) => payment_id && <code>{payment_id}</code> },
     {
         header: "Product",
-        cell: ({ product_id }) => <a href={href(["products", "items", product_id])}>{product_id}</a>,
+        cell: ({ product_id }) => <ProductLink id={product_id} />,
     },
     { header: "Reservation", cell: ({ reservation_id }) => <code>{reservation_id}</code> },
 ];

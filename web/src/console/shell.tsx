@@ -10,6 +10,7 @@ import { AlarmsSection, alarmTotal } from "./alarms";
 import { lastAudit } from "./audit";
 import { ClusterPage } from "./cluster";
 import { GatesSection } from "./gates";
+import { BrandPage } from "./images/brand";
 import {
     client,
     Empty,
@@ -29,6 +30,7 @@ import { LivePage } from "./live";
 import { type Feed, forgetFeed, useFeed } from "./live/feed";
 import { OrdersSection } from "./orders";
 import { ProductsSection } from "./products";
+import { StaffPage } from "./staff";
 
 /** The first path segment of each section, and the path of its 16 px icon. */
 const SECTIONS = {
@@ -38,6 +40,8 @@ const SECTIONS = {
     gates: "M3 14.5V7a5 5 0 0 1 10 0v7.5M8 2v12.5M1.5 14.5h13",
     alarms: "M2.5 11.5 4 9.5V6a4 4 0 0 1 8 0v3.5l1.5 2zM6.5 14h3",
     activity: "M8 4.5V8l2.5 1.5M14.5 8a6.5 6.5 0 1 1-13 0 6.5 6.5 0 0 1 13 0",
+    brand: "M2 2.5h12v11H2zM2 11l3.5-3.5 5 6M9 11l2-2 3 3M10.5 5.5h.5",
+    staff: "M11 4.5a3 3 0 1 1-6 0 3 3 0 0 1 6 0M2.5 14.5a5.5 4.5 0 0 1 11 0",
     cluster: "M2 2h12v5H2zM2 9h12v5H2zM4.5 4.5H5M4.5 11.5H5",
 };
 
@@ -115,6 +119,10 @@ function Page({ section, route, feed }: { section: string; route: Route; feed: F
             return <AlarmsSection route={route} feed={feed} />;
         case "activity":
             return <ActivityPage query={route.query} />;
+        case "brand":
+            return <BrandPage />;
+        case "staff":
+            return <StaffPage />;
         case "cluster":
             return <ClusterPage />;
         default:
@@ -130,7 +138,8 @@ function Page({ section, route, feed }: { section: string; route: Route; feed: F
 }
 
 function Sidebar({ section, feed }: { section: string; feed: Feed }): JSX.Element {
-    const { cluster } = useSession();
+    const { cluster, canEdit } = useSession();
+    const sections = Object.entries(SECTIONS).filter(([name]) => canEdit || name !== "staff");
     const alarms = feed.latest ? alarmTotal(feed.latest.alarms) : 0;
     return (
         <header class="sidebar">
@@ -142,7 +151,7 @@ function Sidebar({ section, feed }: { section: string; feed: Feed }): JSX.Elemen
                 </div>
             </div>
             <nav aria-label="Console">
-                {Object.entries(SECTIONS).map(([name, shape]) => (
+                {sections.map(([name, shape]) => (
                     <a
                         key={name}
                         href={href([name], name === "live" ? { group: feed.group } : {})}

@@ -105,8 +105,9 @@ export function SignIn({ state }: { state: "unknown" | "signed_out" | "ended" })
                         Sign in
                     </Button>
                     <p class="muted">
-                        A cluster started with <code>flashsale up</code> has its token in{" "}
-                        <code>admin.token</code> in the data directory.
+                        Staff get their token from an admin. The first admin token is in{" "}
+                        <code>tokens.env</code> after <code>flashsale init</code>, or in{" "}
+                        <code>admin.token</code> in the data directory of <code>flashsale up</code>.
                     </p>
                 </form>
             )}

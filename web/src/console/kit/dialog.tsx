@@ -1,6 +1,6 @@
 // Forms and confirmations in a modal dialog.
 
-import type { ComponentChildren, JSX } from "preact";
+import { type ComponentChildren, isValidElement, type JSX } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { FlashsaleError, newIdempotencyKey } from "@flashsale/client";
 import { Button, Notice } from "../../shared/controls";
@@ -70,7 +70,7 @@ type FormDialogProps = {
     cancellable?: boolean;
     /** What to do after an unknown outcome, for an action that is not safe to repeat. */
     retryAdvice?: string;
-    /** The dialog closes when this resolves, and shows the error when it rejects. */
+    /** The dialog closes when this resolves, unless it returns an element to show. It shows the error of a rejection. */
     onSubmit: (idempotencyKey: string, form: FormData) => Promise<unknown>;
     onClose: () => void;
     children: ComponentChildren;
@@ -82,6 +82,7 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
     const id = useId();
     const dialog = useRef<HTMLDialogElement>(null);
     const { busy, error, run } = useSubmission(props.retryAdvice);
+    const [result, setResult] = useState<JSX.Element>();
 
     useLayoutEffect(() => {
         const element = dialog.current;
@@ -90,8 +91,18 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
         return () => element?.close();
     }, []);
 
+    useLayoutEffect(() => {
+        if (result) dialog.current?.querySelector<HTMLElement>("button")?.focus();
+    }, [result]);
+
     async function submit(form: HTMLFormElement): Promise<void> {
-        if (await run((key) => onSubmit(key, new FormData(form)))) onClose();
+        if (result) return onClose();
+        let outcome: unknown;
+        const hasSucceeded = await run(async (key) => {
+            outcome = await onSubmit(key, new FormData(form));
+        });
+        if (isValidElement(outcome)) setResult(outcome);
+        else if (hasSucceeded) onClose();
     }
 
     return (
@@ -103,21 +114,25 @@ export function FormDialog(props: FormDialogProps): JSX.Element {
             onClose={() => dialog.current && onClose()}
         >
             <form
+                // The second click of a double click must not dismiss the result.
+                onClick={(event) => result && event.detail > 1 && event.preventDefault()}
                 onSubmit={(event) => {
                     event.preventDefault();
                     void submit(event.currentTarget);
                 }}
             >
                 <h2 id={id}>{title}</h2>
-                <div class="dialog-body stack">{children}</div>
+                <div class="dialog-body stack">{result ?? children}</div>
                 <footer class="stack">
                     {error && <Notice tone="danger">{error}</Notice>}
                     <div class="row">
-                        <Button disabled={busy && !cancellable} onClick={onClose}>
-                            {props.closeLabel ?? "Cancel"}
-                        </Button>
+                        {!result && (
+                            <Button disabled={busy && !cancellable} onClick={onClose}>
+                                {props.closeLabel ?? "Cancel"}
+                            </Button>
+                        )}
                         <Button type="submit" variant={danger ? "danger" : "primary"} busy={busy}>
-                            {submitLabel}
+                            {result ? "Done" : submitLabel}
                         </Button>
                     </div>
                 </footer>

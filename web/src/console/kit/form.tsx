@@ -31,6 +31,8 @@ export function useForm<V extends object>(initial: V): Form<V> {
         const field = rejections ? document.querySelector<HTMLElement>('[aria-invalid="true"]') : null;
         field?.closest("details")?.setAttribute("open", "");
         field?.focus();
+        // The message is below the control.
+        field?.closest(".field")?.scrollIntoView({ block: "nearest" });
     }, [rejections]);
 
     function parse<P extends Parsers<V>>(parsers: P): Parsed<P> {
@@ -183,10 +185,16 @@ export function Checkbox(props: FieldProps<boolean> & { disabled?: boolean }): J
     );
 }
 
-export function MoreOptions({ children }: { children: ComponentChildren }): JSX.Element {
+export function MoreOptions({
+    title = "More options",
+    children,
+}: {
+    title?: string;
+    children: ComponentChildren;
+}): JSX.Element {
     return (
         <details class="more-options">
-            <summary>More options</summary>
+            <summary>{title}</summary>
             <div class="stack">{children}</div>
         </details>
     );

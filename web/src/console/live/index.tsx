@@ -25,6 +25,7 @@ import {
     useSession,
 } from "../kit";
 import { Available } from "../products/available";
+import { SaleLink } from "../products/sale-link";
 import { clock } from "./chart";
 import { AttemptsChart, lastPeriod, LatencyChart, type Period, StockChart } from "./charts";
 import { type Feed, isUnknownGroup } from "./feed";
@@ -42,6 +43,7 @@ export function LivePage({ feed }: { feed: Feed }): JSX.Element {
     const [minutes, setMinutes] = useState(5);
     const groups = latest?.groups ?? [];
     const selected = groups.find((one) => one.group === group);
+    const linked = !group && groups.length === 1 ? groups[0] : selected;
     return (
         <>
             <PageHeader title="Live" badge={selected && <StatusBadge status={selected.status} />}>
@@ -85,6 +87,7 @@ export function LivePage({ feed }: { feed: Feed }): JSX.Element {
                     ))}
                 </select>
             </PageHeader>
+            {linked && <SaleLink key={linked.group} group={linked.group} />}
             {load.data && <Problems stats={load.data} error={load.error} />}
             <Content feed={feed} seconds={minutes * 60} />
         </>

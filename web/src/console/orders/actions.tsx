@@ -1,4 +1,4 @@
-// An order's actions, with the dialogs for corrections, returns and syncs.
+// An order's actions, with the dialogs for returns, confirmations and syncs.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
@@ -7,9 +7,9 @@ import { Notice } from "../../shared/controls";
 import { plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
 import { DialogButton, SelectField, TextField, useForm } from "../kit/form";
-import { MetadataFields, metadataPatch, parseMetadata } from "../kit/metadata";
 import { sendOnce } from "../kit/once";
 import { parseCount, tryParse } from "../kit/parse";
+import { useProductNames } from "../products/names";
 import { canRefund, isFinal, refundableAmount } from "./model";
 import { RefundDialog } from "./refund";
 
@@ -22,7 +22,7 @@ export function OrderActions(props: Props): JSX.Element {
     return (
         <>
             {(order.capture === "captured" || order.capture === "pending") && (
-                <DialogButton label="Sync">
+                <DialogButton label="Check payment">
                     {(close) => <SyncDialog {...props} onClose={close} />}
                 </DialogButton>
             )}
@@ -51,6 +51,7 @@ function keptUnits(lines: OrderLine[]): number {
 
 function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
     const [lines] = useState(order.lines.filter((line) => keptUnits([line]) > 0));
+    const nameOf = useProductNames(order.lines);
     const unitsOf = (id: string) => keptUnits(lines.filter(({ product_id }) => product_id === id));
     const valuesFor = (id: string) => ({ product_id: id, quantity: String(unitsOf(id)) });
     const form = useForm(valuesFor(lines[0]?.product_id ?? ""));
@@ -81,7 +82,9 @@ function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
             {isCart && (
                 <SelectField
                     label="Product"
-                    options={Object.fromEntries(lines.map(({ product_id }) => [product_id, product_id]))}
+                    options={Object.fromEntries(
+                        lines.map(({ product_id }) => [product_id, nameOf(product_id)]),
+                    )}
                     value={form.values.product_id}
                     onChange={(id) => form.reset(valuesFor(id))}
                 />
@@ -122,36 +125,15 @@ function ResendDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
 function SyncDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
     async function submit(): Promise<void> {
         await client.orders.sync(order.id);
-        toast("Sync started. Any changes appear here shortly.");
+        toast("Check started. Any changes appear here shortly.");
         onChange();
     }
     return (
-        <FormDialog title="Sync with the provider" submitLabel="Sync" onSubmit={submit} onClose={onClose}>
+        <FormDialog title="Check the payment" submitLabel="Check" onSubmit={submit} onClose={onClose}>
             <p>
-                The cluster reads this order's captured amount, refunds and disputes from the provider again.
-                A sync moves no money.
+                This reads the order's payment, refunds and disputes from the payment provider again. It moves
+                no money.
             </p>
-        </FormDialog>
-    );
-}
-
-export function CorrectDialog({ order, onChange, onClose }: Omit<DialogProps, "refunds">): JSX.Element {
-    // Only the keys that this operator changed are sent, so a colleague's correction of another key stays.
-    const [base] = useState(order.metadata);
-    const form = useForm({ rows: Object.entries(base) });
-    async function submit(idempotencyKey: string): Promise<void> {
-        const metadata = metadataPatch(base, form.parse({ rows: parseMetadata }).rows);
-        if (Object.keys(metadata).length === 0) return;
-        await client.orders.update(order.id, { metadata }, { idempotencyKey });
-        toast("Order corrected");
-        onChange();
-    }
-    return (
-        <FormDialog title="Correct this order" submitLabel="Save" wide onSubmit={submit} onClose={onClose}>
-            <MetadataFields
-                hint="Shipping and tax stay as they were charged. If the order is being packed, tell the warehouse."
-                {...form.inputs.rows}
-            />
         </FormDialog>
     );
 }

@@ -40,8 +40,8 @@ export function EraseDialog({ onChange, onClose, ...props }: Props): JSX.Element
                 />
             )}
             <p>
-                Every order of {buyer ? <strong>{buyer}</strong> : "this buyer"} loses the buyer's id and its
-                metadata, such as the address. Amounts, references and payment ids stay.
+                Every order of {buyer ? <strong>{buyer}</strong> : "this buyer"} loses the buyer's id, the
+                address, any other metadata and the staff note. Amounts, references and payment ids stay.
             </p>
             <Checkbox
                 label="Force, although a sale is still running"

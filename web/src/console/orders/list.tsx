@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import type { Order } from "@flashsale/client";
-import { count, dateTime, label, money } from "../../shared/format";
+import { dateTime, label, money } from "../../shared/format";
 import {
     client,
     type Column,
@@ -18,6 +18,8 @@ import {
 } from "../kit";
 import { DialogButton, SearchBar, useDraft } from "../kit/form";
 import { orMissing, readPage } from "../kit/search";
+import { ProductLines, useProductNames } from "../products/names";
+import { buyerLabel } from "./contact";
 import { EraseDialog } from "./erase";
 import { OrderExportDialog } from "./export";
 import { type Filter, findOrders, isUuid, STATUSES } from "./filter";
@@ -28,15 +30,7 @@ const COLUMNS: Column<Order>[] = [
     { header: "Buyer", cell: (order) => <BuyerName order={order} /> },
     { header: "Amount", cell: (order) => money(order.amount, order.currency), numeric: true },
     { header: "Status", cell: (order) => <OrderBadges order={order} /> },
-    {
-        header: "Product",
-        cell: ({ lines }) =>
-            lines
-                .map(({ product_id, quantity }) =>
-                    quantity > 1 ? `${count(quantity)} × ${product_id}` : product_id,
-                )
-                .join(", "),
-    },
+    { header: "Products", cell: ({ lines }) => <ProductLines items={lines} /> },
     { header: "Reference", cell: (order) => order.reference },
     { header: "Date", cell: (order) => dateTime(order.created_at), numeric: true },
 ];
@@ -44,8 +38,8 @@ const COLUMNS: Column<Order>[] = [
 export function BuyerName({ order: { buyer_name, buyer_id } }: { order: Order }): JSX.Element {
     return (
         <>
-            <span class="buyer-name">{buyer_name ?? buyer_id}</span>{" "}
-            {buyer_name && <span class="subtitle">{buyer_id}</span>}
+            <span class="buyer-name">{buyer_name ?? buyerLabel(buyer_id)}</span>{" "}
+            {buyer_name && <span class="subtitle">{buyerLabel(buyer_id)}</span>}
         </>
     );
 }
@@ -55,6 +49,7 @@ export function OrderList({ filter }: { filter: Filter }): JSX.Element {
     const pages = usePages(JSON.stringify(filter), (after, signal) =>
         readPage(findOrders(filter), after, signal),
     );
+    const hasReferences = pages.data?.data.some(({ reference }) => reference);
     const text = useDraft(filter.q ?? "");
     const scope = useDraft(filter.product ?? filter.group ?? "");
 
@@ -109,7 +104,7 @@ export function OrderList({ filter }: { filter: Filter }): JSX.Element {
                 label="Orders"
                 pages={pages}
                 empty={<NoOrders filter={filter} />}
-                columns={COLUMNS}
+                columns={COLUMNS.filter(({ header }) => header !== "Reference" || hasReferences)}
                 rowKey={(order) => order.id}
                 rowHref={(order) => href(["orders", order.id])}
             />
@@ -150,6 +145,7 @@ function NoOrders({ filter }: { filter: Filter }): JSX.Element {
     const { data: reservation } = useLoad(id, async (signal) =>
         id ? orMissing(client.reservations.retrieve(id, { signal })) : null,
     );
+    const nameOf = useProductNames(reservation ? [reservation] : []);
     if (!Object.values(filter).some(Boolean)) {
         return (
             <Empty title="No orders yet">An order appears here when a buyer pays for a reservation.</Empty>
@@ -159,7 +155,7 @@ function NoOrders({ filter }: { filter: Filter }): JSX.Element {
         "Enter any whole word of a name, a complete email address or order number, or the exact reference or id of the payment, buyer, order or reservation.";
     if (reservation && !reservation.order_id) {
         const { product_id, buyer_id, status } = reservation;
-        hint = `This reservation of ${product_id} by ${buyer_id} has no order. Its status is ${status}.`;
+        hint = `This reservation of ${nameOf(product_id)} by ${buyerLabel(buyer_id)} has no order. Its status is ${status}.`;
     } else if (id && !reservation) {
         hint = "A reservation id finds its order for 24 hours. After that, search by reference or buyer.";
     }

@@ -19,10 +19,13 @@ import {
     useLoad,
     useSession,
 } from "../kit";
-import { DialogButton } from "../kit/form";
-import { CorrectDialog, OrderActions } from "./actions";
+import { DialogButton, MoreOptions } from "../kit/form";
+import { ProductLines, ProductLink, useProductNames } from "../products/names";
+import { OrderActions } from "./actions";
+import { ContactDetails, CorrectDialog, otherMetadata } from "./contact";
 import { ERASED, EraseDialog } from "./erase";
 import { unitsToShip } from "./model";
+import { NotePanel } from "./note";
 
 const POLL_MS = 2000;
 const REFUNDS_MAX = 1000;
@@ -77,10 +80,10 @@ export function OrderBadges({ order }: { order: Order }): JSX.Element {
 }
 
 const CAPTURES: Record<Order["capture"], string> = {
-    captured: "Captured by the provider",
-    pending: "Authorized, not yet captured",
-    failed: "The capture failed",
-    external: "Not through the provider",
+    captured: "Paid through the payment provider",
+    pending: "The payment is approved, but not yet collected",
+    failed: "The payment could not be collected",
+    external: "Paid to the shop directly",
 };
 
 const REFUND_COLUMNS: Column<Refund>[] = [
@@ -96,12 +99,13 @@ const REFUND_COLUMNS: Column<Refund>[] = [
     },
     {
         header: "Units",
-        cell: ({ lines }) =>
-            lines.map(({ product_id, quantity }) => `${count(quantity)} × ${product_id}`).join(", ") || null,
+        cell: ({ lines }) => lines.length > 0 && <ProductLines items={lines} />,
     },
-    { header: "Restock", cell: (refund) => (refund.restock ? "Yes" : "No") },
-    { header: "Source", cell: (refund) => (refund.source === "provider" ? "Provider" : "flashsale") },
-    { header: "Id", cell: (refund) => <code>{refund.id}</code>, secondary: true },
+    { header: "Back on sale", cell: (refund) => (refund.restock ? "Yes" : "No") },
+    {
+        header: "Made in",
+        cell: (refund) => (refund.source === "provider" ? "The provider's dashboard" : "flashsale"),
+    },
     { header: "Date", cell: (refund) => dateTime(refund.created_at), numeric: true },
 ];
 
@@ -109,7 +113,7 @@ function lineColumns(order: Order): Column<OrderLine>[] {
     return [
         {
             header: "Product",
-            cell: ({ product_id }) => <a href={href(["products", "items", product_id])}>{product_id}</a>,
+            cell: ({ product_id }) => <ProductLink id={product_id} among={order.lines} />,
         },
         { header: "SKU", cell: (line) => line.sku },
         { header: "Ordered", cell: (line) => count(line.quantity), numeric: true },
@@ -128,7 +132,7 @@ type DetailsProps = { order: Order; refunds: Refund[]; activity: Activity[]; onC
 function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX.Element {
     const { canEdit, canSupport } = useSession();
     const { buyer_id, payment_id } = order;
-    const metadata = Object.entries(order.metadata);
+    const metadata = otherMetadata(order.metadata);
     const actions = canSupport && (
         <>
             {canEdit && (
@@ -158,27 +162,20 @@ function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX
                 </Notice>
             )}
             {order.dispute && <DisputeDetails dispute={order.dispute} />}
-            <div class="columns panels">
+            <div class="columns panels order-panels">
                 <Section title="Summary">
                     <Amounts order={order} />
+                    <p class="muted">{isUnpaid(order) ? "No payment" : CAPTURES[order.capture]}</p>
                 </Section>
-                <Section title="Details">
-                    <Details
-                        items={[
-                            ["Buyer", <a href={href(["orders"], { q: buyer_id })}>{buyer_id}</a>],
-                            ["Reference", order.reference],
-                            !!order.code_set && ["Code set", order.code_set],
-                            ["Payment", isUnpaid(order) ? "None" : CAPTURES[order.capture]],
-                            ["Payment id", payment_id && <code>{payment_id}</code>],
-                            ["Order id", <code>{order.id}</code>],
-                            ["Reservation id", <code>{order.reservation_id}</code>],
-                        ]}
-                    />
+                <Section title="Buyer" actions={actions}>
+                    <ContactDetails order={order} />
                 </Section>
             </div>
-            <Section title="Lines">
+            {/* An erasure changes the buyer and removes the note. */}
+            <NotePanel key={buyer_id} id={order.id} canEdit={canSupport && buyer_id !== ERASED} />
+            <Section title="Items">
                 <Table
-                    label="Lines"
+                    label="Items"
                     columns={lineColumns(order)}
                     rows={order.lines}
                     rowKey={(line) => line.product_id}
@@ -196,9 +193,11 @@ function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX
                     <p class="muted">No refunds</p>
                 )}
             </Section>
-            <Section title="Metadata" actions={actions}>
-                {metadata.length ? <Details items={metadata} /> : <p class="muted">No metadata</p>}
-            </Section>
+            {metadata.length > 0 && (
+                <Section title="Other details" description="The buyer can see these.">
+                    <Details items={metadata} />
+                </Section>
+            )}
             <Section title="Activity">
                 {activity.length ? (
                     <Table
@@ -208,15 +207,31 @@ function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX
                         rowKey={({ id }) => id}
                     />
                 ) : (
-                    <p class="muted">No operator has changed this order</p>
+                    <p class="muted">Staff have not changed this order</p>
                 )}
             </Section>
+            <MoreOptions title="Technical details">
+                <Details
+                    items={[
+                        ["Order id", <code>{order.id}</code>],
+                        ["Reservation id", <code>{order.reservation_id}</code>],
+                        ["Buyer id", <code>{buyer_id}</code>],
+                        ["Payment id", payment_id && <code>{payment_id}</code>],
+                        ["Product ids", <code>{order.lines.map((line) => line.product_id).join("\n")}</code>],
+                        refunds.length > 0 && [
+                            "Refund ids",
+                            <code>{refunds.map(({ id }) => id).join("\n")}</code>,
+                        ],
+                    ]}
+                />
+            </MoreOptions>
         </>
     );
 }
 
 function Amounts({ order }: { order: Order }): JSX.Element {
     const { amount, currency, refunded_amount, captured_amount } = order;
+    const nameOf = useProductNames(order.lines);
     const charges = order.charges ?? [];
     const tax = unlistedTax(order);
     // A sale's cancellation drops the price of an unpaid order.
@@ -232,7 +247,7 @@ function Amounts({ order }: { order: Order }): JSX.Element {
     return (
         <dl class="amounts">
             {order.lines.map(({ quantity, product_id, unit_amount }) =>
-                line(`${count(quantity)} × ${product_id}`, quantity * unit_amount),
+                line(`${count(quantity)} × ${nameOf(product_id)}`, quantity * unit_amount),
             )}
             {charges.map(({ type, amount, rate, included_amount }) =>
                 line(

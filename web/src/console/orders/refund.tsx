@@ -10,6 +10,7 @@ import { client, FormDialog } from "../kit";
 import { type Binding, Checkbox, ChoiceField, TextField, useForm } from "../kit/form";
 import { sendOnce } from "../kit/once";
 import { InputError, majorUnits, parseAmount, parseCount, tryParse } from "../kit/parse";
+import { ProductLines, useProductNames } from "../products/names";
 import { refundableUnits, restockableQuantity, shareOf, totalQuantity, type Units } from "./model";
 
 type Values = {
@@ -102,9 +103,7 @@ export function RefundDialog(props: Props): JSX.Element {
                 <ChoiceField label="Scope" options={scopes} {...resettingAmount(inputs.scope)} />
             )}
             {scope === "all" && left.length > 0 && (
-                <p>
-                    {left.map(({ line, quantity }) => `${count(quantity)} × ${line.product_id}`).join(", ")}
-                </p>
+                <ProductLines items={left.map(({ line, quantity }) => ({ ...line, quantity }))} />
             )}
             {scope === "units" && (
                 <QuantityFields left={left} currency={currency} {...resettingAmount(inputs.quantities)} />
@@ -156,6 +155,7 @@ function parseQuantities(left: Units[], texts: string[]): Units[] {
 type QuantityProps = Binding<string[]> & { left: Units[]; currency: string };
 
 function QuantityFields({ left, currency, value, error, onChange }: QuantityProps): JSX.Element {
+    const nameOf = useProductNames(left.map(({ line }) => line));
     const firstInvalid = left.findIndex(
         ({ quantity }, index) => tryParse(() => parseQuantity(value[index], quantity)) === undefined,
     );
@@ -164,7 +164,7 @@ function QuantityFields({ left, currency, value, error, onChange }: QuantityProp
             {left.map(({ line, quantity }, index) => (
                 <TextField
                     key={line.product_id}
-                    label={line.product_id}
+                    label={nameOf(line.product_id)}
                     inputMode="numeric"
                     placeholder="0"
                     hint={`Up to ${count(quantity)} at ${money(line.unit_amount, currency)}`}

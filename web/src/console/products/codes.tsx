@@ -31,6 +31,7 @@ import {
 } from "../kit/parse";
 import { CODES_MAX, headerNote, parseCodes } from "./code-list";
 import { LIST_POLL_MS } from "./list";
+import { ProductLines } from "./names";
 import { ProductPicker } from "./picker";
 
 // As in src/cli/admin_client/code.rs.
@@ -67,8 +68,12 @@ export function CodesPage({ group, isGate = false }: { group: string; isGate?: b
         { header: "Set", cell: ({ name }) => name },
         {
             header: "Allows",
-            cell: ({ skips_queue, unlocks }) =>
-                [...(skips_queue ? ["Skipping the queue"] : []), ...unlocks].join(", "),
+            cell: ({ skips_queue, unlocks }) => (
+                <>
+                    {skips_queue && "Skipping the queue"}
+                    <ProductLines items={unlocks.map((product_id) => ({ product_id }))} />
+                </>
+            ),
         },
         {
             header: "Valid",

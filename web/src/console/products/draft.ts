@@ -22,6 +22,7 @@ export const LABELS = {
     sku: "SKU",
     description: "Description",
     article: "Article",
+    position: "Position",
     image_url: "Image URL",
     payment: "Payment",
     max_per_buyer: "Limit per buyer",
@@ -34,6 +35,8 @@ export const LABELS = {
     requires_code: "Require an access code",
     metadata: "Metadata",
 };
+
+const POSITION_MAX = 2 ** 32 - 1;
 
 const FIELDS = Object.keys(LABELS) as (keyof typeof LABELS)[];
 
@@ -55,6 +58,7 @@ export function toDraft(product: Partial<Settings>): Draft {
         sku: product.sku ?? "",
         description: product.description ?? "",
         article: product.article ?? "",
+        position: String(product.position ?? ""),
         image_url: product.image_url ?? "",
         payment: product.payment ?? "provider",
         max_per_buyer: String(product.max_per_buyer ?? 1),
@@ -84,6 +88,7 @@ export function draftParsers(draft: Draft, storedCurrency?: string) {
         sku: optional(parseText),
         description: optional(parseText),
         article: optional(parseText),
+        position: optional((text) => parseCount(text, 0, POSITION_MAX)),
         image_url: optional(parseUrl),
         payment: (mode: Draft["payment"]) => mode,
         max_per_buyer: parseCount,

@@ -29,6 +29,7 @@ import {
     PAYMENT_MODES,
     rememberPayment,
 } from "./model";
+import { rememberName } from "./names";
 
 const LANES_MAX = 64;
 
@@ -151,6 +152,7 @@ export function EditDialog({ product, onChange, onClose }: ProductDialogProps): 
                 { cause: error },
             );
         }
+        rememberName(base.id, wanted.name);
         toast("Product saved");
         onChange();
     }
@@ -199,7 +201,17 @@ function Fields({ values, inputs, children, moreOptions }: FieldsProps): JSX.Ele
                     {...field("article")}
                     hint="The sale page shows the products of one article as its variants. The sale settings can make them share the limit per buyer."
                 />
-                <TextField {...field("image_url")} inputMode="url" placeholder="https://" />
+                <TextField
+                    {...field("position")}
+                    inputMode="numeric"
+                    hint="The sale page shows lower numbers first, and products without one last."
+                />
+                <TextField
+                    {...field("image_url")}
+                    hint="For an image that is hosted elsewhere. Upload photos on the product's page."
+                    inputMode="url"
+                    placeholder="https://"
+                />
                 <div class="columns">
                     <TextField
                         {...field("max_per_buyer_in_group")}

@@ -7,6 +7,7 @@ import { client, type Column, Empty, href, PagedTable, PageHeader, StatusBadge, 
 import { ExportDialog } from "../kit/export";
 import { DialogButton } from "../kit/form";
 import { LIST_POLL_MS } from "./list";
+import { ProductLink, useProductNames } from "./names";
 
 const BUYER: Column<ListedEntry>[] = [
     { header: "Buyer", cell: ({ buyer_id }) => <a href={href(["orders"], { q: buyer_id })}>{buyer_id}</a> },
@@ -18,7 +19,10 @@ const POSITION: Column<ListedEntry> = {
     numeric: true,
 };
 const UNITS: Column<ListedEntry> = { header: "Units", cell: ({ quantity }) => quantity, numeric: true };
-const PRODUCT: Column<ListedEntry> = { header: "Product", cell: ({ product_id }) => product_id };
+const PRODUCT: Column<ListedEntry> = {
+    header: "Product",
+    cell: ({ product_id }) => product_id && <ProductLink id={product_id} />,
+};
 const EXPIRY: Column<ListedEntry> = {
     header: "Turn ends",
     cell: ({ expires_at }) => expires_at && dateTime(expires_at),
@@ -39,6 +43,7 @@ const KINDS = {
 /** `id` is the product of a waitlist, or else the group. */
 export function EntriesPage({ kind, id }: { kind: keyof typeof KINDS; id: string }): JSX.Element {
     const { title, api, parent, columns } = KINDS[kind];
+    const nameOf = useProductNames(kind === "waitlist" ? [{ product_id: id }] : []);
     const pages = usePages(
         `${kind}/${id}`,
         (after, signal) => api.listEntries(id, { after, limit: 25 }, { signal }),
@@ -46,7 +51,10 @@ export function EntriesPage({ kind, id }: { kind: keyof typeof KINDS; id: string
     );
     return (
         <>
-            <PageHeader title={title} back={{ href: href(["products", parent, id]), label: id }}>
+            <PageHeader
+                title={title}
+                back={{ href: href(["products", parent, id]), label: kind === "waitlist" ? nameOf(id) : id }}
+            >
                 {pages.data?.data.length !== 0 && (
                     <DialogButton label="Export">
                         {(close) => (

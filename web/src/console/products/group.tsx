@@ -18,13 +18,16 @@ import {
     useSession,
 } from "../kit";
 import { DialogButton, SelectField, useForm } from "../kit/form";
-import { orMissing, readPage, type Source } from "../kit/search";
+import { readPage, type Source } from "../kit/search";
 import { AccessDialog, MODES } from "./access";
 import { CancelledNotice } from "./cancellation";
 import { DrawPanel } from "./draw";
 import { LIST_POLL_MS, ProductTable } from "./list";
+import { distinctName } from "./model";
 import { QueuePanel } from "./queue";
+import { QueueTiming } from "./queue-timing";
 import { QuotaPanel } from "./quotas";
+import { SaleLink } from "./sale-link";
 import { ScheduleDialog } from "./schedule";
 import { SettingsPanel } from "./settings";
 
@@ -58,6 +61,11 @@ export function GroupPage({ group }: { group: string }): JSX.Element {
                     </a>
                 )}
                 {canEdit && example && <Actions group={group} example={example} onChange={reload} />}
+                {canEdit && (
+                    <a class="button" href={href(["products", "photos", group])}>
+                        Photos
+                    </a>
+                )}
                 <a class="button" href={href(["products", "report", group])}>
                     Report
                 </a>
@@ -66,6 +74,11 @@ export function GroupPage({ group }: { group: string }): JSX.Element {
             <Loaded load={access}>
                 {(access) => (
                     <>
+                        <QueueTiming
+                            group={group}
+                            times={[access.queue, ...products].map((item) => item?.opens_at)}
+                        />
+                        {example && <SaleLink group={group} />}
                         <AccessPanel access={access} products={products} onChange={reload} />
                         {access.queue && (
                             <QueuePanel access={access} queue={access.queue} onChange={reload} />
@@ -169,31 +182,9 @@ function AccessPanel({ access, products, onChange }: PanelProps): JSX.Element {
                     ["Mode", `${name}. ${summary}`],
                     ["On waitlists", count(access.waitlisted)],
                     ["Access codes", <a href={href(["products", "codes", access.group])}>View codes</a>],
-                    ["Sale page", <SalePage group={access.group} />],
                 ]}
             />
         </Section>
-    );
-}
-
-/** Links to the sale page only if this listener serves it. */
-function SalePage({ group }: { group: string }): JSX.Element {
-    const { data } = useLoad(group, (signal) => orMissing(client.shop.retrieve(group, { signal })));
-    const path = `/shop/${group}`;
-    if (data) {
-        return (
-            <a href={path} target="_blank">
-                {path}
-            </a>
-        );
-    }
-    return (
-        <>
-            <code>{path}</code>
-            {data === null && (
-                <span class="subtitle">On the public address, if [shop] is enabled for this group</span>
-            )}
-        </>
     );
 }
 
@@ -217,7 +208,9 @@ function WaitlistDialog({ products, onChange, onClose }: WaitlistProps): JSX.Ele
         >
             <SelectField
                 label="Product"
-                options={Object.fromEntries(products.map(({ id, name }) => [id, `${name} (${id})`]))}
+                options={Object.fromEntries(
+                    products.map((product) => [product.id, distinctName(product, products)]),
+                )}
                 {...form.inputs.id}
             />
             <p>

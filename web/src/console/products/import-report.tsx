@@ -9,9 +9,12 @@ import { type Column, errorMessage, href, Section, Table, Tiles } from "../kit";
 import { Checkbox } from "../kit/form";
 import { type ImportRun, runImport, stopImport } from "./import-run";
 import { isOpenNow } from "./model";
+import { ProductLines } from "./names";
+import { SaleLink } from "./sale-link";
 
 const PAGE_SIZE = 25;
 const LISTED_ROWS_MAX = 10;
+const LISTED_GROUPS_MAX = 5;
 
 /** The form's names of the preview's query parameters. */
 export const OPTION_LABELS = {
@@ -132,7 +135,8 @@ const CHANGE_COLUMNS: Column<ImportProduct>[] = [
         header: "Product",
         cell: ({ id, product }) => (
             <>
-                {product?.name ?? id} {product && <span class="subtitle">{id}</span>}
+                {product?.name ?? <ProductLines items={[{ product_id: id }]} />}{" "}
+                <span class="subtitle">{id}</span>
             </>
         ),
     },
@@ -154,7 +158,7 @@ function describe({ product, changes }: ImportProduct): string[] {
 }
 
 export function Result({ run, onRestart }: { run: ImportRun; onRestart: () => void }): JSX.Element {
-    const { state, total, created, updated, skipped, failed } = run;
+    const { state, total, created, updated, skipped, failed, groups } = run;
     const written = created + updated;
     if (state !== "ended") {
         return (
@@ -202,6 +206,18 @@ export function Result({ run, onRestart }: { run: ImportRun; onRestart: () => vo
                     { header: "Message", cell: ({ message }) => message },
                 ]}
             />
+            {groups.slice(0, LISTED_GROUPS_MAX).map((group) => (
+                <SaleLink key={group} group={group}>
+                    <a class="button" href={href(["products", "photos", group])}>
+                        Add photos
+                    </a>
+                </SaleLink>
+            ))}
+            {groups.length > LISTED_GROUPS_MAX && (
+                <p class="muted">
+                    The file has {count(groups.length)} groups. Find the others under Products.
+                </p>
+            )}
         </>
     );
 }

@@ -3,7 +3,7 @@
 
 import type { ImportProduct } from "@flashsale/client";
 import { checkSession, client, errorMessage, statusOf, Store } from "../kit";
-import { confirmWrite, isStale } from "./model";
+import { confirmWrite, groupOf, isStale } from "./model";
 
 /** Browsers open six connections per host, and the rest of the console needs one. */
 const CONCURRENCY = 5;
@@ -20,6 +20,8 @@ export type ImportRun = {
     updated: number;
     skipped: number;
     failed: Failure[];
+    /** The groups of the file's products. */
+    groups: string[];
 };
 
 /** The current or latest import. It continues while the operator looks at other pages of the console. */
@@ -39,7 +41,8 @@ export async function runImport(products: ImportProduct[], skipped: number): Pro
     if (importRun.value) return;
     const steps = products.filter(({ action }) => action !== "unchanged");
     const failed: Failure[] = [];
-    importRun.set({ state: "running", total: steps.length, created: 0, updated: 0, skipped, failed });
+    const groups = [...new Set(products.map(({ id }) => groupOf(id)))];
+    importRun.set({ state: "running", total: steps.length, created: 0, updated: 0, skipped, failed, groups });
     const remaining = steps.values();
 
     async function work(): Promise<void> {

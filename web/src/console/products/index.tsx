@@ -1,4 +1,5 @@
 import type { JSX } from "preact";
+import { PhotosPage } from "../images/photos";
 import type { Route } from "../kit";
 import { CancellationPage } from "./cancellation";
 import { CodesPage } from "./codes";
@@ -13,6 +14,7 @@ import "./products.css";
 export function ProductsSection({ route }: { route: Route }): JSX.Element {
     const [page, id] = route.path;
     if (page === "groups" && id) return <GroupPage key={id} group={id} />;
+    if (page === "photos" && id) return <PhotosPage key={id} group={id} />;
     if (page === "codes" && id) return <CodesPage key={id} group={id} />;
     if (page === "report" && id) return <ReportPage key={id} group={id} />;
     if (page === "cancellation" && id) return <CancellationPage key={id} group={id} />;

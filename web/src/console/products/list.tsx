@@ -20,7 +20,7 @@ import { SearchBar, useDraft } from "../kit/form";
 import { readPage, type Source } from "../kit/search";
 import { Available } from "./available";
 import { CreateDialog } from "./editor";
-import { groupOf } from "./model";
+import { distinctName, groupOf } from "./model";
 
 export const LIST_POLL_MS = 5000;
 
@@ -77,14 +77,6 @@ export function ProductList({ search, isCreating }: { search: string; isCreating
 
 const COLUMNS: Column<Product>[] = [
     {
-        header: "Product",
-        cell: (product) => (
-            <>
-                {product.name} <span class="subtitle">{product.id}</span>
-            </>
-        ),
-    },
-    {
         header: "Status",
         cell: ({ status, opens_at }) => (
             <>
@@ -103,18 +95,21 @@ const COLUMNS: Column<Product>[] = [
 const GROUP_COLUMN: Column<Product> = {
     header: "Group",
     cell: ({ id }) => <a href={href(["products", "groups", groupOf(id)])}>{groupOf(id)}</a>,
-    secondary: true,
 };
 
 type TableProps = { pages: Pages<Product>; empty: ComponentChildren; showGroup?: boolean };
 
 export function ProductTable({ pages, empty, showGroup }: TableProps): JSX.Element {
+    const name: Column<Product> = {
+        header: "Product",
+        cell: (product) => distinctName(product, pages.data?.data ?? []),
+    };
     return (
         <PagedTable
             label="Products"
             pages={pages}
             empty={empty}
-            columns={showGroup ? COLUMNS.toSpliced(2, 0, GROUP_COLUMN) : COLUMNS}
+            columns={[name, ...(showGroup ? COLUMNS.toSpliced(1, 0, GROUP_COLUMN) : COLUMNS)]}
             rowKey={(product) => product.id}
             rowHref={(product) => href(["products", "items", product.id])}
         />

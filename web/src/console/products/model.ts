@@ -41,6 +41,20 @@ export function groupOf(productId: string): string {
     return productId.replace(/\..*/, "");
 }
 
+/** The most that a group's quotas or sets can list. */
+const PRODUCTS_MAX = 1000;
+
+export function listGroup(group: string, signal: AbortSignal): Promise<Product[]> {
+    return client.products.list({ group, limit: 100 }, { signal }).toArray(PRODUCTS_MAX);
+}
+
+type Named = Pick<Product, "id" | "name">;
+
+/** Returns the product's name, with its id if another of `products` has the same name. */
+export function distinctName({ id, name }: Named, products: Named[]): string {
+    return products.some((other) => other.id !== id && other.name === name) ? `${name} (${id})` : name;
+}
+
 type SaleTimes = { opens_at?: string | null; closes_at?: string | null };
 
 /** Returns whether the times allow a sale now. */

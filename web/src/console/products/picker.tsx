@@ -2,18 +2,14 @@
 
 import type { JSX } from "preact";
 import { Notice } from "../../shared/controls";
-import { client, Loaded, useLoad } from "../kit";
+import { Loaded, useLoad } from "../kit";
 import { type Binding, Checkbox } from "../kit/form";
-
-/** The most that a group's quotas or sets can list. */
-const PRODUCTS_MAX = 1000;
+import { distinctName, listGroup } from "./model";
 
 type Props = Binding<string[]> & { label: string; group: string; onlyHidden?: boolean };
 
 export function ProductPicker({ label, group, onlyHidden, value, error, onChange }: Props): JSX.Element {
-    const load = useLoad(group, (signal) =>
-        client.products.list({ group, limit: 100 }, { signal }).toArray(PRODUCTS_MAX),
-    );
+    const load = useLoad(group, (signal) => listGroup(group, signal));
     const toggle = (id: string, isOn: boolean) =>
         onChange(isOn ? [...value, id] : value.filter((other) => other !== id));
     return (
@@ -28,13 +24,12 @@ export function ProductPicker({ label, group, onlyHidden, value, error, onChange
                     );
                     if (shown.length === 0)
                         return <p class="muted">No product of this group requires a code.</p>;
-                    return shown.map(({ id, name }) => (
+                    return shown.map((product) => (
                         <Checkbox
-                            key={id}
-                            label={name}
-                            hint={id}
-                            value={value.includes(id)}
-                            onChange={(isOn) => toggle(id, isOn)}
+                            key={product.id}
+                            label={distinctName(product, shown)}
+                            value={value.includes(product.id)}
+                            onChange={(isOn) => toggle(product.id, isOn)}
                         />
                     ));
                 }}

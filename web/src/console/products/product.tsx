@@ -5,6 +5,7 @@ import { useState } from "preact/hooks";
 import type { Product } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, dateTime, money } from "../../shared/format";
+import { PhotoEditor } from "../images/photo-editor";
 import {
     client,
     Details,
@@ -22,6 +23,8 @@ import { formatDuration, TIME_ZONE } from "../kit/parse";
 import { ArchiveDialog, PauseDialog, ResumeDialog, StockDialog } from "./actions";
 import { EditDialog } from "./editor";
 import { groupOf, PAYMENT_MODES } from "./model";
+import { QueueTiming } from "./queue-timing";
+import { SaleLink } from "./sale-link";
 import { ScheduleDialog } from "./schedule";
 
 const POLL_MS = 2000;
@@ -96,6 +99,8 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
             {buyable !== undefined && buyable < available && (
                 <Notice tone="info">A quota leaves room for {count(buyable)} of the available units.</Notice>
             )}
+            <QueueTiming group={group} times={[opens_at]} />
+            {product.status !== "archived" && <SaleLink group={group} />}
             <Tiles
                 items={[
                     { label: "Available", value: count(available) },
@@ -104,6 +109,13 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                     { label: "Total", value: count(total) },
                 ]}
             />
+            <PhotoEditor
+                key={product.article}
+                productId={product.id}
+                title="Photos"
+                description="Up to eight, shared by all variants of this article"
+                isArchived={product.status === "archived"}
+            />
             <div class="columns panels">
                 <Section title="Details">
                     <Details
@@ -111,15 +123,14 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                             ["Id", <code>{product.id}</code>],
                             ["SKU", product.sku],
                             !!product.article && ["Article", product.article],
+                            ["Position", product.position],
                             ["Group", <a href={href(["products", "groups", group])}>{group}</a>],
                             ["Orders", <a href={href(["orders"], { product: product.id })}>View orders</a>],
                             ["Created", dateTime(product.created_at)],
                             ["Description", product.description],
-                            [
+                            !!product.image_url && [
                                 "Image",
-                                product.image_url && (
-                                    <Picture key={product.image_url} url={product.image_url} />
-                                ),
+                                <Picture key={product.image_url} url={product.image_url} />,
                             ],
                         ]}
                     />

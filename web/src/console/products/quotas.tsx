@@ -7,6 +7,7 @@ import { client, type Column, FormDialog, Loaded, Section, Table, toast, useLoad
 import { DialogButton, TextField, useForm } from "../kit/form";
 import { InputError, parseCount, parseName } from "../kit/parse";
 import { LIST_POLL_MS } from "./list";
+import { ProductLines } from "./names";
 import { ProductPicker } from "./picker";
 
 export function QuotaPanel({ group }: { group: string }): JSX.Element {
@@ -37,7 +38,10 @@ export function QuotaPanel({ group }: { group: string }): JSX.Element {
     );
     const columns: Column<Quota>[] = [
         { header: "Quota", cell: ({ name }) => name },
-        { header: "Products", cell: ({ products }) => products.join(", ") },
+        {
+            header: "Products",
+            cell: ({ products }) => <ProductLines items={products.map((product_id) => ({ product_id }))} />,
+        },
         { header: "Available", cell: ({ usage }) => count(usage.available), numeric: true },
         { header: "Held", cell: ({ usage }) => count(usage.held), numeric: true },
         { header: "Sold", cell: ({ usage }) => count(usage.sold), numeric: true },

@@ -9,6 +9,7 @@ import { client, type Column, href, Loaded, PageHeader, Section, Table, Tiles, u
 import { formatDuration } from "../kit/parse";
 import { abandonmentTile, Funnel, revenueTiles } from "../live/figures";
 import { TimelineCharts } from "../live/timeline";
+import { distinctName } from "./model";
 
 const POLL_MS = 5000;
 const PERIODS = new Map([
@@ -57,14 +58,6 @@ const REVENUE_COLUMNS: Column<SaleReport["revenue"][number]>[] = [
 ];
 
 const PRODUCT_COLUMNS: Column<SaleReport["products"][number]>[] = [
-    {
-        header: "Product",
-        cell: ({ name, product_id }) => (
-            <>
-                {name} <span class="subtitle">{product_id}</span>
-            </>
-        ),
-    },
     { header: "Sold out", cell: ({ sold_out_at }) => sold_out_at && dateTime(sold_out_at) },
     { header: "Sold", cell: (product) => count(product.units_sold), numeric: true },
     { header: "Unsold", cell: (product) => count(product.units_available), numeric: true },
@@ -74,6 +67,7 @@ const PRODUCT_COLUMNS: Column<SaleReport["products"][number]>[] = [
 
 function Results({ report, period }: { report: SaleReport; period: number }): JSX.Element {
     const { group, revenue, sold_out_at, seconds_to_sell_out: seconds } = report;
+    const products = report.products.map((product) => ({ ...product, id: product.product_id }));
     return (
         <>
             {!report.is_complete && (
@@ -114,8 +108,11 @@ function Results({ report, period }: { report: SaleReport; period: number }): JS
             >
                 <Table
                     label="Demand by product"
-                    columns={PRODUCT_COLUMNS}
-                    rows={report.products}
+                    columns={[
+                        { header: "Product", cell: (product) => distinctName(product, products) },
+                        ...PRODUCT_COLUMNS,
+                    ]}
+                    rows={products}
                     rowKey={({ product_id }) => product_id}
                     rowHref={({ product_id }) => href(["products", "items", product_id])}
                 />

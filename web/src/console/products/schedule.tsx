@@ -5,7 +5,7 @@ import { useState } from "preact/hooks";
 import type { Schedule } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { plural } from "../../shared/format";
-import { client, FormDialog, toast } from "../kit";
+import { client, errorMessage, FormDialog, toast } from "../kit";
 import { ChoiceField, TimeField, useForm } from "../kit/form";
 import { closingParser, localTime, timeParser, tryParse } from "../kit/parse";
 import type { ProductDialogProps } from "./actions";
@@ -29,11 +29,13 @@ export function ScheduleDialog(props: ProductDialogProps & { scope: Scope }): JS
         closes_at: closingParser(form.values.opens_at, stored.closes_at),
     };
 
-    async function submit(idempotencyKey: string): Promise<void> {
+    async function submit(idempotencyKey: string): Promise<JSX.Element | null> {
+        let warnings: string[] = [];
         const times = form.parse(parsers);
         if (isGroup) {
-            const { products, skipped } = await client.groups.schedule(group, times, { idempotencyKey });
-            toast(`Scheduled ${plural(products - skipped, "product")}`);
+            const change = await client.groups.schedule(group, times, { idempotencyKey });
+            warnings = change.warnings ?? [];
+            toast(`Scheduled ${plural(change.products - change.skipped, "product")}`);
         } else {
             const patch: Schedule = {};
             for (const name of ["opens_at", "closes_at"] as const) {
@@ -43,6 +45,17 @@ export function ScheduleDialog(props: ProductDialogProps & { scope: Scope }): JS
             toast("Schedule saved");
         }
         onChange();
+        if (warnings.length === 0) return null;
+        return (
+            <>
+                <p>The schedule is saved.</p>
+                {warnings.map((warning) => (
+                    <Notice key={warning} tone="warning">
+                        {errorMessage(warning)}
+                    </Notice>
+                ))}
+            </>
+        );
     }
 
     const willBeOpen = tryParse(() =>

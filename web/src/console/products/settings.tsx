@@ -6,6 +6,7 @@ import { useState } from "preact/hooks";
 import { Notice } from "../../shared/controls";
 import { money } from "../../shared/format";
 import { client, Details, FormDialog, Loaded, Section, toast, useLoad, useSession } from "../kit";
+import { CountryField, countryName } from "../kit/country";
 import { Checkbox, DialogButton, SelectField, TextField, useForm } from "../kit/form";
 import { InputError, majorUnits, optional, parseAmount, parseCount } from "../kit/parse";
 
@@ -94,7 +95,11 @@ function Summary({ settings }: { settings: Group }): JSX.Element {
                 ["Title", settings.title],
                 ["Front page", settings.listed ? "Listed" : "Not listed"],
                 settings.language !== null && ["Language", settings.language],
-                ["Shipping", lines(byValue(shipping, price)) || "None"],
+                [
+                    "Shipping",
+                    lines(byValue(shipping, price)) ||
+                        (settings.no_delivery ? "Nothing is delivered" : "None"),
+                ],
                 free_shipping_from !== null && ["Free shipping from", price(free_shipping_from)],
                 pickup !== null && ["Pickup", `${pickup.country}: ${pickup.instructions}`],
                 [
@@ -102,6 +107,7 @@ function Summary({ settings }: { settings: Group }): JSX.Element {
                     lines(byValue(tax_rates, (rate) => `${rate}% ${tax_included ? "included" : "added"}`)) ||
                         "None",
                 ],
+                !!settings.tax_country && ["Tax country", countryName(settings.tax_country)],
                 ["Carts", settings.carts ? "Allowed" : "Off"],
                 [
                     "Free orders",
@@ -133,6 +139,8 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
         limit_per_article: settings.limit_per_article,
         buyers_cancel_free_orders: settings.buyers_cancel_free_orders,
         language: settings.language ?? "",
+        no_delivery: settings.no_delivery,
+        tax_country: settings.tax_country ?? "",
         shipping: byValue(shipping, (value) => majorUnits(value, currency)),
         free_shipping_from: free_shipping_from === null ? "" : majorUnits(free_shipping_from, currency),
         instructions: pickup?.instructions ?? "",
@@ -141,18 +149,24 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
         mode: tax_included === null ? "" : tax_included ? "included" : "added",
         max_orders_per_card: String(settings.max_orders_per_card ?? ""),
     });
+    const { no_delivery, tax_country } = form.values;
     async function submit(): Promise<void> {
         const { title, description, image_url, listed, language, instructions, country, mode } = form.values;
         const parsed = form.parse({
-            shipping: (text) => parseByCountry(text, shipping, amount),
-            free_shipping_from: optional(amount),
+            shipping: (text) => parseByCountry(no_delivery ? "" : text, shipping, amount),
+            free_shipping_from: (text) => (no_delivery ? null : optional(amount)(text)),
             tax_rates: (text) => parseByCountry(text, tax_rates, String),
             max_orders_per_card: optional(parseCount),
         });
         if (form.values.tax_rates.trim() && !mode)
             form.reject({ mode: "Say whether prices include the tax." });
-        if (instructions.trim() && !country.trim())
-            form.reject({ country: "Enter a country code, such as DE." });
+        const taxed = Object.keys(parsed.tax_rates).filter((code) => parsed.tax_rates[code] !== null);
+        if (no_delivery && !tax_country && taxed.some((code) => code !== "*"))
+            form.reject({ tax_country: "Choose the country whose rate every buyer pays." });
+        if (no_delivery && tax_country && taxed.length === 0)
+            form.reject({ tax_rates: `Enter a rate for ${tax_country}, or choose no tax country.` });
+        const hasPickup = !no_delivery && instructions.trim() !== "";
+        if (hasPickup && !country.trim()) form.reject({ country: "Choose the country of the pickup." });
         const saved = await client.groups.update(settings.group, {
             ...parsed,
             title: title.trim(),
@@ -163,7 +177,9 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
             limit_per_article: form.values.limit_per_article,
             buyers_cancel_free_orders: form.values.buyers_cancel_free_orders,
             language,
-            pickup: instructions.trim() ? { country, instructions } : null,
+            no_delivery,
+            tax_country: no_delivery && tax_country ? tax_country : null,
+            pickup: hasPickup ? { country, instructions } : null,
             tax_included: mode === "included",
         });
         toast("Settings saved");
@@ -198,34 +214,52 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
                 hint="The units go back on sale."
                 {...inputs.buyers_cancel_free_orders}
             />
+            <Checkbox
+                label="No delivery"
+                hint="For something that is neither shipped nor picked up. Buyers enter no address, and saving removes any shipping rates and pickup."
+                {...inputs.no_delivery}
+            />
+            {!no_delivery && (
+                <div class="columns times">
+                    <TextField
+                        label={`Shipping (${currency.toUpperCase()})`}
+                        rows={3}
+                        placeholder={"DE: 4.90\nEU: 9.90"}
+                        hint="Countries served, one rate per line. EU stands for its members, and * for all others."
+                        {...inputs.shipping}
+                    />
+                    <TextField
+                        label="Free shipping from"
+                        inputMode="decimal"
+                        {...inputs.free_shipping_from}
+                    />
+                    <TextField
+                        label="Pickup instructions"
+                        rows={2}
+                        hint="Leave empty to offer no pickup."
+                        {...inputs.instructions}
+                    />
+                    <CountryField label="Pickup country" {...inputs.country} />
+                </div>
+            )}
             <div class="columns">
-                <TextField
-                    label={`Shipping (${currency.toUpperCase()})`}
-                    rows={3}
-                    placeholder={"DE: 4.90\nEU: 9.90"}
-                    hint="Countries served, one rate per line. EU stands for its members, and * for all others."
-                    {...inputs.shipping}
-                />
                 <TextField
                     label="Tax rates"
                     rows={3}
                     placeholder={"DE: 19%\nAT: 20%"}
-                    hint="Countries without a rate are not taxed."
+                    hint={!no_delivery && "Countries without a rate are not taxed."}
                     {...inputs.tax_rates}
                 />
-            </div>
-            <div class="columns">
-                <TextField label="Free shipping from" inputMode="decimal" {...inputs.free_shipping_from} />
-                <SelectField label="The tax is" options={TAX_MODES} {...inputs.mode} />
-            </div>
-            <div class="columns">
-                <TextField
-                    label="Pickup instructions"
-                    rows={2}
-                    hint="Leave empty to offer no pickup."
-                    {...inputs.instructions}
-                />
-                <TextField label="Pickup country" placeholder="DE" {...inputs.country} />
+                <div class="stack">
+                    <SelectField label="The tax is" options={TAX_MODES} {...inputs.mode} />
+                    {no_delivery && (
+                        <CountryField
+                            label="Tax country"
+                            hint="Every buyer pays this country's rate."
+                            {...inputs.tax_country}
+                        />
+                    )}
+                </div>
             </div>
             <TextField
                 label="Orders per card"

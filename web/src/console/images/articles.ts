@@ -1,0 +1,46 @@
+// Finds the products that share their photos, by the API's rule.
+
+import type { Product } from "@flashsale/client";
+import { listGroup } from "../products/model";
+
+/** `productId` stands for the article in requests. */
+export type Article = { title: string; productId: string; products: Product[]; isArchived: boolean };
+
+/** Returns the group's articles by position. */
+export async function listArticles(group: string, signal: AbortSignal): Promise<Article[]> {
+    const products = await listGroup(group, signal);
+    const rank = ({ position }: Product) => position ?? Number.MAX_SAFE_INTEGER;
+    products.sort((a, b) => rank(a) - rank(b));
+    const hasArticles = products.some(({ article }) => article);
+    const articles = new Map<string | Product, Article>();
+    for (const product of products) {
+        const key = hasArticles ? (product.article ?? product) : group;
+        const article = articles.get(key) ?? {
+            title: product.name,
+            productId: product.id,
+            products: [],
+            isArchived: true,
+        };
+        article.title = product.article ?? commonTitle(article.title, product.name);
+        article.products.push(product);
+        if (product.status !== "archived") {
+            article.isArchived = false;
+            article.productId = product.id;
+        }
+        articles.set(key, article);
+    }
+    return [...articles.values()];
+}
+
+/** Returns the words with which both names start, or else the first name. */
+function commonTitle(first: string, second: string): string {
+    const words = first.split(" ");
+    const others = second.split(" ");
+    const end = words.findIndex((word, index) => word !== others[index]);
+    return end > 0
+        ? words
+              .slice(0, end)
+              .join(" ")
+              .replace(/[\s,:/|·–—-]+$/, "")
+        : first;
+}
