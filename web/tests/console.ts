@@ -47,7 +47,7 @@ export const rowsOf = (page: Page, name: string) =>
 
 /** Returns the units of an order's line: ordered, refunded, back on sale and to ship. */
 export const unitsOf = (page: Page, product: string) =>
-    rowsOf(page, "Lines").filter({ hasText: product }).locator(".numeric");
+    rowsOf(page, "Items").filter({ hasText: product }).locator(".numeric");
 
 /** Lets the next requests reach the server, and breaks the connection before their responses arrive. */
 export async function loseResponses(page: Page, url: string, times: number) {

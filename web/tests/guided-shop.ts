@@ -11,6 +11,7 @@ import { expect } from "@playwright/test";
 import { BINARY, freeAddresses } from "./cluster";
 
 const GUIDE = readFileSync(new URL("../../docs/sell/start.md", import.meta.url), "utf8");
+const CONSOLE_GUIDE = readFileSync(new URL("../../docs/sell/console.md", import.meta.url), "utf8");
 
 export type Mail = { Subject: string; Text: string; HTML: string; MessageID: string; link: string };
 
@@ -20,6 +21,8 @@ const portOf = (address: string) => address.split(":")[1]!;
 export class GuidedShop {
     /** The public address. */
     url = "";
+    /** The secret link to the console over HTTPS. */
+    staffLink = "";
     readonly directory = mkdtempSync(join(tmpdir(), "flashsale-guide-"));
     private addresses: Record<string, string> = {};
     private children = new Map<string, ChildProcess>();
@@ -28,7 +31,7 @@ export class GuidedShop {
     async open(nodeCount: number, edit = (config: string) => config) {
         const nodes = Array.from({ length: nodeCount }, (_, index) => index + 1);
         const listeners = nodes.flatMap((node) => ["http", "admin", "peer"].map((kind) => kind + node));
-        const names = ["caddy", "smtp", "mailpit", "stripe", ...listeners];
+        const names = ["caddy", "staff", "smtp", "mailpit", "stripe", ...listeners];
         const free = await freeAddresses(names.length);
         const at = (this.addresses = Object.fromEntries(names.map((name, index) => [name, free[index]!])));
         this.url = `https://${at.caddy}`;
@@ -72,6 +75,11 @@ export class GuidedShop {
         const report = await this.follow("flashsale config check");
 
         nodes.forEach((node) => this.startNode(node));
+        const staffSite = /```sh\n(SITE=[^`]+)/
+            .exec(CONSOLE_GUIDE)![1]!
+            .replace("staff.shop.example", at.staff!)
+            .replace("127.0.0.1:7080", at.admin1!);
+        this.staffLink = (await this.run(staffSite)).trim();
         writeFileSync(this.path("Caddyfile.test"), `${CADDY_OPTIONS}\nimport Caddyfile\n`);
         this.spawn("caddy", "caddy run --adapter caddyfile --config Caddyfile.test");
         for (const node of nodes) await expect.poll(() => status(`${this.adminUrl(node)}/readyz`)).toBe(200);
@@ -86,7 +94,13 @@ export class GuidedShop {
         return this.run(GUIDE.split("\n").find((line) => line.startsWith(prefix))!);
     }
 
-    /** Runs steps 4 and 5, except for the queue. */
+    /** Runs the guide's first block of commands after `text`. */
+    async followAfter(text: string) {
+        const block = /```sh\n([^`]+)/.exec(GUIDE.split(text)[1]!)![1]!;
+        for (const command of block.trim().split("\n")) await this.run(command);
+    }
+
+    /** Runs steps 4 and 5, except for the images and the queue. */
     async importSheet() {
         writeFileSync(this.path("hoodie.csv"), /```csv\n([^`]+)/.exec(GUIDE)![1]!);
         await this.follow("flashsale product import");

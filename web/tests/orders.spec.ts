@@ -50,7 +50,7 @@ test("finds an order, refunds it once and records a return", async ({ page, clus
         await expect(rows).toHaveText([/€381\.95/]);
     }
     await rows.click();
-    await expect(figure(page, "name")).toHaveText(MARKUP);
+    await expect(figure(page, "Name")).toHaveText(MARKUP);
 
     // The operator never learns that the first refund succeeded, reloads and submits it again.
     const dialog = await open(page, "Refund");
@@ -77,9 +77,9 @@ test("finds an order, refunds it once and records a return", async ({ page, clus
     await open(page, "Return");
     await inspect(page, "order-return");
     await submit(page, "Return 1 unit", { Units: "1" });
-    await expect(unitsOf(page, "boot.42")).toHaveText(["3", "0", "1", "2"]);
-    await open(page, "Sync");
-    await submit(page, "Sync");
+    await expect(unitsOf(page, "Trail runner")).toHaveText(["3", "0", "1", "2"]);
+    await open(page, "Check payment");
+    await submit(page, "Check");
     await inspect(page, "order");
     await open(page, "Refund");
     await dialog.getByLabel("Put 2 units back on sale").check();
@@ -97,7 +97,7 @@ test("units are refunded with their share, and the buyer sees that and the tax",
     context,
     cluster,
 }) => {
-    await cluster.product("mug", { price: { amount: 2000, currency: "eur" }, max_per_buyer: 3 });
+    await cluster.product("mug", { name: "Cup", price: { amount: 2000, currency: "eur" }, max_per_buyer: 3 });
     await cluster.call("PATCH", "/v1/groups/mug", { tax_rates: { DE: 19 }, tax_included: true });
     const order = await buy(cluster, "mug", "jo", {
         quantity: 3,
@@ -119,14 +119,14 @@ test("units are refunded with their share, and the buyer sees that and the tax",
     await dialog.getByLabel("Some units").check();
     await dialog.getByRole("button", { name: "Refund" }).click();
     await expect(dialog).toContainText("at least one product");
-    await fill(page, { mug: "4" });
+    await fill(page, { Cup: "4" });
     await page.keyboard.press("Enter");
-    await expect(dialog.getByLabel("mug")).toHaveAttribute("aria-invalid", "true");
-    await fill(page, { "Amount (EUR)": "50", mug: "1" });
+    await expect(dialog.getByLabel("Cup")).toHaveAttribute("aria-invalid", "true");
+    await fill(page, { "Amount (EUR)": "50", Cup: "1" });
     await dialog.getByLabel("Put 1 unit back on sale").check();
     await submit(page, "Refund €16.67");
-    await expect(rowsOf(page, "Refunds")).toHaveText([/€16\.67.*Succeeded.*1 × mug/]);
-    await expect(unitsOf(page, "mug")).toHaveText(["3", "1", "1", "2"]);
+    await expect(rowsOf(page, "Refunds")).toHaveText([/€16\.67.*Succeeded.*1 × Cup/]);
+    await expect(unitsOf(page, "Cup")).toHaveText(["3", "1", "1", "2"]);
     await inspect(page, "order-line-refunded");
 
     const shop = await context.newPage();
@@ -144,18 +144,18 @@ test("units are refunded with their share, and the buyer sees that and the tax",
     await shop.close();
 
     await (await open(page, "Refund")).getByLabel("Some units").check();
-    await fill(page, { mug: "1" });
+    await fill(page, { Cup: "1" });
     await expect(dialog.getByLabel("Amount (EUR)")).toHaveValue("16.66");
     await submit(page, "Refund €10.00", { "Amount (EUR)": "10" });
     await expect(figure(page, "Refunded")).toHaveText("-€26.67");
     await expect(rowsOf(page, "Refunds")).toHaveText([/Succeeded/, /Succeeded/]);
     await (await open(page, "Refund")).getByLabel("Some units").check();
-    await submit(page, "Refund €21.62", { mug: "1" });
+    await submit(page, "Refund €21.62", { Cup: "1" });
     await expect(figure(page, "Net")).toHaveText("€6.66");
     await open(page, "Refund");
     await submit(page, "Refund €6.66");
     await expect(figure(page, "Net")).toHaveText("€0.00");
-    await expect(unitsOf(page, "mug")).toHaveText(["3", "3", "1", "0"]);
+    await expect(unitsOf(page, "Cup")).toHaveText(["3", "3", "1", "0"]);
     const lines = [{ product_id: "mug", quantity: 1 }];
     expect(bodies).toEqual([
         { lines, restock: true },
@@ -199,7 +199,15 @@ test("support finds an order by email, corrects and refunds it, and both are in 
     try {
         await cluster.product("coat", { payment: "external" });
         for (const buyer of ["ann", "ben"]) {
-            const metadata = { email: `${buyer}@example.com`, name: MARKUP, city: "Berlin", phone: "030 1" };
+            const metadata = {
+                email: `${buyer}@example.com`,
+                name: MARKUP,
+                city: "Berlin",
+                phone: "030 1",
+                country: "Österreich",
+                gift: "yes",
+                terms_accepted_at: "2026-01-02T10:00:00Z",
+            };
             const body = { quantity: 1, metadata };
             const { id } = await cluster.call("POST", "/v1/products/coat/reservations", body, { buyer });
             const payment = { payment_reference: buyer, amount: 12900, currency: "eur" };
@@ -218,16 +226,30 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         await expect(rowsOf(page, "Orders")).toHaveCount(1);
         await rowsOf(page, "Orders").getByText(MARKUP).click();
         const dialog = await open(page, "Correct");
-        await expect(dialog.getByLabel("Key 1")).toHaveValue("city");
-        await dialog.getByRole("button", { name: "Remove entry 4" }).click();
+        await expect(dialog.getByLabel("Country")).toHaveValue("Österreich");
+        await expect(dialog).toContainText("Jan 2, 2026");
+        await dialog.getByText("Other details").click();
+        await expect(dialog.getByPlaceholder("Key")).toHaveValue("gift");
+        await fill(page, { "Key 1": "terms_accepted_at" });
+        await page.keyboard.press("Enter");
+        await expect(dialog).toContainText("Only the buyer can accept the terms");
         await inspect(page, "order-correct");
-        await submit(page, "Save", { "Value 1": "Dresden\nNeustadt" });
-        await expect(figure(page, "city")).toHaveText("Dresden Neustadt");
-        await expect(figure(page, "phone")).toHaveCount(0);
+        await submit(page, "Save", { City: " Wien ", Phone: "", "Key 1": "gift", "Value 1": "no" });
+        await expect(figure(page, "Address")).toContainText("Wien Österreich");
+        await expect(figure(page, "gift")).toHaveText("no");
+        await expect(figure(page, "Phone")).toHaveCount(0);
+        await (await open(page, "Correct")).getByLabel("Country").selectOption("Austria");
+        await submit(page, "Save");
+        await open(page, "Edit note");
+        await submit(page, "Save", { Note: `Called twice\n${MARKUP}` });
+        await expect(page.getByText("Called twice")).toContainText(MARKUP);
+        const seenByBuyer = await cluster.call("GET", "/v1/orders", undefined, { buyer: "ann" });
+        expect(seenByBuyer.data).toMatchObject([{ metadata: { city: "Wien", country: "AT" } }]);
+        expect(JSON.stringify(seenByBuyer)).not.toContain("Called twice");
         await open(page, "Refund");
         await dialog.getByLabel("Only an amount").check();
         await submit(page, "Refund €5.00", { "Amount (EUR)": "5" });
-        const changes = [/refund.*€5\.00.*Sam Lee/, /city.*Sam Lee/];
+        const changes = [/refund.*€5\.00.*Sam Lee/, /note/, /country/, /city.*Sam Lee/];
         await expect(rowsOf(page, "Activity")).toHaveText(changes);
         await expect(page.getByRole("button", { name: "Erase buyer" })).toHaveCount(0);
         await inspect(page, "order-support");
@@ -235,13 +257,14 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         const number = (await page.getByRole("heading", { level: 1 }).innerText()).split(" ")[1]!;
 
         await page.getByRole("link", { name: "Sam Lee" }).first().click();
-        await expect(page.getByLabel("Operator")).toHaveValue("Sam Lee");
+        await expect(page.getByLabel("Staff member")).toHaveValue("Sam Lee");
         await expect(rowsOf(page, "Activity")).toHaveText(changes);
-        await expect(page.getByRole("heading", { name: "Tokens" })).toHaveCount(0);
-        await page.getByLabel("Object").fill("coat");
+        await expect(rowsOf(page, "Activity").first()).toContainText(`Order ${number}`);
+        await expect(page.getByRole("link", { name: "Staff" })).toHaveCount(0);
+        await page.getByLabel("Item").fill("coat");
         await page.keyboard.press("Enter");
         await expect(page.getByText("No changes match")).toBeVisible();
-        await page.getByLabel("Object").fill(number);
+        await page.getByLabel("Item").fill(number);
         await page.keyboard.press("Enter");
         await expect(rowsOf(page, "Activity")).toHaveText(changes);
 
@@ -254,12 +277,15 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         await expect(page.getByLabel("Token")).toBeVisible();
 
         await signIn(page, cluster, "#/activity");
+        await expect(rowsOf(page, "Activity").last()).toContainText("Trail runner");
+        await inspect(page, "activity");
+        await page.getByRole("link", { name: "Staff" }).click();
         const token = rowsOf(page, "Tokens").filter({ hasText: "Sam Lee" });
         await token.getByRole("button", { name: "Revoke" }).click();
         await inspect(page, "token-revoke");
         await submit(page, "Revoke");
         await expect(token).toContainText("Revoked");
-        await inspect(page, "activity");
+        await inspect(page, "staff");
 
         // The sale never closes, so the buyer's unit counts against a limit.
         await page.goto(orderUrl);
@@ -269,8 +295,9 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         await inspect(page, "order-erase");
         await dialog.getByLabel("Force").check();
         await submit(page, "Erase");
-        await expect(figure(page, "Buyer")).toHaveText("[erased]");
-        await expect(page.getByText("No metadata")).toBeVisible();
+        await expect(figure(page, "Account")).toHaveText("[erased]");
+        await expect(figure(page, "Address")).toHaveText("—");
+        await expect(page.getByText("No note")).toBeVisible();
 
         await cluster.call("POST", "/v1/groups/coat/cancellation");
         await page.getByRole("link", { name: "Orders", exact: true }).first().click();

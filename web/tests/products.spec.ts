@@ -7,8 +7,9 @@ import {
     parseDuration,
     parseLocalTime,
 } from "../src/console/kit/parse";
-import { fill, loseResponses, open, signIn, submit } from "./console";
+import { fill, loseResponses, open, rowsOf, signIn, submit } from "./console";
 import { Cluster, expect, inspect, MARKUP, test } from "./fixtures";
+import { chooseFiles, describeImage, drawImage, file } from "./images";
 import { enterShortDraw } from "./shop";
 
 const SHOPIFY_EXPORT = fileURLToPath(new URL("../../examples/shopify-products.csv", import.meta.url));
@@ -128,7 +129,7 @@ test("imports a shop's export and schedules a group in local time", async ({ pag
     await inspect(page, "products");
     await page.getByRole("searchbox").fill("cap");
     await page.keyboard.press("Enter");
-    await expect(products.filter({ hasText: "cap.CAP" })).toHaveCount(25);
+    await expect(products.filter({ hasText: "CAP-" })).toHaveCount(25);
     await button(page, "Next").click();
     await expect(products).toHaveCount(5);
     const matches = {
@@ -158,6 +159,37 @@ test("imports a shop's export and schedules a group in local time", async ({ pag
     expect((await cluster.call("GET", "/v1/products/trail-runner.42")).opens_at).toBe(
         "2030-07-01T16:00:00.000Z",
     );
+
+    await cluster.call("PUT", "/v1/groups/trail-runner/access", {
+        mode: "queue",
+        max_active: 5,
+        opens_at: "2030-06-01T16:00:00Z",
+    });
+    await open(page, "Schedule");
+    await fill(page, { "Opens (Europe/Berlin)": "2030-07-07T18:00" });
+    await button(page, "Save schedule").click();
+    await expect(dialog.getByRole("status")).toContainText("queue");
+    await inspect(page, "schedule-warning");
+    await submit(page, "Done");
+    const mismatch = page.getByText(/The sale opens on Jul 7.*but its queue opens on/);
+    await expect(mismatch).toContainText("Jun 1");
+    await inspect(page, "group-queue-timing");
+    await open(page, "Edit queue");
+    await submit(page, "Save", { "Admission starts (Europe/Berlin)": "2030-07-07T18:00" });
+    await expect(mismatch).toBeHidden();
+
+    await cluster.call("PATCH", "/v1/groups/trail-runner", { shipping: { DE: 490 } });
+    await page.reload();
+    await (await open(page, "Edit settings")).getByLabel("No delivery").check();
+    await fill(page, { "Tax rates": "DE: 19%" });
+    await dialog.getByLabel("The tax is").selectOption("included");
+    await button(page, "Save").click();
+    await expect(dialog.getByLabel("Tax country")).toBeFocused();
+    await dialog.getByLabel("Tax country").selectOption("Germany");
+    await inspect(page, "settings-no-delivery");
+    await submit(page, "Save");
+    await expect(figure(page, "Shipping")).toHaveText("Nothing is delivered");
+    await expect(figure(page, "Tax country")).toHaveText("Germany");
 });
 
 test("an import stops at a column that can change what is sold, until it is mapped", async ({
@@ -183,6 +215,13 @@ test("an import stops at a column that can change what is sold, until it is mapp
         sku: "bell",
         price: { amount: 3000 },
     });
+
+    // A page on plain HTTP has no clipboard API.
+    await page.evaluate("delete Navigator.prototype.clipboard");
+    await button(page, "Copy").click();
+    await page.getByRole("link", { name: "View products" }).click();
+    await page.getByRole("searchbox").press("ControlOrMeta+v");
+    await expect(page.getByRole("searchbox")).toHaveValue(`${cluster.url}/shop/bell`);
 });
 
 test("an import can take ids from SKUs alone", async ({ page, cluster }) => {
@@ -219,6 +258,7 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
     await fill(page, {
         Id: "kettle.red",
         "Hold time": "1h 30m",
+        Position: "250",
         "Image URL": image,
         "Key 1": "note",
         "Value 1": MARKUP,
@@ -257,6 +297,7 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
         metadata: { note: null },
     });
     expect(await stored()).toMatchObject({
+        position: 250,
         name: "Red kettle",
         price: { amount: 1999 },
         metadata: { color: "red" },
@@ -289,6 +330,82 @@ test("creates, edits, pauses, restocks and archives a product", async ({ page, c
     await submit(page, "Archive");
     await expect(page.getByRole("main").getByRole("button")).toHaveCount(0);
     expect(await stored()).toMatchObject({ status: "archived", current_stock: { total: 1042 } });
+});
+
+test("photos are judged by content, ordered by keyboard and freed after archiving", async ({
+    page,
+    cluster,
+}) => {
+    await cluster.product("wear.tee", { article: "Shirt" });
+    await cluster.product("wear.hat", { article: MARKUP });
+    await signIn(page, cluster, "#/products/photos/wear");
+    const shirt = page.getByRole("group", { name: "Shirt" });
+    const add = shirt.getByRole("button", { name: "Add photos" });
+    const photos = shirt.getByRole("listitem").getByRole("img");
+    const jpeg = await drawImage(page, "jpeg", "teal");
+    await chooseFiles(add, [
+        file("a.jpg", '<?xml version="1.0"?><svg/>'),
+        file("photo.txt", jpeg),
+        file("b.jpg", "<!DOCTYPE html><svg/>"),
+        file("c.jpg", "\0\0\0\x18ftypheic"),
+        file("d.jpg", "GIF89a"),
+        file("e.jpg", jpeg.subarray(0, Math.floor(jpeg.length / 2))),
+        file("f.jpg", jpeg),
+        file("cutout.jpg", await drawImage(page, "png", "navy")),
+    ]);
+    await expect(shirt.getByRole("alert").getByRole("listitem")).toHaveText([
+        /a.jpg.*SVG.*Export it as PNG/,
+        /b.jpg.*web page/,
+        /c.jpg.*HEIC.*JPEG/,
+        /d.jpg.*GIF/,
+        /e.jpg.*damaged/,
+        /f.jpg.*already has/,
+    ]);
+    expect(await describeImage(photos.nth(1))).toMatchObject({
+        type: "image/webp",
+        size: [400, 500],
+        isTransparent: true,
+    });
+    await inspect(page, "photos");
+
+    // Like Safari, the browser now returns a PNG when it is asked for WebP. Noise makes that PNG exceed 2 MiB.
+    const noise = await page.evaluate(() => {
+        const { toBlob } = HTMLCanvasElement.prototype;
+        HTMLCanvasElement.prototype.toBlob = function (callback) {
+            toBlob.call(this, callback, "image/png");
+        };
+        const canvas = Object.assign(document.createElement("canvas"), { width: 850, height: 850 });
+        const pixels = new Uint8ClampedArray(850 * 850 * 4).map(() => Math.random() * 255);
+        canvas.getContext("2d")!.putImageData(new ImageData(pixels, 850), 0, 0);
+        return canvas.toDataURL().split(",")[1]!;
+    });
+    const more = [file("noise.png", Buffer.from(noise, "base64"))];
+    for (const color of ["red", "gold", "gray", "pink", "plum", "tan"])
+        more.push(file(color, await drawImage(page, "png", color)));
+    await chooseFiles(add, more);
+    await expect(shirt.getByRole("alert")).toHaveText(/1 file.*tan: An article can have 8 photos/);
+    expect(await describeImage(photos.nth(2))).toMatchObject({ type: "image/png", size: [680, 680] });
+
+    const stored = async () => (await cluster.call("GET", "/v1/products/wear.tee/photos")).photos;
+    const [first, second, third, , ...rest] = await stored();
+    await button(page, "Move photo 1 later").focus();
+    for (const place of [2, 3]) {
+        await page.keyboard.press("Enter");
+        await expect(button(page, `Move photo ${place} later`)).toBeEnabled();
+        await expect(button(page, `Move photo ${place} later`)).toBeFocused();
+    }
+    await button(page, "Remove photo 4").press("Enter");
+    await submit(page, "Remove");
+    await expect(shirt).toBeFocused();
+    expect(await stored()).toEqual([second, third, first, ...rest]);
+
+    await cluster.call("POST", "/v1/products/wear.tee/archive");
+    await page.getByRole("link", { name: "Brand" }).click();
+    await expect(rowsOf(page, "Photos")).toHaveText([/Shirt Archived.*7/]);
+    await inspect(page, "brand");
+    await open(page, "Remove photos");
+    await submit(page, "Remove");
+    await expect(page.getByText("Images use 0 of 128 MiB")).toBeVisible();
 });
 
 test("without a provider, the payment field shows the error and keeps the choice", async ({ page }) => {
@@ -337,7 +454,10 @@ test("runs a queue and a draw", async ({ page, cluster }) => {
     const dialog = page.getByRole("dialog");
     await cluster.product("poster.a1", { name: MARKUP, stock: 1, waitlist: true });
     await signIn(page, cluster, "#/products/groups/poster");
-    await expect(page.getByRole("link", { name: "/shop/poster" })).toBeVisible();
+    await expect(page.getByRole("link", { name: "Open" })).toHaveAttribute(
+        "href",
+        `${cluster.url}/shop/poster`,
+    );
     await open(page, "Change mode");
     await dialog.getByLabel("Queue", { exact: true }).check();
     await fill(page, { "Buyers admitted at once": "1", "Message to buyers": MARKUP });
@@ -421,6 +541,6 @@ test("a viewer can change nothing", async ({ page, cluster }) => {
     for (const [route, text] of Object.entries(pages)) {
         await page.goto(`${cluster.adminUrl}/console#/${route}`);
         await expect(page.getByRole("main")).toContainText(text);
-        await expect(page.locator("main .button", { hasNotText: /Search|Report/ })).toHaveCount(0);
+        await expect(page.locator("main .button", { hasNotText: /Search|Report|Copy|Open/ })).toHaveCount(0);
     }
 });

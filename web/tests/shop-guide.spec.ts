@@ -1,10 +1,11 @@
-// Follows docs/sell/start.md from `flashsale init` to two paid orders, and tests mail against Mailpit.
+// Follows docs/sell/start.md from `flashsale init` to a refund by a staff member, and tests mail against Mailpit.
 
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import type { Page } from "@playwright/test";
-import { fill, open } from "./console";
+import { figure, fill, open, rowsOf, submit, unitsOf } from "./console";
 import { test as base, expect, inspect, MARKUP } from "./fixtures";
 import { GuidedShop, type Mail } from "./guided-shop";
+import { chooseFiles, describeImage, drawImage, file, withExif } from "./images";
 import { button, fillAddress, step } from "./shop";
 
 const test = base.extend<{ shop: GuidedShop }>({
@@ -42,6 +43,43 @@ async function pay(page: Page, email: string, look: (name: string) => Promise<vo
     await expect(step(page, "Thank you for your order")).toBeVisible();
 }
 
+const linkTo = (page: Page, name: string) => page.getByRole("link", { name, exact: true });
+
+async function signInOverHttps(shop: GuidedShop, page: Page, token: string) {
+    await page.goto(shop.staffLink);
+    await page.getByLabel("Token").fill(token);
+    await button(page, "Sign in").click();
+    await expect(linkTo(page, "Orders")).toBeVisible();
+}
+
+async function addImages(page: Page) {
+    await linkTo(page, "Products").click();
+    await linkTo(page, "Winter hoodie – M").click();
+    await chooseFiles(button(page, "Add photos"), [
+        file("IMG_0001.JPG", withExif(await drawImage(page, "jpeg", "teal", 4000, 3000))),
+        file("back.png", await drawImage(page, "png", "navy")),
+    ]);
+    await expect(page.getByText("Added 2 photos")).toBeVisible();
+    await inspect(page, "guide-console-photos");
+    await linkTo(page, "Brand").click();
+    await chooseFiles(button(page, "Upload logo"), [
+        file("logo.webp", await drawImage(page, "webp", "green", 960, 800)),
+    ]);
+    await expect(page.getByAltText("Your logo")).toBeVisible();
+    await open(page, "Change color");
+    await inspect(page, "guide-console-color");
+    await submit(page, "Save", { "Color code": "0A7D55" });
+    await inspect(page, "guide-console-brand");
+}
+
+/** Copies the text of the only field with a Copy button, and returns what the clipboard then has. */
+async function copy(page: Page) {
+    await page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
+    await button(page, "Copy").click();
+    await expect(page.getByText("Copied")).toBeVisible();
+    return page.evaluate(() => navigator.clipboard.readText());
+}
+
 /** `disrupt` runs just before the second buyer gets an offer, and `recover` just after. */
 async function sell(
     shop: GuidedShop,
@@ -49,9 +87,8 @@ async function sell(
     faults?: { disrupt(): Promise<void>; recover(): Promise<void> },
 ) {
     const look = async (name: string) => (faults ? undefined : inspect(page, `guide-${name}`));
-    await shop.importSheet();
+
     await shop.follow("flashsale access queue");
-    await shop.run("flashsale queue admit hoodie presale@example.org");
     await shop.run("flashsale product adjust hoodie.m --delta -39 --reason test");
 
     await page.goto(shop.url);
@@ -68,9 +105,9 @@ async function sell(
     const code = await shop.mail("ann@example.org", "is your code");
     await page.getByLabel("Code from the email").fill(codeOf(code));
     await button(page, "Sign in").click();
-    await button(page, "Join the queue").click();
     await button(page, "Leave the queue").waitFor();
     await shop.follow("flashsale product schedule");
+    await shop.run("flashsale queue admit hoodie presale@example.org");
     await expect(step(page, "It’s your turn")).toBeVisible();
     const turn = await shop.mail("ann@example.org", "your turn");
     await page.getByRole("radio", { name: /^M/ }).check();
@@ -95,7 +132,6 @@ async function sell(
     }
     await look("link");
     await button(page, "Sign in").click();
-    await button(page, "Join the queue").click();
     await expect(step(page, "It’s your turn")).toBeVisible();
     await page.getByRole("radio", { name: /^M/ }).check();
     await button(page, "Join the waitlist").click();
@@ -112,9 +148,9 @@ async function sell(
     const last = await shop.mail("ben@example.org", "Your order is confirmed");
 
     await shop.follow("flashsale order export");
-    const rowsOf = (csv: string) => csv.trim().split("\n").slice(1);
-    expect(rowsOf(readFileSync(shop.path("packing.csv"), "utf8"))).toHaveLength(2);
-    expect(rowsOf(await shop.run("flashsale order export --group hoodie 2>/dev/null"))).toEqual(
+    const records = (csv: string) => csv.trim().split("\n").slice(1);
+    expect(records(readFileSync(shop.path("packing.csv"), "utf8"))).toHaveLength(2);
+    expect(records(await shop.run("flashsale order export --group hoodie 2>/dev/null"))).toEqual(
         Array(2).fill(expect.stringMatching(/"63.90".*"captured".*terms_accepted_at.*"19","10.20"/)),
     );
     await shop.drain();
@@ -126,9 +162,37 @@ async function sell(
     return { code, turn, confirmation, offer, last };
 }
 
-test("the guide leads from init to two orders, a withdrawal and a refund", async ({ shop, page }) => {
+test("the guide leads from photos and a sheet to a refund by a staff member", async ({ shop, page }) => {
     expect(await shop.open(1)).toMatch(/ok +payment.*refunded pi_.*\nok +mail.*\nok +backup/);
+    await shop.importSheet();
+    const staffUrl = (path: string) => new URL(path, shop.staffLink).href;
+    const statusAt = async (path: string) => (await page.request.get(staffUrl(path))).status();
+    for (const path of ["/enter/wrong", "/console", "/v1/session"]) expect(await statusAt(path)).toBe(403);
+    await page.setViewportSize({ width: 1280, height: 800 });
+    await signInOverHttps(shop, page, (await shop.run("echo $FLASHSALE_ADMIN_TOKEN")).trim());
+    expect(await statusAt("/metrics")).toBe(403);
+    const saleUrl = await copy(page);
+    expect(saleUrl).toBe(`${shop.url}/shop/hoodie`);
+    await inspect(page, "guide-console-live");
+    await addImages(page);
+
+    await page.setViewportSize({ width: 375, height: 740 });
+    await expect(async () => {
+        await page.goto(saleUrl);
+        await expect(page.locator("html")).toHaveCSS("--accent", "#0a7d55", { timeout: 2000 });
+    }).toPass();
+    expect(await describeImage(page.locator(".gallery img").first())).toMatchObject({
+        type: "image/jpeg",
+        size: [1200, 1600],
+        hasExif: false,
+    });
+    expect(await describeImage(page.locator("img.logo"))).toMatchObject({
+        type: "image/png",
+        size: [480, 400],
+        isTransparent: true,
+    });
     const { last, ...mails } = await sell(shop, page);
+    expect(last.HTML).toMatch(/<img[^>]+src="https:[^"]+[\da-f]{32}\.png"/);
     for (const [name, mail] of Object.entries(mails)) await inspectMail(page, mail, name);
     expect(await shop.run(`curl -sk --noproxy '*' -o /dev/null -w '%{http_code}' ${shop.url}/console`)).toBe(
         "404",
@@ -146,21 +210,17 @@ test("the guide leads from init to two orders, a withdrawal and a refund", async
     await expect(page.locator("html")).toHaveAttribute("lang", "de");
     await inspect(page, "guide-german");
 
-    const [{ id }] = (await shop.json("flashsale order withdrawals")).data;
-    await page.setViewportSize({ width: 1280, height: 800 });
-    await page.goto(`${shop.adminUrl()}/console#token=${(await shop.run("echo $FLASHSALE_TOKEN")).trim()}`);
-    await page.getByRole("link", { name: "Orders" }).click();
-    await expect(page.getByRole("heading", { name: /withdrawal/i })).toBeVisible();
-    await inspect(page, "guide-console-withdrawals");
-    await page.goto(`${shop.adminUrl()}/console#/orders/${id}`);
-    await (await open(page, "Send again")).getByRole("button", { name: "Send", exact: true }).click();
-    const confirmations = async () =>
-        (await shop.mails("ben@example.org")).filter((mail) => mail.MessageID.startsWith("confirmation."));
-    await expect.poll(confirmations).toHaveLength(2);
-    await shop.run(`flashsale order refund ${id}`);
-    await inspectMail(page, await shop.mail("ben@example.org", "63,90 EUR"), "refund");
+    await shop.followAfter("**restore both");
+    const scheduled = { opens_at: "2030-11-27T09:00:00.000Z" };
+    expect(await shop.json("flashsale product show hoodie.l")).toMatchObject(scheduled);
+    expect((await shop.json("flashsale access show hoodie")).queue).toMatchObject({
+        ...scheduled,
+        state: "scheduled",
+        active: 0,
+    });
 
-    await page.goto(`${shop.adminUrl()}/console#/products/groups/hoodie`);
+    await page.setViewportSize({ width: 1280, height: 800 });
+    await page.goto(staffUrl("/console#/products/groups/hoodie"));
     const dialog = await open(page, "Edit settings");
     await fill(page, { "Free shipping from": "100,00", "Orders per card": "2" });
     await inspect(page, "guide-console-settings-form");
@@ -178,10 +238,43 @@ test("the guide leads from init to two orders, a withdrawal and a refund", async
     await fill(page, { "Shipping (EUR)": "EU: 10.90" });
     await dialog.getByRole("button", { name: "Save" }).click();
     await expect(page.getByText("EU replaced these shipping rates: DE 4.90 EUR")).toBeVisible();
+
+    await linkTo(page, "Staff").click();
+    await open(page, "Create token");
+    await fill(page, { Name: "Sam Lee" });
+    await inspect(page, "guide-console-token-form");
+    await dialog.getByRole("button", { name: "Create" }).click();
+    const token = await copy(page);
+    await inspect(page, "guide-console-token");
+    await submit(page, "Done");
+    await expect(rowsOf(page, "Tokens").filter({ hasText: "Sam Lee" })).toContainText("Support");
+    await button(page, "Sign out").click();
+    await expect(button(page, "Sign in")).toBeVisible();
+
+    await signInOverHttps(shop, page, token);
+    await linkTo(page, "Orders").click();
+    await expect(rowsOf(page, "Open withdrawals")).toContainText("1 × Winter hoodie – M");
+    await inspect(page, "guide-console-withdrawals");
+    await rowsOf(page, "Open withdrawals").getByRole("link").click();
+    await expect(figure(page, "Address")).toContainText("Lindenstraße 12 10969 Berlin Germany");
+    await expect(figure(page, "Terms accepted")).toContainText("https://example.org/terms");
+    await open(page, "Send again");
+    await submit(page, "Send");
+    const confirmations = async () =>
+        (await shop.mails("ben@example.org")).filter((mail) => mail.MessageID.startsWith("confirmation."));
+    await expect.poll(confirmations).toHaveLength(2);
+    await (await open(page, "Refund")).getByLabel("Some units").check();
+    await submit(page, "Refund €63.90", { "Winter hoodie – M": "1" });
+    await inspectMail(page, await shop.mail("ben@example.org", "63,90 EUR"), "refund");
+    await expect(unitsOf(page, "Winter hoodie – M")).toHaveText(["1", "1", "0", "0"]);
+    await expect(rowsOf(page, "Activity").first()).toHaveText(/refund.*€63\.90.*Sam Lee/);
+    expect(await page.getByRole("main").innerText()).not.toContain("hoodie.m");
+    await inspect(page, "guide-console-refunded");
 });
 
 test("on three nodes, the sale survives a leader kill and an SMTP outage", async ({ shop, page }) => {
     await shop.open(3);
+    await shop.importSheet();
     await sell(shop, page, {
         async disrupt() {
             await shop.kill("mailpit");
