@@ -15,11 +15,8 @@ use crate::measure::cpu_time;
 
 /// The default number of nodes and of shards. Node `n`, counted from 0, is the preferred leader of shard `n`.
 pub(crate) const DEFAULT_NODE_COUNT: u16 = 3;
-pub(crate) const ZONE_COUNT: u16 = 3;
 /// More stock than a run can reserve, but within the per-product maximum.
 pub(crate) const AMPLE_STOCK: u64 = 999_000_000;
-/// The launcher makes a further cluster wait until one of these has stopped.
-pub(crate) const CONCURRENT_CLUSTERS_MAX: usize = 4;
 
 /// Runs the launcher's calls and background tasks, but no measured load.
 pub(crate) static RUNTIME: LazyLock<Runtime> =
@@ -55,16 +52,13 @@ pub(crate) fn product_id_on_shard(prefix: &str, shard: u16, shard_count: u16) ->
     ids.find(|id| ProductId::new(id).unwrap().shard(shard_count).0 == shard).unwrap()
 }
 
-/// The shape of a cluster. Nodes are numbered from 0: the storage nodes, then the gateways, then a spare
-/// storage node. A node's id is its number plus 1.
+/// The shape of a cluster. Nodes are numbered from 0: the storage nodes, then the gateways.
+/// A node's id is its number plus 1.
 #[derive(Clone, Copy)]
 pub(crate) struct Topology {
     pub(crate) storage_node_count: u16,
     pub(crate) gateway_count: u16,
     pub(crate) shard_count: u16,
-    /// Whether the nodes are assigned round-robin to [`ZONE_COUNT`] zones.
-    pub(crate) has_zones: bool,
-    pub(crate) spare_node_ids: &'static [u64],
     pub(crate) threads_per_node: u16,
     /// The Raft heartbeat interval. Election timeouts are set to 3 to 6 heartbeats, the server's default
     /// ratio.
@@ -77,8 +71,6 @@ impl Default for Topology {
             storage_node_count: DEFAULT_NODE_COUNT,
             gateway_count: 0,
             shard_count: DEFAULT_NODE_COUNT,
-            has_zones: false,
-            spare_node_ids: &[],
             threads_per_node: 1,
             heartbeat_ms: 100,
         }
@@ -89,10 +81,6 @@ impl Topology {
     /// Returns the numbers of the cluster's initial nodes.
     pub(crate) fn initial_nodes(&self) -> Range<u16> {
         0..self.storage_node_count + self.gateway_count
-    }
-
-    pub(crate) fn zone(&self, node: u16) -> Option<u16> {
-        self.has_zones.then_some(node % ZONE_COUNT)
     }
 }
 
@@ -109,8 +97,6 @@ impl Nodes {
             storage_node_count: topology.storage_node_count.into(),
             gateway_count: topology.gateway_count.into(),
             shard_count: topology.shard_count,
-            has_zones: topology.has_zones,
-            spare_nodes: topology.spare_node_ids,
             ..settings
         };
         let mut launcher = prepare_cluster(binary, settings);
@@ -132,10 +118,6 @@ impl Nodes {
 
     pub(crate) fn http_address(&self, node: u16) -> SocketAddr {
         self.launcher.ports.http_address(u64::from(node) + 1)
-    }
-
-    pub(crate) fn peer_address(&self, node: u16) -> SocketAddr {
-        self.launcher.ports.peer_address(u64::from(node) + 1)
     }
 
     /// Starts the initial nodes without waiting for them.

@@ -19,8 +19,6 @@ pub(crate) struct Comparison {
 pub(crate) enum Metric {
     /// CPU time per reservation request.
     CpuPerRequest,
-    /// The same for the first node alone.
-    FirstNodeCpu,
     /// Reservation requests per second.
     RequestsPerSecond,
 }
@@ -55,13 +53,12 @@ impl Comparison {
         let (subject, baseline) = (&self.targets[0], self.find_target(baseline)?);
         let metric_value = |round: &RoundResult| match metric {
             Metric::CpuPerRequest => round.total_cpu_us(),
-            Metric::FirstNodeCpu => round.process_cpu_us[0],
             Metric::RequestsPerSecond => round.attempts_per_second,
         };
         let formatted_medians = [subject, baseline].map(|target| {
             let rate = format_thousands(target.median(|round| round.attempts_per_second));
             match metric {
-                Metric::CpuPerRequest | Metric::FirstNodeCpu => {
+                Metric::CpuPerRequest => {
                     format!("{:.2} µs ({rate}/s)", target.median(metric_value))
                 }
                 Metric::RequestsPerSecond => format!("{rate}/s"),

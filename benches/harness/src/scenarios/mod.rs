@@ -2,14 +2,11 @@
 
 mod batch_reservations;
 mod builds;
-mod carts;
 mod fair_access;
-mod follower_refusals;
 mod gate;
 mod granted_reservations;
 mod history;
 mod instructions;
-mod jwt;
 mod kept_connections;
 mod overload;
 mod pgo_training;
@@ -17,7 +14,6 @@ mod production_overhead;
 mod refusal_cpu_time;
 mod restart;
 mod scale_out;
-mod sign_in;
 mod summary_table;
 
 use std::path::Path;
@@ -34,8 +30,6 @@ pub(crate) enum Scenario {
     Attempts(refusal_cpu_time::Options),
     /// Compares the cost of granting reservations with axum servers that use Redis or PostgreSQL.
     Holds(granted_reservations::Options),
-    /// Compares the cost of identifying a buyer by an already verified JWT and by the `Buyer-Id` header.
-    Jwt(jwt::Options),
     /// Compares the batch reservation endpoint with the non-batch endpoint and with pipelined Redis.
     Batch(batch_reservations::Options),
     /// Measures the cost of TLS, new JWTs, rate limits and a new connection per buyer, compared with axum.
@@ -52,24 +46,14 @@ pub(crate) enum Scenario {
     Builds(builds::Options),
     /// Counts one node's instructions per refusal and per hold, singly and in batches. Needs valgrind.
     Instructions(instructions::Options),
-    /// Carts, quotas and access codes against plain attempts.
-    Carts(carts::Options),
     /// Measures the CPU time to join and to poll a queue, and the memory per waiting buyer.
     Queue(fair_access::cpu::Options),
-    /// Compares a queue poll among a million buyers with ES256 tokens and among 3,000.
-    Crowd(fair_access::crowd::Options),
     /// Measures the memory of idle HTTP/2 connections, and the CPU time of a poll on one.
     Kept(kept_connections::Options),
-    /// Measures the leader's CPU time per refusal, if a follower receives the attempt and if the leader does.
-    Followers(follower_refusals::Options),
     /// Measures the latency of holds while their shard stores images, shuffles a queue, decides a draw or restocks.
     Stall(fair_access::stall::Options),
     /// Measures how past orders affect a node's memory, restart time and order lists.
     History(history::Options),
-    /// Measures how scheduled backups affect holds per second, and their memory by the size of the archive.
-    Backups(history::backups::Options),
-    /// Measures the CPU time of a token from a sign-in by email, and how bulk mail delays a code.
-    SignIn(sign_in::Options),
     /// Counts the log entries per active visitor of a gate.
     Gate(gate::Options),
     #[command(flatten)]
@@ -88,7 +72,6 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Holds(options) => {
             granted_reservations::run(options, binary).print(&options.common.http.run)
         }
-        Scenario::Jwt(options) => jwt::run(options, binary).print(&options.common.http.run),
         Scenario::Batch(options) => batch_reservations::run(options, binary).print(&options.common.http.run),
         Scenario::Production(options) => {
             production_overhead::run(options, binary).print(&options.common.http.run)
@@ -96,26 +79,15 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Connections(options) => overload::connections::run(options, binary).print(&options.run),
         Scenario::Overload(options) => overload::run(options, binary).print(&options.run),
         Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
-        Scenario::Carts(options) => carts::run(options, binary).print(&options.common.http.run),
         Scenario::Builds(options) => builds::run(options, binary).print(&options.common.http.run),
         Scenario::Instructions(options) => return instructions::run(options, binary),
         Scenario::Queue(options) => current_thread_runtime().block_on(fair_access::cpu::run(options, binary)),
-        Scenario::Crowd(options) => {
-            current_thread_runtime().block_on(fair_access::crowd::run(options, binary))
-        }
         Scenario::Kept(options) => current_thread_runtime().block_on(kept_connections::run(options, binary)),
-        Scenario::Followers(options) => {
-            follower_refusals::run(options, binary).print(&options.common.http.run)
-        }
         Scenario::Stall(options) => {
             current_thread_runtime().block_on(fair_access::stall::run(options, binary))
         }
         Scenario::History(options) => current_thread_runtime().block_on(history::run(options, binary)),
-        Scenario::Backups(options) => {
-            current_thread_runtime().block_on(history::backups::run(options, binary))
-        }
         Scenario::Gate(options) => gate::run(options, binary),
-        Scenario::SignIn(options) => current_thread_runtime().block_on(sign_in::run(options, binary)),
         Scenario::ScaleOut(scenario) => scale_out::run(scenario, binary),
         Scenario::Table(options) => return summary_table::run(options),
         Scenario::Train(options) => pgo_training::run(options, binary),

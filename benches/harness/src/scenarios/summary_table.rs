@@ -15,10 +15,9 @@ use crate::report::RatioRow;
 
 /// The scenarios and their arguments. With these arguments, a full run takes about eight minutes on two
 /// cores, plus the time that the `restart` scenario needs to fill its clusters with orders.
-const SCENARIOS: [(&str, &str); 8] = [
+const SCENARIOS: [(&str, &str); 7] = [
     ("attempts", "--rounds 21 --seconds 0.5"),
     ("holds", "--rounds 11 --seconds 1 --no-postgres"),
-    ("jwt", ""),
     ("connections", "--rounds 3 --seconds 3"),
     ("batch", ""),
     ("restart", "--rounds 1"),

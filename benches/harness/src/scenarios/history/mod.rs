@@ -6,7 +6,6 @@
 //! the orders from memory, then archive them (move them to files), and then take turns restarting. The files
 //! stay in the page cache.
 
-pub(crate) mod backups;
 mod fixture;
 mod past_sales;
 

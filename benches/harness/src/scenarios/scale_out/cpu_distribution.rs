@@ -18,7 +18,6 @@ pub(super) fn compare_node_counts(options: &LoadOptions, binary: &Path) -> Scena
             format!("{node_count} nodes"),
             binary,
             options.topology(node_count, SHARD_COUNT),
-            None,
         )
     };
     let mut fixtures = [6, 3].map(start_cluster);
@@ -39,9 +38,8 @@ pub(super) fn compare_node_counts(options: &LoadOptions, binary: &Path) -> Scena
 /// counted for the single lane.
 pub(super) fn compare_lane_counts(options: &LoadOptions, binary: &Path) -> ScenarioReport {
     const LANE_CASES: [(&str, u16); 2] = [("6 lanes", 6), ("1 lane", 1)];
-    let mut fixtures = LANE_CASES.map(|(name, _)| {
-        ClusterFixture::start(name.to_owned(), binary, options.topology(6, SHARD_COUNT), None)
-    });
+    let mut fixtures = LANE_CASES
+        .map(|(name, _)| ClusterFixture::start(name.to_owned(), binary, options.topology(6, SHARD_COUNT)));
     let mut loads = Vec::new();
     for (fixture, (name, lane_count)) in fixtures.iter().zip(LANE_CASES) {
         let hold_load = ReservationLoad::batched_reservations(
@@ -77,8 +75,7 @@ pub(super) fn compare_gateway_with_leader(options: &LoadOptions, binary: &Path) 
     const LEADER_NODE: u16 = 0;
     const GATEWAY_NODE: u16 = DEFAULT_NODE_COUNT;
     let topology = Topology { gateway_count: 1, ..options.topology(DEFAULT_NODE_COUNT, DEFAULT_NODE_COUNT) };
-    let fixture =
-        ClusterFixture::start("leader, follower, follower, gateway".to_owned(), binary, topology, None);
+    let fixture = ClusterFixture::start("leader, follower, follower, gateway".to_owned(), binary, topology);
     assert_eq!(fixture.initial_shards[0].leader(), LEADER_NODE, "shard 0 is not on its preferred leader");
     let outcomes = [
         ("refusals", RESERVATION_REFUSED_STATUS, fixture.create_sold_out_product(1)),

@@ -13,7 +13,6 @@ use reqwest::blocking::Client;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::delay_proxy::DelayProxies;
 use crate::load::RESERVATION_GRANTED_STATUS;
 use crate::measure::cpu_time;
 use crate::nodes::{Nodes, Topology, http_client, product_id_on_shard, production_settings};
@@ -46,7 +45,6 @@ pub(super) struct ClusterFixture {
     client: Client,
     /// The node that gets the admin requests.
     admin_node: u16,
-    _proxies: Option<DelayProxies>,
 }
 
 #[derive(Deserialize, PartialEq)]
@@ -66,35 +64,12 @@ impl ShardStatus {
     pub(super) fn leader(&self) -> u16 {
         self.leader.unwrap() - 1
     }
-
-    /// Returns the members' zero-based node numbers.
-    pub(super) fn members(&self) -> impl Iterator<Item = u16> {
-        self.members.iter().map(|member| member.node - 1)
-    }
 }
 
 impl ClusterFixture {
-    /// Starts a cluster, and waits until its leaders are balanced and stable. `round_trip` is the network
-    /// delay to simulate between nodes in different availability zones.
-    pub(super) fn start(
-        name: String,
-        binary: &Path,
-        topology: Topology,
-        round_trip: Option<Duration>,
-    ) -> ClusterFixture {
+    /// Starts a cluster, and waits until its leaders are balanced and stable.
+    pub(super) fn start(name: String, binary: &Path, topology: Topology) -> ClusterFixture {
         let (mut cluster, client) = (Nodes::create(binary, topology, production_settings()), http_client());
-        let peers = topology.initial_nodes().map(|node| cluster.peer_address(node));
-        let proxies = round_trip.map(|round_trip| DelayProxies::start(peers, round_trip / 2));
-        for node in topology.initial_nodes() {
-            let proxied_peers =
-                topology.initial_nodes().zip(proxies.iter().flat_map(|proxies| proxies.addresses.clone()));
-            let peers_in_other_zones =
-                proxied_peers.filter(|&(peer, _)| topology.zone(peer) != topology.zone(node));
-            for (peer, proxy) in peers_in_other_zones {
-                let name = format!("FLASHSALE__NODE__{}__PEER__ADVERTISE", peer + 1);
-                cluster.launcher.nodes[usize::from(node)].set_env(&name, proxy);
-            }
-        }
         let started_at = Instant::now();
         cluster.start();
         let mut fixture = ClusterFixture {
@@ -107,7 +82,6 @@ impl ClusterFixture {
             failed_request_count: Cell::new(0),
             client,
             admin_node: 0,
-            _proxies: proxies,
         };
         topology.initial_nodes().for_each(|node| fixture.wait_until_ready(node));
         fixture.wait_for_leaders();
@@ -253,7 +227,7 @@ impl ClusterFixture {
         self.granted_hold_count.get()
     }
 
-    /// Kills `node`, and sends further admin requests to another node.
+    /// Stops `node`, and sends further admin requests to another node.
     pub(super) fn freeze(&mut self, node: u16) {
         self.admin_node = u16::from(node == 0);
         self.cluster.launcher.pause(u64::from(node) + 1);

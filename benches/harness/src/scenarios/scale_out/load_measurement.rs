@@ -50,28 +50,6 @@ pub(super) struct RoundResult {
 }
 
 impl RoundResult {
-    /// Joins consecutive rounds into one, which has the median of their p50 and the maximum of their p99.
-    pub(super) fn join(parts: &[RoundResult]) -> RoundResult {
-        let attempts = parts.iter().map(|part| part.attempts).sum();
-        let mean = |times: fn(&RoundResult) -> &[f64]| {
-            // Skip parts without attempts, because their time per attempt is undefined.
-            let nonempty_parts = || parts.iter().filter(|part| part.attempts > 0);
-            let total = |node: usize| {
-                nonempty_parts().map(|part| times(part)[node] * part.attempts as f64).sum::<f64>()
-            };
-            (0..times(&parts[0]).len()).map(|node| total(node) / attempts as f64).collect()
-        };
-        RoundResult {
-            attempts,
-            failed: parts.iter().map(|part| part.failed).sum(),
-            seconds: parts.iter().map(|part| part.seconds).sum(),
-            p50_ms: min_median_max(parts, |part| part.p50_ms)[1],
-            p99_ms: min_median_max(parts, |part| part.p99_ms)[2],
-            cpu_us: mean(|part| &part.cpu_us),
-            main_thread_us: mean(|part| &part.main_thread_us),
-        }
-    }
-
     pub(super) fn attempts_per_second(&self) -> f64 {
         self.attempts as f64 / self.seconds
     }

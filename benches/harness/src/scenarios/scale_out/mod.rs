@@ -1,16 +1,13 @@
-//! Benchmarks the ways to scale a cluster out, such as adding nodes, gateways, zones or shards, or splitting
+//! Benchmarks the ways to scale a cluster out, such as adding nodes, gateways or shards, or splitting
 //! a product's stock across shards.
 //!
 //! All nodes share this machine, so more capacity shows as less CPU time on the busiest node, not as more
 //! throughput.
 
 mod cpu_distribution;
-mod delay_proxy;
 mod fixture;
 mod load_measurement;
-mod replica_moves;
 mod shard_counts;
-mod zone_latency;
 
 use std::path::Path;
 
@@ -30,10 +27,6 @@ pub(crate) enum Scenario {
     /// Measure each node's CPU time per reservation request, sent either directly to the leader or through a
     /// gateway.
     Gateway(LoadOptions),
-    /// Compare reservation throughput before and while replicas move to a new node.
-    Moves(replica_moves::Options),
-    /// Measure latency and throughput with a network delay between three zones.
-    Regions(zone_latency::Options),
     /// Measure startup time, idle cost, throughput and failover time for different numbers of shards.
     Shards(shard_counts::Options),
 }
@@ -57,7 +50,7 @@ pub(crate) struct LoadOptions {
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..))]
     threads: u16,
     /// The `cluster.heartbeat` setting in milliseconds. The election timeout is 3 to 6 times as long
-    /// [default: 100, or twice the round trip between zones if that is longer].
+    /// [default: 100].
     #[arg(long, value_parser = value_parser!(u64).range(10..=10_000))]
     heartbeat_ms: Option<u64>,
 }
@@ -77,8 +70,6 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) {
         Scenario::Gateway(options) => {
             (cpu_distribution::compare_gateway_with_leader(options, binary), options)
         }
-        Scenario::Moves(options) => (replica_moves::run(options, binary), &options.load),
-        Scenario::Regions(options) => (zone_latency::run(options, binary), &options.load),
         Scenario::Shards(options) => (shard_counts::run(options, binary), &options.load),
     };
     report.text = format!(

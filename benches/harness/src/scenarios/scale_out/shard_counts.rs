@@ -101,7 +101,6 @@ fn measure(
         format!("{shard_count} shards"),
         binary,
         options.topology(DEFAULT_NODE_COUNT, shard_count),
-        None,
     );
     let (duration, node_count) = (options.run.round_duration(), f64::from(DEFAULT_NODE_COUNT));
     let (cpu_before, idle_since) = (fixture.cluster.cpu_seconds(), Instant::now());
