@@ -91,9 +91,12 @@ async fn every_client_command_works_against_the_admin_listeners() {
         .expect("file is written");
     let catalog = "id,name,price,stock\nshoe,Shoe,10,2\ncap,Cap,5,1\n";
     let tickets = "sku,name,price,stock,requires_code\nADULT,Adult,10,5,\nVIP,VIP,50,5,true\n";
-    for (name, text) in
-        [("catalog.csv", catalog), ("tickets.csv", tickets), ("codes.csv", "Code\nFan Club 24\n")]
-    {
+    for (name, text) in [
+        ("catalog.csv", catalog),
+        ("tickets.csv", tickets),
+        ("codes.csv", "Code\nFan Club 24\n"),
+        ("a.webp", "RIFF\x04\0\0\0WEBP"),
+    ] {
         fs::write(cluster.file_path(name), text).expect("file is written");
     }
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
@@ -156,6 +159,13 @@ async fn every_client_command_works_against_the_admin_listeners() {
         ("sale report shoe", "units sold"),
         ("activity --object hat", "Cancel a sale"),
         ("token list", "admin"),
+        ("token create Desk --role support", "staff_"),
+        ("photo set shoe a.webp", ".webp"),
+        ("photo add cap a.webp", ".webp"),
+        ("photo clear cap --json", r#""photos":[]"#),
+        ("photo list", "1 of 128 MiB"),
+        ("brand --logo a.webp --color 0a7", "#00aa77"),
+        ("group set shoe --no-delivery --tax DE=7 --tax-included --tax-country DE", "taxed in"),
         ("sink status", "shop"),
         ("sink replay shop --from oldest", "shop"),
         ("buyer erase ann", "erased"),
@@ -201,6 +211,8 @@ async fn every_client_command_works_against_the_admin_listeners() {
     let number = orders["data"][0]["number"].as_str().expect("a number").to_lowercase();
     operator.run(&format!("order edit #{number} --set email=zoe@example.org"), order).await;
     operator.run(&format!("order resend {order}"), "sent again").await;
+    operator.run(&format!("order note {order} Fragile"), "").await;
+    operator.run(&format!("order show {order}"), "Fragile").await;
     let buyer = orders["data"][0]["buyer_id"].as_str().expect("a buyer");
     let output = operator.cluster.run_cli(&NODE_IDS, "buyer erase zoe@example.org").await;
     output.assert_last_stderr_line(0, &["still have this address", buyer]);

@@ -17,4 +17,5 @@ mod reservation_batches;
 mod scale;
 pub(crate) mod sign_in;
 mod stats;
+mod storefront;
 mod webhook_delivery;

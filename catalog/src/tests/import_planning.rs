@@ -240,3 +240,45 @@ fn price_below_the_providers_minimum_needs_carts() {
     let options = ParseOptions { group: Some("with-carts".to_owned()), ..euro_parse_options() };
     assert_eq!(try_plan_import(file, options, &[]).expect("readable")["invalid"], json!([]));
 }
+
+fn plan_drop(rows: &str, products: &[ProductJson]) -> serde_json::Value {
+    let options =
+        ParseOptions { group: Some("drop".to_owned()), default_stock: Some(1), ..ParseOptions::default() };
+    let rows = String::from_iter(rows.split(';').map(|row| format!("{row},500,JPY\n")));
+    try_plan_import(format!("group,sku,name,price,currency\n{rows}"), options, products).expect("a plan")
+}
+
+#[test]
+fn new_articles_are_titled_by_their_names_and_keep_the_files_order() {
+    for (rows, titles) in [
+        (
+            "hoodie,m,Aurora Hoodie – M;hoodie,l,Aurora Hoodie – L;cap,c,Aurora Cap",
+            ["Aurora Hoodie", "Aurora Hoodie", "Aurora Cap"],
+        ),
+        ("tee,m,Logo Tee M;tee,l,Logo Tee L;Wool hat,c,Hat – grey", ["Logo Tee", "Logo Tee", "Wool hat"]),
+        ("tee,m,Size M;tee,l,Size L;cap,c,Aurora – Cap", ["tee", "tee", "Aurora – Cap"]),
+        ("men,m,Tee – M;men,l,Tee – L;women,s,Tee – S", ["men", "men", "women"]),
+    ] {
+        let plan = plan_drop(rows, &[]);
+        assert_eq!(planned_values(&plan, "/product/article"), json!(titles));
+        assert_eq!(planned_values(&plan, "/product/position"), json!([100, 200, 300]));
+    }
+}
+
+#[test]
+fn added_variant_joins_its_article_and_changes_no_other() {
+    for (title, position, inserted, appended) in
+        [("Logo Tee", Some(200), Some(201), Some(300)), ("tee", None, None, None)]
+    {
+        let stored = [ProductJson {
+            article: Some(title.to_owned()),
+            position,
+            ..existing_product("drop.tee_a", "open")
+        }];
+        let plan = plan_drop("tee,a,A;tee,b,New Tee – XL", &stored);
+        assert_eq!(planned_values(&plan, "/action"), json!(["unchanged", "create"]));
+        assert_eq!(planned_values(&plan, "/product/position"), json!([null, inserted]));
+        let product = &plan_drop("tee,b,New Tee – XL", &stored)["products"][0]["product"];
+        assert_eq!(json!([product["article"], product["position"]]), json!([title, appended]));
+    }
+}

@@ -32,7 +32,7 @@ async fn status(node: &GatewayFixture) -> Value {
     node.get(GATE).bearer_token(ADMIN_TOKEN).await.assert_status(200)["status"].take()
 }
 
-async fn sync(node: &GatewayFixture) {
+pub(crate) async fn sync(node: &GatewayFixture) {
     tokio::time::timeout(Duration::from_millis(2_500), node.gateway.follow_shards())
         .await
         .expect_err("it never ends");

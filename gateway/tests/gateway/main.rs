@@ -64,6 +64,7 @@ mod sse_streams;
 mod stats;
 mod stock;
 mod stock_lanes;
+mod storefront;
 mod stream_revocation;
 mod tls;
 mod unread_bodies;

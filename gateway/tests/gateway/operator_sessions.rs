@@ -252,3 +252,47 @@ async fn a_revoked_token_and_its_sessions_stop_working_but_the_last_admin_stays(
     revoke(second).await.assert_status(200);
     revoke(first).await.assert_problem_detail(409, "conflict", &["last admin"]);
 }
+
+fn create_token(node: &GatewayFixture, name: &str, role: &str) -> TestRequest {
+    node.post("/v1/tokens").bearer_token(ADMIN_TOKEN).json(&json!({ "name": name, "role": role }))
+}
+
+#[tokio::test]
+async fn staff_token_has_its_role_on_every_node_until_it_is_revoked() {
+    let node = GatewayFixture::new(cluster_config("shop"));
+    let other = node.other_node(cluster_config("shop"));
+    create_token(&node, "Shop", "service").await.assert_invalid_request(&["`role`"]);
+    create_token(&node, "..", "viewer").await.assert_invalid_request(&["`name`"]);
+    for _reuse_of_the_name in 0..2 {
+        let token = create_token(&node, " Büro ", "support").await.string_field("token");
+        let response = sign_in(&other.app, &token).await;
+        assert_eq!(response.assert_status(200)["name"], "Büro");
+        let cookie = cookie_of(&response);
+        assert_eq!(viewer_request_status(&node, &cookie).await, 200);
+        node.get("/v1/tokens").bearer_token(&token).await.assert_problem(403, "forbidden");
+        create_token(&other, "BÜRO", "admin").await.assert_problem_detail(409, "conflict", &["this name"]);
+        assert!(!node.get("/v1/tokens").bearer_token(ADMIN_TOKEN).await.text().contains(&token));
+
+        node.admin_post("/v1/tokens/b%C3%BCro/revoke", "k").await.assert_status(200);
+        assert_eq!(viewer_request_status(&node, &cookie).await, 401);
+        let restarted = node.other_node(cluster_config("shop"));
+        sign_in(&restarted.app, &token).await.assert_problem(401, "unauthenticated");
+    }
+}
+
+#[tokio::test]
+async fn staff_session_needs_both_the_stored_key_and_the_token() {
+    let node = GatewayFixture::new(cluster_config("shop"));
+    let token = create_token(&node, "Desk", "viewer").await.string_field("token");
+    let cookie = cookie_of(&sign_in(&node.app, &token).await);
+    let (signed, proof) = cookie.rsplit_once('.').expect("a proof");
+    for forged in [signed.to_owned(), format!("{signed}.{}", "0".repeat(32)), cookie.replace('=', "=1")] {
+        assert_eq!(viewer_request_status(&node, &forged).await, 401, "{forged}");
+    }
+    let backup = node
+        .backend
+        .inspect_shard(engine::ShardId(0), |shard| Vec::from_iter(shard.snapshot().chunks()).concat());
+    for text in [hex::encode(&backup), String::from_utf8_lossy(&backup).into_owned()] {
+        assert!(!text.contains(proof) && !text.contains(&token["staff_".len()..]));
+    }
+}

@@ -11,6 +11,7 @@ use crate::fixture::{
     service_auth_gateway,
 };
 use crate::jwt;
+use crate::storefront::webp;
 
 /// The callers that each route is tested with, as `(bearer token, Buyer-Id header)`.
 const CALLERS: [(Option<&str>, Option<&str>); 8] = [
@@ -90,6 +91,9 @@ fn request_as_caller(fixture: &GatewayFixture, rule: &AccessRule, caller_index: 
     if let Some(body) = &rule.body {
         request = request.json(body);
     }
+    if rule.path == "/v1/images" {
+        request = request.body(webp("a").into());
+    }
     if let Some(token) = token {
         request = request.bearer_token(token);
     }
@@ -153,6 +157,7 @@ async fn support_is_a_viewer_who_can_change_orders() {
         "POST /v1/orders/{id}/refunds",
         "POST /v1/orders/{id}/returns",
         "POST /v1/orders/{id}/sync",
+        "PUT /v1/orders/{id}/note",
     ];
     assert_eq!(extra_routes, expected);
 }

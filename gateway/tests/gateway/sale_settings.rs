@@ -152,3 +152,94 @@ async fn checkout_accepts_an_international_domain() {
     assert_eq!(updated["metadata"]["email"], "pat@bücher.example");
     contact("jörg@example.org").await.assert_invalid_request(&["`email`"]);
 }
+
+#[tokio::test]
+async fn sale_without_delivery_is_taxed_in_the_chosen_country() {
+    let fixture = shop().await;
+    patch(&fixture, json!({ "shipping": { "DE": 490 }, "tax_rates": { "DE": 19 }, "tax_included": false }))
+        .await
+        .assert_status(200);
+    let taxed_in = |country| json!({ "no_delivery": true, "shipping": null, "tax_country": country });
+    for (fields, cause) in [
+        (json!({ "no_delivery": true }), "cannot have `shipping`"),
+        (json!({ "tax_country": "DE" }), "needs `no_delivery`"),
+        (taxed_in(""), "set `tax_country`"),
+        (taxed_in("AT"), "no rate for"),
+        (taxed_in("Germany"), "two-letter"),
+    ] {
+        patch(&fixture, fields).await.assert_invalid_request(&[cause]);
+    }
+    assert_eq!(patch(&fixture, taxed_in("de")).await.assert_status(200)["page_url"], "/shop/phone");
+    let hold = fixture.reserve("phone", "ann").await;
+    let contact = fixture.put(&format!("/v1/reservations/{hold}/contact")).buyer("ann");
+    assert_eq!(contact.json(&json!({ "country": "US" })).await.assert_status(200)["amount"], 4_758);
+    assert_eq!(
+        patch(&fixture, json!({ "no_delivery": false })).await.assert_status(200)["tax_country"],
+        Value::Null
+    );
+}
+
+#[tokio::test]
+async fn correction_keeps_the_consent_and_a_note_reaches_no_buyer() {
+    let fixture = shop().await;
+    let hold = fixture.reserve("phone", "ann").await;
+    let contact = fixture.put(&format!("/v1/reservations/{hold}/contact")).buyer("ann");
+    let consent = contact.json(&json!({ "accept_terms": true })).await.assert_status(200)["metadata"].take();
+    let path =
+        format!("/v1/orders/{}", fixture.confirm_payment(&hold, 3_998, "eur").await.string_field("order_id"));
+    let correct = |metadata: Value| {
+        TestRequest::new(&fixture.app, Method::PATCH, &path)
+            .bearer_token(ADMIN_TOKEN)
+            .json(&json!({ "metadata": metadata }))
+    };
+    correct(json!({ "country": "Österreich" })).await.assert_invalid_request(&["like AT"]);
+    correct(json!({ "terms_accepted_at": "2020-01-01" })).await.assert_invalid_request(&["consent"]);
+    correct(json!({ "terms_url": null })).await.assert_invalid_request(&["consent"]);
+    correct(consent.clone()).await.assert_status(200);
+    assert_eq!(correct(json!({ "country": " at" })).await.assert_status(200)["metadata"]["country"], "AT");
+    assert_eq!(correct(Value::Null).await.assert_status(200)["metadata"], consent);
+
+    let note = json!({ "note": "Called twice" });
+    fixture.put(&format!("{path}/note")).bearer_token(ADMIN_TOKEN).json(&note).await.assert_status(200);
+    assert_eq!(
+        fixture.get(&format!("{path}/note")).bearer_token(VIEWER_TOKEN).await.assert_status(200),
+        note
+    );
+    let order = fixture.get(&path).buyer("ann").await.assert_status(200);
+    let log = fixture.get(&format!("{path}/activity")).bearer_token(VIEWER_TOKEN).await.assert_status(200);
+    assert_eq!(log["data"][0]["order_number"], order["number"]);
+    assert!(!format!("{order}{log}").contains("Called"));
+}
+
+#[tokio::test]
+async fn rescheduling_moves_the_queue_or_warns() {
+    for (queue, warning) in [
+        ("2090", None),
+        ("2089", Some("too early")),
+        ("2092", Some("only presale")),
+        ("2020", Some("already open")),
+    ] {
+        let fixture = shop().await;
+        let time = |year| format!("{year}-01-01T00:00:00.000Z");
+        let schedule = |year| {
+            fixture
+                .post("/v1/groups/phone/schedule")
+                .bearer_token(ADMIN_TOKEN)
+                .idempotency_key(year)
+                .json(&json!({ "opens_at": time(year) }))
+        };
+        schedule("2090").await.assert_status(200);
+        let access = json!({ "mode": "queue", "max_active": 1, "opens_at": time(queue) });
+        fixture
+            .put("/v1/groups/phone/access")
+            .bearer_token(ADMIN_TOKEN)
+            .json(&access)
+            .await
+            .assert_status(200);
+        let warnings = schedule("2091").await.assert_status(200)["warnings"].to_string();
+        assert!(warnings.contains(warning.unwrap_or("null")), "{warnings}");
+        let access =
+            fixture.get("/v1/groups/phone/access").bearer_token(ADMIN_TOKEN).await.assert_status(200);
+        assert_eq!(access["queue"]["opens_at"], time(warning.map_or("2091", |_| queue)));
+    }
+}

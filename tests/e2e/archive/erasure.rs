@@ -24,6 +24,12 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
     for product in ["shoe.closed", "shoe.archived", "hat"] {
         sale.buy(product, ERASED_BUYER, product).await;
     }
+    let ids = Vec::from_iter(
+        sale.all_orders(1).await.iter().filter_map(|order| order["id"].as_str().map(str::to_owned)),
+    );
+    for id in &ids {
+        sale.cluster.run_cli(&NODE_IDS, &format!("order note {id} {ERASED_BUYER}")).await.assert_success();
+    }
     sale.buy("shoe.archived", "bob", "archived").await;
     sale.buy("running", "bob", "running").await;
     sale.archive_and_advance_clocks(&["shoe.archived", "hat"], 3).await;
@@ -35,6 +41,10 @@ async fn erased_buyer_is_removed_from_reads_files_and_snapshots() {
         .await;
     }
     assert!(event_feed_text(&sale, 1).await.contains(ERASED_BUYER));
+    for id in &ids {
+        let note = ApiRequest::get(format!("/v1/orders/{id}/note")).with_admin_token();
+        assert_eq!(sale.cluster.api.call(2, &note).await.body["note"], ERASED_BUYER);
+    }
 
     sale.cluster.run_cli(&NODE_IDS, "buyer erase bob").await.assert_fails(1, "running sale");
     for _repeat in 0..2 {

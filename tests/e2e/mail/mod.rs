@@ -303,3 +303,37 @@ async fn mail_names_what_was_refunded_or_cancelled() {
     // Nothing was collected for the rest.
     assert_eq!(cli("sale cancel gig --yes --json").await.json()["amounts"][0]["remaining_amount"], 0);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn withdrawal_reaches_the_buyer_although_the_sellers_mail_is_refused() {
+    let mut shop = Shop::start().await;
+    shop.smtp.set_faults(&[("shop@", SUSPENDED)]);
+    let order = shop.order("ann@example.org").await;
+    let withdrawn =
+        shop.call(ApiRequest::post(format!("/v1/orders/{order}/withdrawal")).with_service_token()).await;
+    shop.smtp.wait_for_mail("ann@", "Message-ID: <withdrawal.").await;
+    shop.wait_for_empty_journal().await;
+    shop.smtp.set_faults(&[]);
+    shop.restart().await;
+    shop.smtp.wait_for_mail("shop@", withdrawn.str_field("number")).await;
+    assert_eq!(shop.smtp.state.borrow().mails_to("ann@").len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn mail_about_an_expired_cart_has_all_products_and_the_new_color() {
+    let shop = Shop::start().await;
+    for (id, name) in [("drop.a", "Hoodie"), ("drop.b", "Scarf")] {
+        let fields = json!({ "name": name, "hold_seconds": 1 });
+        assert!(shop.cluster.api.put_product_with_fields(&Product::new(id, 1), fields).await.is_success());
+    }
+    for command in ["group set drop --carts", "brand --color 0a7d55"] {
+        shop.cluster.run_cli(&[1], command).await.assert_success();
+    }
+    let lines = ["drop.a", "drop.b"].map(|id| json!({ "product_id": id, "quantity": 1 }));
+    let cart =
+        ApiRequest::post("/v1/groups/drop/reservations").with_service_token().buyer("email:ann@example.org");
+    shop.call(cart.idempotency_key("k").body(json!({ "lines": lines }))).await;
+    for text in ["Hoodie, Scarf", "#0a7d55"] {
+        shop.smtp.wait_for_mail("ann@", text).await;
+    }
+}
