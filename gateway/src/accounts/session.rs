@@ -86,6 +86,7 @@ async fn sign_in(context: HandlerContext, mut request: ApiRequest) -> Result<Res
     let Some((session, cookies)) =
         context.authenticator.api_tokens().start_session(body.token(), &request.headers)
     else {
+        context.authenticator.api_tokens().staff().check_loaded(body.token().as_bytes())?;
         let detail = "unknown token, or it was revoked; ask an admin, or use one from the configuration";
         return Err(Problem::new(ErrorCode::Unauthenticated, detail));
     };

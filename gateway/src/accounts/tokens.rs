@@ -163,11 +163,16 @@ async fn revoke_token(
         Problem::not_found()
             .with_detail("this node has no token with that name; `flashsale token list` shows them")
     })?;
+    // After a restart without a quorum, only a configured token can repair the cluster.
     let is_other_admin = |other: &ApiToken| {
-        other.role == Role::Admin && other.credential != token.credential && other.revoked_at().is_none()
+        other.staff.is_none()
+            && other.role == Role::Admin
+            && other.credential != token.credential
+            && other.revoked_at().is_none()
     };
-    if !tokens.iter().any(is_other_admin) {
-        let detail = "this is the last admin token; first create another, or add one to `auth.tokens.admin`";
+    if token.staff.is_none() && !tokens.iter().any(is_other_admin) {
+        let detail =
+            "this is the last admin token in `auth.tokens.admin`; add another and restart the nodes first";
         return Err(Problem::new(ErrorCode::Conflict, detail));
     }
     let credential = token.credential;

@@ -276,6 +276,7 @@ async fn staff_token_has_its_role_on_every_node_until_it_is_revoked() {
         node.admin_post("/v1/tokens/b%C3%BCro/revoke", "k").await.assert_status(200);
         assert_eq!(viewer_request_status(&node, &cookie).await, 401);
         let restarted = node.other_node(cluster_config("shop"));
+        restarted.get("/v1/cluster").bearer_token(&token).await.assert_problem(503, "unavailable");
         sign_in(&restarted.app, &token).await.assert_problem(401, "unauthenticated");
     }
 }
@@ -295,4 +296,13 @@ async fn staff_session_needs_both_the_stored_key_and_the_token() {
     for text in [hex::encode(&backup), String::from_utf8_lossy(&backup).into_owned()] {
         assert!(!text.contains(proof) && !text.contains(&token["staff_".len()..]));
     }
+}
+
+#[tokio::test]
+async fn staff_admin_does_not_replace_the_last_configured_one() {
+    let mut api_tokens = ApiTokens::default();
+    api_tokens.add(Role::Admin, None, ADMIN_TOKEN).expect("valid token");
+    let node = GatewayFixture::new(Config { api_tokens, ..cluster_config("shop") });
+    let configured = create_token(&node, "Owner", "admin").await.string_field("created_by");
+    node.admin_post(&format!("/v1/tokens/{configured}/revoke"), "k").await.assert_problem(409, "conflict");
 }

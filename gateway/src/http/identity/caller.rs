@@ -233,7 +233,10 @@ impl Authenticator {
             (None, BuyerAuth::Jwt(jwt)) if !token.starts_with(STAFF_TOKEN_PREFIX.as_bytes()) => {
                 authenticate_buyer_token(jwt, self.email_sign_in(), token, claimed_buyer)
             }
-            (None, _) => Err(unauthenticated_problem("unknown token, or it was revoked")),
+            (None, _) => {
+                self.api_tokens.staff().check_loaded(token)?;
+                Err(unauthenticated_problem("unknown token, or it was revoked"))
+            }
         }
     }
 

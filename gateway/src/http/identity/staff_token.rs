@@ -3,16 +3,18 @@
 //! No node stores such a token, so its sessions' cookies are signed with a stored key. A cookie also has a proof that is
 //! derived from the token, so that the key in a backup is not enough to forge one.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use api_model::Role;
 use engine::limits::STAFF_TOKENS_MAX;
 use engine::operator::{StaffRole, StaffToken};
-use engine::{ActivityText, UnixMillis};
+use engine::{ActivityText, SubmitError, UnixMillis};
 use ring::hmac;
 use subtle::ConstantTimeEq;
 
 use super::token::{ApiToken, credential_hash};
+use crate::http::problem::Problem;
 use crate::http::time;
 
 /// Spares buyers' tokens the lookup.
@@ -20,11 +22,17 @@ pub(crate) const STAFF_TOKEN_PREFIX: &str = "staff_";
 
 /// The tokens in the shard's order. The list only grows, so readers need no lock. Clones share it.
 #[derive(Clone)]
-pub(crate) struct StaffTokens(Arc<[OnceLock<Box<ApiToken>>]>);
+pub(crate) struct StaffTokens {
+    slots: Arc<[OnceLock<Box<ApiToken>>]>,
+    is_loaded: Arc<AtomicBool>,
+}
 
 impl Default for StaffTokens {
     fn default() -> StaffTokens {
-        StaffTokens((0..STAFF_TOKENS_MAX).map(|_| OnceLock::new()).collect())
+        StaffTokens {
+            slots: (0..STAFF_TOKENS_MAX).map(|_| OnceLock::new()).collect(),
+            is_loaded: Arc::default(),
+        }
     }
 }
 
@@ -49,14 +57,25 @@ impl StaffTokens {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &ApiToken> {
-        self.0.iter().map_while(|slot| Some(&**slot.get()?))
+        self.slots.iter().map_while(|slot| Some(&**slot.get()?))
     }
 
     /// Adds the page that follows the first `skipped` tokens.
     pub(crate) fn add(&self, skipped: usize, page: Vec<(StaffToken, Option<UnixMillis>)>) {
-        for (slot, (token, revoked_at)) in self.0.iter().skip(skipped).zip(page) {
+        for (slot, (token, revoked_at)) in self.slots.iter().skip(skipped).zip(page) {
             slot.get_or_init(|| Box::new(ApiToken::from_staff(token, revoked_at)));
         }
+        self.is_loaded.store(true, Ordering::Relaxed);
+    }
+
+    /// Fails if an unknown token could be a staff token that this node has yet to read.
+    pub(crate) fn check_loaded(&self, unknown_token: &[u8]) -> Result<(), Problem> {
+        if self.is_loaded.load(Ordering::Relaxed) || !unknown_token.starts_with(STAFF_TOKEN_PREFIX.as_bytes())
+        {
+            return Ok(());
+        }
+        let detail = "this node has not read the staff tokens yet; try again, or use a configured token";
+        Err(Problem::from(SubmitError::Unavailable).with_detail(detail))
     }
 
     pub(super) fn find(&self, presented_token: &[u8]) -> Option<&ApiToken> {
