@@ -2,8 +2,8 @@
 //! replica, the copy shares the images' memory with it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use axum::http::header;
@@ -17,10 +17,34 @@ use crate::backend_api::{OPERATOR_SHARD, SubmitError};
 use crate::handler::context::HandlerContext;
 use crate::http::problem::Problem;
 
+/// How often a node whose images take memory of their own asks whether a replica could share it.
+const SHARING_PROBE_INTERVAL: Duration = Duration::from_secs(10);
+
 #[derive(Default)]
 pub(crate) struct LocalStorefront {
     view: Arc<StorefrontView>,
-    parts_by_image: BTreeMap<ImageId, Vec<Bytes>>,
+    images: BTreeMap<ImageId, LocalImage>,
+    probed_at: Option<Instant>,
+}
+
+#[derive(Clone, Default)]
+struct LocalImage {
+    parts: Vec<Bytes>,
+    /// Its strong count is 1 unless a replica has the same allocation.
+    last_part: Option<Weak<[u8]>>,
+}
+
+impl LocalStorefront {
+    fn missing_images(&self) -> impl Iterator<Item = ImageId> {
+        let complete = self.view.images.iter().filter(|(_, image)| image.is_complete);
+        complete.map(|(&id, _)| id).filter(|id| !self.images.contains_key(id))
+    }
+
+    fn unshared_images(&self) -> Vec<ImageId> {
+        let is_unshared =
+            |image: &LocalImage| image.last_part.as_ref().is_some_and(|part| part.strong_count() == 1);
+        self.images.iter().filter(|(_, image)| is_unshared(image)).map(|(&id, _)| id).collect()
+    }
 }
 
 impl HandlerContext {
@@ -53,7 +77,7 @@ impl HandlerContext {
         if let ShardResponse::Storefront(view) = response
             && view.revision > local.view.revision
         {
-            local.parts_by_image.retain(|id, _| view.images.contains_key(id));
+            local.images.retain(|id, _| view.images.contains_key(id));
             local.view = view;
         }
     }
@@ -65,32 +89,53 @@ impl HandlerContext {
             return;
         };
         self.adopt_storefront(response);
-        for (&id, _) in self.storefront().images.iter().filter(|(_, image)| image.is_complete) {
-            let is_copied = self.local_storefront().parts_by_image.contains_key(&id);
-            if !is_copied && self.copy_image(id, Instant::now() + self.request_timeout).await.is_err() {
+        let mut ids = self.duplicated_images().await;
+        ids.extend(self.local_storefront().missing_images());
+        for id in ids {
+            if self.copy_image(id, Instant::now() + self.request_timeout).await.is_err() {
                 return;
             }
         }
     }
 
+    /// Returns the images that this node has twice, because its replica was loaded from a snapshot after the copy.
+    async fn duplicated_images(&self) -> Vec<ImageId> {
+        if self.local_storefront().probed_at.is_some_and(|time| time.elapsed() < SHARING_PROBE_INTERVAL) {
+            return Vec::new();
+        }
+        self.local_storefront().probed_at = Some(Instant::now());
+        let unshared = self.local_storefront().unshared_images();
+        if let Some(&id) = unshared.first()
+            && let Some(ShardResponse::ImagePart(part)) =
+                self.poll_operator_shard(Query::ImagePart(id, 0)).await
+            && Arc::strong_count(&part) > 1
+        {
+            return unshared;
+        }
+        Vec::new()
+    }
+
     async fn copy_image(&self, id: ImageId, deadline: Instant) -> Result<Vec<Bytes>, Problem> {
         let image = self.storefront().images.get(&id).copied().filter(|image| image.is_complete);
-        let mut parts = Vec::new();
+        let mut copy = LocalImage::default();
         for index in 0..image.ok_or_else(Problem::not_found)?.part_count() {
             match self.query_nearest(OPERATOR_SHARD, Query::ImagePart(id, index), deadline).await? {
-                ShardResponse::ImagePart(bytes) => parts.push(Bytes::from_owner(bytes)),
+                ShardResponse::ImagePart(bytes) => {
+                    copy.last_part = Some(Arc::downgrade(&bytes));
+                    copy.parts.push(Bytes::from_owner(bytes));
+                }
                 other => return Err(Problem::unexpected_response(&other)),
             }
         }
         let mut local = self.local_storefront();
         if local.view.images.contains_key(&id) {
-            local.parts_by_image.insert(id, parts.clone());
+            local.images.insert(id, copy.clone());
         }
-        Ok(parts)
+        Ok(copy.parts)
     }
 
     pub(crate) async fn image_response(&self, id: ImageId) -> Result<Response, Problem> {
-        let copied = self.local_storefront().parts_by_image.get(&id).cloned();
+        let copied = self.local_storefront().images.get(&id).map(|image| image.parts.clone());
         let parts = match copied {
             Some(parts) => parts,
             // It may just have been uploaded to another node.
