@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::Shard;
 use super::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::limits::{
-    ALL_IMAGES_BYTES_MAX, IMAGE_BYTES_MAX, IMAGE_PART_BYTES, IMAGES_MAX, PHOTOS_PER_ARTICLE,
-    UNUSED_IMAGE_RETENTION,
+    ALL_IMAGES_BYTES_MAX, GALLERY_ID_BYTES_MAX, IMAGE_BYTES_MAX, IMAGE_PART_BYTES, IMAGES_MAX,
+    PHOTOS_PER_ARTICLE, UNUSED_IMAGE_RETENTION,
 };
 use crate::types::storefront::{ImageId, ImagePart, StoredImage, StorefrontCommand, StorefrontView};
 use crate::types::{ConflictingStatus, Refusal};
@@ -20,13 +20,13 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &StorefrontCommand) -> Ha
     ctx.check_idempotency_key_unused()?;
     match command {
         StorefrontCommand::Upload { image_bytes, part } => upload(ctx.shard, *image_bytes, part),
-        StorefrontCommand::SetPhotos { product, other_variants, photos } => change_view(ctx.shard, |view| {
-            for variant in other_variants.iter().chain([product]) {
-                view.photos.remove(variant);
+        StorefrontCommand::SetPhotos { gallery, other_variants } => change_view(ctx.shard, |view| {
+            let replaced = BTreeSet::from_iter(other_variants.iter().chain(&gallery.products));
+            for old in &mut view.galleries {
+                old.products.retain(|product| !replaced.contains(product));
             }
-            if !photos.is_empty() {
-                view.photos.insert(product.clone(), photos.clone());
-            }
+            view.galleries.push(gallery.clone());
+            view.galleries.retain(|it| !it.products.is_empty() && !it.photos.is_empty());
         }),
         StorefrontCommand::SetBrand { logo, color } => change_view(ctx.shard, |view| {
             view.brand.logo = logo.unwrap_or(view.brand.logo);
@@ -86,13 +86,15 @@ fn change_view(shard: &mut Shard, change: impl FnOnce(&mut StorefrontView)) -> R
 }
 
 fn used_images(view: &StorefrontView) -> BTreeSet<ImageId> {
-    view.photos.values().flatten().copied().chain(view.brand.logo).collect()
+    view.galleries.iter().flat_map(|gallery| &gallery.photos).copied().chain(view.brand.logo).collect()
 }
 
 fn is_within_limits(view: &StorefrontView) -> bool {
+    let products = view.galleries.iter().flat_map(|gallery| &gallery.products);
     view.used_bytes() <= ALL_IMAGES_BYTES_MAX
         && view.images.len() <= IMAGES_MAX
         && view.images.values().all(|image| image.bytes <= IMAGE_BYTES_MAX)
-        && view.photos.values().map(Vec::len).sum::<usize>() <= IMAGES_MAX
-        && view.photos.values().all(|photos| photos.len() <= PHOTOS_PER_ARTICLE)
+        && view.galleries.iter().map(|gallery| gallery.photos.len()).sum::<usize>() <= IMAGES_MAX
+        && view.galleries.iter().all(|gallery| gallery.photos.len() <= PHOTOS_PER_ARTICLE)
+        && products.map(|id| id.len()).sum::<usize>() <= GALLERY_ID_BYTES_MAX
 }

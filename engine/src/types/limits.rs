@@ -178,5 +178,7 @@ pub const ALL_IMAGES_BYTES_MAX: u64 = 128 << 20;
 /// Maximum images, and separately their uses as photos, so that the list of both fits in one reply.
 pub const IMAGES_MAX: usize = 1_000;
 pub const PHOTOS_PER_ARTICLE: usize = 8;
+/// Maximum length of the product ids in all galleries.
+pub const GALLERY_ID_BYTES_MAX: usize = 64 << 10;
 /// How long an upload is kept for its first use.
 pub const UNUSED_IMAGE_RETENTION: DurationMillis = DurationMillis::from_secs(10 * 60);

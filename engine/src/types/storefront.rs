@@ -92,14 +92,20 @@ pub struct Brand {
     pub color: Option<[u8; 3]>,
 }
 
+/// An article's photos. They belong to its products, so that they survive a change of its title.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Gallery {
+    pub products: Vec<ProductId>,
+    pub photos: Vec<ImageId>,
+}
+
 /// Everything but the content of the images.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct StorefrontView {
     /// The number of changes so far.
     pub revision: u64,
     pub brand: Brand,
-    /// Each article's photos, under any one of its products, so that they survive a change of its title.
-    pub photos: BTreeMap<ProductId, Vec<ImageId>>,
+    pub galleries: Vec<Gallery>,
     pub images: BTreeMap<ImageId, StoredImage>,
 }
 
@@ -114,8 +120,8 @@ impl StorefrontView {
 pub enum StorefrontCommand {
     /// Stores a part of an image of `image_bytes`. Parts must come in order, and can be repeated.
     Upload { image_bytes: u32, part: ImagePart },
-    /// Sets an article's photos, and removes those under its `other_variants`.
-    SetPhotos { product: ProductId, other_variants: Vec<ProductId>, photos: Vec<ImageId> },
+    /// Replaces the photos of the gallery's products, and removes those of `other_variants`.
+    SetPhotos { gallery: Gallery, other_variants: Vec<ProductId> },
     /// `None` keeps a value.
     SetBrand { logo: Option<Option<ImageId>>, color: Option<Option<[u8; 3]>> },
 }

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use catalog::image::{InvalidImage, identify_image};
 use engine::limits::{ALL_IMAGES_BYTES_MAX, IMAGE_BYTES_MAX, IMAGE_PART_BYTES, PHOTOS_PER_ARTICLE};
-use engine::storefront::{ImageId, ImagePart, StorefrontCommand};
+use engine::storefront::{Gallery, ImageId, ImagePart, StorefrontCommand};
 use engine::view::ProductView;
 use engine::{ProductFilter, ProductId, ProductStatus};
 use serde::Deserialize;
@@ -30,8 +30,10 @@ use crate::http::problem::{ErrorCode, Problem};
 pub(crate) const IMAGES_PATH: &str = "/v1/images";
 const PHOTOS_PATH: &str = "/v1/products/{id}/photos";
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
-/// How many of a group's products are read to learn whether it names articles. The sale page reads no more.
+/// How many of a group's products are read to find its articles. The sale page reads no more.
 const GROUP_PRODUCTS_MAX: usize = 5_000;
+/// How many variants a gallery names. The others find it through these.
+const GALLERY_PRODUCTS_MAX: usize = 20;
 
 /// Bounds the files in memory, and the parts in one log entry.
 static UPLOAD_PERMITS: Semaphore = Semaphore::const_new(4);
@@ -102,41 +104,56 @@ impl PhotosBody {
 /// The photos of one group's articles.
 pub(crate) struct GroupPhotos {
     has_articles: bool,
-    /// The products under which photos are stored.
-    holders: Vec<(Arc<ProductView>, Vec<ImageId>)>,
+    galleries: Vec<(Vec<Arc<ProductView>>, Vec<ImageId>)>,
 }
 
 impl GroupPhotos {
     pub(crate) fn new(context: &HandlerContext, group: &str) -> GroupPhotos {
-        let client = &context.backend.shard_client;
-        let storefront = context.storefront();
-        let of_group = storefront.photos.iter().filter(|(id, _)| id.group() == group);
-        let holders = Vec::from_iter(
-            of_group.filter_map(|(id, photos)| Some((client.cached_product(id)?, photos.clone()))),
-        );
-        let filter = ProductFilter { sku: None, group: group.parse().ok() };
-        let names_article =
-            |it: &Arc<ProductView>| it.details.article.is_some() && it.status != ProductStatus::Archived;
-        let has_articles = !holders.is_empty()
-            && client.cached_products(&filter, None, GROUP_PRODUCTS_MAX).iter().any(names_article);
-        GroupPhotos { has_articles, holders }
+        let mut galleries = Vec::new();
+        for Gallery { products, photos } in &context.storefront().galleries {
+            if products.first().is_some_and(|id| id.group() == group) {
+                let products =
+                    products.iter().filter_map(|id| context.backend.shard_client.cached_product(id));
+                galleries.push((products.collect(), photos.clone()));
+            }
+        }
+        let has_articles = !galleries.is_empty() && names_articles(&live_products(context, group));
+        GroupPhotos { has_articles, galleries }
     }
 
-    /// An article has several holders if it was merged from several.
-    fn holders_for(&self, product: &ProductView) -> impl Iterator<Item = &(Arc<ProductView>, Vec<ImageId>)> {
-        let article = &product.details.article;
-        let has_variants = article.is_some() || !self.has_articles;
-        self.holders.iter().filter(move |(holder, _)| {
-            holder.id == product.id || (has_variants && holder.details.article == *article)
-        })
-    }
-
+    /// A variant that was added later has the photos of the others.
     pub(crate) fn of(&self, product: &ProductView) -> &[ImageId] {
-        self.holders_for(product).next().map_or(&[], |(_, photos)| photos)
+        let own = self.galleries.iter().find(|(members, _)| members.iter().any(|it| it.id == product.id));
+        let is_variant = |other: &Arc<ProductView>| is_same_article(product, other, self.has_articles);
+        let gallery =
+            own.or_else(|| self.galleries.iter().rfind(|(members, _)| members.iter().any(is_variant)));
+        gallery.map_or(&[], |(_, photos)| photos)
     }
 
     pub(crate) fn product_json(&self, product: &ProductView) -> SalePageProductJson {
         SalePageProductJson::new(product, self.of(product).iter().map(image_path).collect())
+    }
+}
+
+fn live_products(context: &HandlerContext, group: &str) -> Vec<Arc<ProductView>> {
+    let filter = ProductFilter { sku: None, group: group.parse().ok() };
+    let mut products = context.backend.shard_client.cached_products(&filter, None, GROUP_PRODUCTS_MAX);
+    products.retain(|product| product.status != ProductStatus::Archived);
+    products
+}
+
+fn names_articles(products: &[Arc<ProductView>]) -> bool {
+    products.iter().any(|product| product.details.article.is_some() && !*product.details.requires_code)
+}
+
+fn is_same_article(product: &ProductView, other: &ProductView, group_has_articles: bool) -> bool {
+    match [product, other].map(|it| &*it.details.article) {
+        _ if product.id == other.id => true,
+        // A hidden product's photo must not become that of the whole group.
+        [None, None] => {
+            !group_has_articles && !*product.details.requires_code && !*other.details.requires_code
+        }
+        [own, others] => own == others,
     }
 }
 
@@ -168,7 +185,11 @@ async fn list_images(request: ApiRequest) -> Result<Response, Problem> {
     let usage = ImageUsageJson {
         used_bytes: storefront.used_bytes(),
         max_bytes: ALL_IMAGES_BYTES_MAX,
-        articles: storefront.photos.iter().map(|(id, photos)| PhotosJson::new(id, photos)).collect(),
+        articles: storefront
+            .galleries
+            .iter()
+            .filter_map(|it| Some(PhotosJson::new(it.products.first()?, &it.photos)))
+            .collect(),
     };
     Ok(json_response(StatusCode::OK, &usage))
 }
@@ -182,9 +203,24 @@ async fn put_photos(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> R
     let photos = request.parse_body::<PhotosBody>().await?.validate()?;
     let context = request.authorize()?;
     let (product, group) = read_current(&context, &id, request.deadline).await?;
-    let other_variants = group.holders_for(&product).map(|(holder, _)| holder.id.clone()).collect();
+    let live = live_products(&context, id.group());
+    let has_articles = names_articles(&live);
+    let is_variant = |other: &ProductView| is_same_article(&product, other, has_articles);
+    // An archived variant can have the article's former title, and must not keep the old photos stored.
+    let old_galleries = group.galleries.iter().filter(|(members, _)| members.iter().any(|it| is_variant(it)));
+    let replaced = old_galleries
+        .flat_map(|(members, _)| members)
+        .filter(|it| is_variant(it) || it.status == ProductStatus::Archived);
+    let other_variants = replaced.map(|it| it.id.clone()).collect();
+    let variants = live.iter().filter(|it| it.id != id && is_variant(it)).map(|it| &it.id);
+    let products = [&id].into_iter().chain(variants).take(GALLERY_PRODUCTS_MAX).cloned().collect();
     let response = json_response(StatusCode::OK, &PhotosJson::new(&id, &photos));
-    context.change_storefront(StorefrontCommand::SetPhotos { product: id, other_variants, photos }).await?;
+    context
+        .change_storefront(StorefrontCommand::SetPhotos {
+            gallery: Gallery { products, photos },
+            other_variants,
+        })
+        .await?;
     context.current_storefront(request.deadline).await.map_err(|_| SubmitError::OutcomeUnknown)?;
     Ok(response)
 }

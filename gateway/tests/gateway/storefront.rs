@@ -76,19 +76,22 @@ async fn other_files_are_refused_with_a_remedy() {
 async fn photos_belong_to_an_article_and_are_deleted_with_their_last_use() {
     let node = GatewayFixture::new(config());
     let other = node.other_node(config());
-    for id in ["drop.cap", "drop.l", "drop.m"] {
+    for id in ["drop.l", "drop.m"] {
         node.create_product(id, json!({})).await;
     }
     let id = upload(&node, &webp("front")).await.string_field("id");
     let url = format!("/assets/{id}");
     put_photos(&node, "drop.m", json!(vec![&id; 9])).await.assert_invalid_request(&["up to 8"]);
     put_photos(&node, "drop.xl", json!([id])).await.assert_problem(404, "not_found");
+    node.create_product("drop.vip", json!({ "requires_code": true })).await;
+    put_photos(&node, "drop.vip", json!([id])).await.assert_status(200);
+    assert_eq!(photos_on_page(&other).await, json!([null, null]));
     put_photos(&node, "drop.m", json!([id, id])).await.assert_status(200);
+    put_photos(&node, "drop.vip", json!([])).await.assert_status(200);
+    node.create_product("drop.cap", json!({})).await;
     assert_eq!(photos_on_page(&other).await, json!([[url], [url], [url]]));
-    for id in ["drop.l", "drop.m"] {
-        node.patch_product(id, &json!({ "article": "Hoodie" })).await.assert_status(200);
-    }
     node.admin_post("/v1/products/drop.m/archive", "k").await.assert_status(200);
+    node.patch_product("drop.l", &json!({ "article": "Hoodie" })).await.assert_status(200);
     assert_eq!(photos_on_page(&other).await, json!([null, [url]]));
     assert!(other.get("/shop/drop").await.text().contains(&format!("\"https://shop.example{url}\"")));
 
@@ -101,7 +104,7 @@ async fn photos_belong_to_an_article_and_are_deleted_with_their_last_use() {
         &["upload it again"],
     );
     let log = node.get("/v1/activity").bearer_token(ADMIN_TOKEN).await;
-    assert_eq!(["put_photos", "upload_image"].map(|action| log.text().matches(action).count()), [2, 0]);
+    assert_eq!(["put_photos", "upload_image"].map(|action| log.text().matches(action).count()), [4, 0]);
 }
 
 #[tokio::test(start_paused = true)]

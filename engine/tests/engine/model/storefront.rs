@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use engine::limits::{IMAGE_PART_BYTES, UNUSED_IMAGE_RETENTION};
-use engine::storefront::StorefrontCommand;
+use engine::storefront::{Gallery, StorefrontCommand};
 use engine::{Command, DurationMillis, Query, ShardResponse, UnixMillis};
 use proptest::prelude::*;
 
@@ -64,7 +64,7 @@ impl Model {
             Ok(ShardResponse::Storefront(view)) => view,
             _ => Default::default(),
         };
-        let photos = view.photos.iter().map(|(product, photos)| (&**product, photos[0]));
+        let photos = view.galleries.iter().map(|it| (&*it.products[0], it.photos[0]));
         let uses = BTreeMap::from_iter(photos.chain(view.brand.logo.map(|logo| (LOGO, logo))));
         assert_eq!(uses, self.uses.iter().map(|(&user, &image)| (user, image_id(image))).collect());
     }
@@ -89,9 +89,11 @@ fn images_match_model() {
                     StorefrontCommand::SetBrand { logo: Some(image.map(image_id)), color: None }
                 }
                 Step::Use(product, image) => StorefrontCommand::SetPhotos {
-                    product: parse_valid(product),
+                    gallery: Gallery {
+                        products: vec![parse_valid(product)],
+                        photos: Vec::from_iter(image.map(image_id)),
+                    },
                     other_variants: Vec::new(),
-                    photos: Vec::from_iter(image.map(image_id)),
                 },
                 Step::Wait => {
                     subject.now = subject.now.after(DurationMillis(UNUSED_IMAGE_RETENTION.0 / 2));

@@ -1,6 +1,6 @@
 //! Parses the script steps for images, photos and the brand, and formats their results.
 
-use engine::storefront::{ImageId, StorefrontCommand, StorefrontView};
+use engine::storefront::{Gallery, ImageId, StorefrontCommand, StorefrontView};
 use engine::{Command, Query};
 
 use super::print::format_optional;
@@ -13,11 +13,8 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Com
         "photos" => {
             let products: String = words.parse("products");
             let mut other_variants = Vec::from_iter(products.split(',').map(parse_valid));
-            StorefrontCommand::SetPhotos {
-                product: other_variants.remove(0),
-                other_variants,
-                photos: parse_images(words),
-            }
+            let gallery = Gallery { products: vec![other_variants.remove(0)], photos: parse_images(words) };
+            StorefrontCommand::SetPhotos { gallery, other_variants }
         }
         "logo" => StorefrontCommand::SetBrand { logo: Some(parse_images(words).pop()), color: None },
         "color" => StorefrontCommand::SetBrand { logo: None, color: Some(Some([words.parse("a shade"); 3])) },
@@ -46,7 +43,8 @@ pub(crate) fn format_view(view: &StorefrontView) -> String {
     for (id, image) in &view.images {
         text += &format!("\nimage {}{}", id.hash, if image.is_complete { "" } else { ", incomplete" });
     }
-    for (product, photos) in &view.photos {
+    for Gallery { products, photos } in &view.galleries {
+        let product = &products[0];
         text += &format!("\n{product}: {:?}", Vec::from_iter(photos.iter().map(|id| id.hash)));
     }
     text

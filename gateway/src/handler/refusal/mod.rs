@@ -330,8 +330,8 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
             return Problem::new(ErrorCode::Conflict, detail);
         }
         ConflictingStatus::ImagesFull => {
-            let detail = "a cluster holds up to 128 MiB of images and 1,000 photos; remove the photos of \
-                          earlier sales, which `flashsale photo list` shows";
+            let detail = "there is no room for more photos (128 MiB or 1,000 in all); first remove some, in \
+                          the console or with `flashsale photo clear`";
             return Problem::new(ErrorCode::Conflict, detail);
         }
         ConflictingStatus::TokenNameTaken => {
