@@ -9,7 +9,7 @@ use std::time::Instant;
 use axum::body::Body;
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use bytes::Bytes;
 use engine::{BuyerId, UnixMillis};
 use http_body_util::BodyExt;
@@ -173,6 +173,19 @@ impl ApiRequest {
     pub(crate) async fn read_raw_body(&mut self, bytes_max: usize) -> Result<Bytes, Problem> {
         body::read(&mut std::mem::take(&mut self.body), BodyLimits { bytes_max, deadline: self.deadline })
             .await
+    }
+
+    /// Like [`ApiRequest::read_raw_body`], for an authorized client's file. The rest of a larger one is discarded
+    /// first, because some HTTP/2 clients lose a response that comes while they are sending.
+    pub(crate) async fn read_upload(&mut self, bytes_max: usize, too_large: &str) -> Result<Bytes, Problem> {
+        match body::read(&mut self.body, BodyLimits { bytes_max, deadline: self.deadline }).await {
+            Err(problem) if problem.http_status() == StatusCode::PAYLOAD_TOO_LARGE => {
+                self.deadline = Instant::now() + self.guard.context.request_timeout;
+                self.discard_body().await;
+                Err(problem.with_detail(too_large.to_owned()))
+            }
+            result => result,
+        }
     }
 
     /// Drops the body as it arrives, until the deadline at most. The deadline then starts again.

@@ -148,12 +148,8 @@ async fn preview_import(mut request: ApiRequest) -> Result<Response, Problem> {
             .with_detail("this node is previewing another file; try again shortly")
     })?;
     request.deadline = Instant::now() + UPLOAD_TIMEOUT;
-    let file_bytes =
-        request.read_raw_body(FILE_BYTES_MAX).await.map_err(|problem| match problem.http_status() {
-            StatusCode::PAYLOAD_TOO_LARGE => problem
-                .with_detail("the file is larger than 16 MiB; split it, or use `flashsale product import`"),
-            _ => problem,
-        })?;
+    let too_large = "the file is larger than 16 MiB; split it, or use `flashsale product import`";
+    let file_bytes = request.read_upload(FILE_BYTES_MAX, too_large).await?;
     // Bring the product cache up to date. A stale cache could miss a SKU, and the import would then create a
     // duplicate product.
     context.catch_up_product_group(&request.headers, None, Instant::now() + context.request_timeout).await?;

@@ -165,12 +165,7 @@ async fn upload_image(mut request: ApiRequest) -> Result<Response, Problem> {
     let permit = tokio::time::timeout_at(request.deadline.into(), UPLOAD_PERMITS.acquire()).await;
     let _permit = permit.map_err(|_| SubmitError::Overloaded)?;
     request.deadline = Instant::now() + UPLOAD_TIMEOUT;
-    let file = request.read_raw_body(IMAGE_BYTES_MAX as usize).await.map_err(|problem| {
-        match problem.http_status() {
-            StatusCode::PAYLOAD_TOO_LARGE => problem.with_detail(InvalidImage::TooLarge.to_string()),
-            _ => problem,
-        }
-    })?;
+    let file = request.read_upload(IMAGE_BYTES_MAX as usize, &InvalidImage::TooLarge.to_string()).await?;
     let image = identify_image(&file).map_err(|error| Problem::invalid_request(error.to_string()))?;
     let image_bytes = u32::try_from(file.len()).map_err(|_| Problem::internal())?;
     for (index, bytes) in (0..).zip(file.chunks(IMAGE_PART_BYTES as usize)) {
