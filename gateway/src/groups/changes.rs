@@ -38,8 +38,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Operator, |group, request| set_paused(group, request, false));
     group_operation("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
         .description(
-            "An unopened queue that had the same opening time moves too, but not earlier if the group has \
-             a presale.",
+            "An unopened queue that had the same opening time moves to a future one too, but not earlier if \
+             the group has a presale.",
         )
         .request_body::<ScheduleBody>()
         .register(table, RouteCategory::Operator, schedule_group);
@@ -115,6 +115,7 @@ fn schedule_warnings(access: &AccessView, opens_at: UnixMillis) -> Vec<String> {
     let mut warnings = Vec::from_iter(
         AccessModeJson::new(access, None).schedule_warning(&time_text(opens_at), &time_text(now)),
     );
+    // A queue withholds this count while a buyer has an admission out of turn.
     let has_presale_admissions = access.queue.as_ref().is_some_and(|queue| queue.departed_total.is_none());
     if has_presale_admissions && opens_at > now {
         warnings

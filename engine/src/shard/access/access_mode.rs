@@ -97,7 +97,9 @@ impl Shard {
             new if new > old => openings().filter(|&time| time > old).min(),
             // Opening the products before the queue is what starts a presale.
             _ if has_presale => return,
-            new => Some(new.max(self.now)),
+            // Opening a queue cannot be undone, so it must not be a side effect.
+            new if new <= self.now => return,
+            _ => openings().filter(|&time| time > self.now).min(),
         };
         self.access.change_queue(id, |queue| queue.settings.opens_at = opens_at);
     }

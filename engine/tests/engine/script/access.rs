@@ -217,6 +217,7 @@ fn format_queue(view: &QueueView) -> String {
         variant_to_words(view.state),
         settings.max_active
     ) + &format_optional(", rate ", settings.admit_per_minute)
+        + &format_optional(", opens ", settings.opens_at.map(clock::format_time))
         + &format_optional(", message: ", settings.message.as_ref())
         + if view.seed.is_some() { ", shuffled" } else { "" }
 }

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use api_model::AccessModeJson;
+use api_model::{AccessModeJson, ListPageJson, ProductJson};
 use catalog::product::{self, FieldChange};
+use engine::{ProductId, ProductStatus};
 use serde_json::{Map, Value, json};
 
 use super::display;
@@ -224,7 +225,7 @@ pub(super) async fn write_and_print(
         ));
     }
     if old_product.is_some_and(|old| old["opens_at"] != new_product["opens_at"]) {
-        warn_about_schedule(&api, id, &new_product["opens_at"]).await;
+        warn_about_schedule(&api, id).await;
     }
     if connection.json {
         output::print_note(summary);
@@ -235,17 +236,35 @@ pub(super) async fn write_and_print(
     Ok(())
 }
 
-/// Warns if the queue or draw of a product's group does not fit its new opening time.
-pub(super) async fn warn_about_schedule(api: &ApiClient, id: &str, opens_at: &Value) {
-    let group = id.split('.').next().unwrap_or(id);
-    let now = format!("{:.3}", fields::now());
+/// Warns if the queue or draw of a product's group fits none of its public products.
+pub(super) async fn warn_about_schedule(api: &ApiClient, id: &str) {
     // The product is saved, so a failure here is not the command's.
-    if let Ok(reply) = api.call(ApiRequest::get(format!("/v1/groups/{group}/access"))).await
-        && let Ok(access) = reply.json::<AccessModeJson>()
-        && let Some(warning) = access.schedule_warning(opens_at.as_str().unwrap_or(&now), &now)
+    if let Ok(id) = id.parse::<ProductId>()
+        && let Ok(Some(warning)) = schedule_warning(api, id.group()).await
     {
-        output::print_note(format_args!("warning: {group}: {warning}"));
+        output::print_note(format_args!("warning: {}: {warning}", id.group()));
     }
+}
+
+async fn schedule_warning(api: &ApiClient, group: &str) -> Result<Option<String>, Error> {
+    let access: AccessModeJson =
+        api.call(ApiRequest::get(format!("/v1/groups/{group}/access"))).await?.json()?;
+    if access.queue.is_none() && access.draw.is_none() {
+        return Ok(None);
+    }
+    let request = ApiRequest::get("/v1/products").query("group", Some(group)).query("limit", Some("100"));
+    let products: ListPageJson<ProductJson> =
+        api.call(request.query("consistent", Some("true"))).await?.json()?;
+    let now = format!("{:.3}", fields::now());
+    let public = products.data.iter().filter(|it| {
+        !it.requires_code
+            && !matches!(it.status.known(), Some(ProductStatus::Closed | ProductStatus::Archived))
+    });
+    let openings = public.map(|product| product.opens_at.as_deref().unwrap_or(&now));
+    if openings.clone().any(|time| access.schedule_warning(time, &now).is_none()) {
+        return Ok(None);
+    }
+    Ok(openings.min().and_then(|time| access.schedule_warning(time, &now)))
 }
 
 fn describe_changes(old: &Value, new: &Value) -> String {

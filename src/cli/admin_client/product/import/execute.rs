@@ -87,12 +87,12 @@ async fn warn_about_schedules(api: &ApiClient, planned_products: &[PlannedProduc
     let mut rescheduled_by_group = BTreeMap::new();
     for PlannedProduct { id, action, .. } in planned_products {
         if let ImportAction::Update { patch: Some(patch), .. } = action
-            && let Some(opens_at) = patch.get("opens_at")
+            && patch.get("opens_at").is_some()
         {
-            rescheduled_by_group.entry(id.split('.').next()).or_insert((id, opens_at));
+            rescheduled_by_group.entry(id.split('.').next()).or_insert(id.as_str());
         }
     }
-    let warn = |(id, opens_at)| warn_about_schedule(api, String::as_str(id), opens_at);
+    let warn = |id| warn_about_schedule(api, id);
     stream::iter(rescheduled_by_group.into_values()).for_each_concurrent(CONCURRENT_REQUESTS_MAX, warn).await;
 }
 

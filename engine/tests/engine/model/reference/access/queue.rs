@@ -192,8 +192,8 @@ impl ModelShard {
         let new = self.products[product].terms.opens_at;
         if Some(new) > old {
             queue.settings.opens_at = openings.into_iter().filter(|&time| time > old).min().flatten();
-        } else if queue.entries.iter().all(|entry| entry.status != EntryStatus::Admitted) {
-            queue.settings.opens_at = Some(new.max(self.now));
+        } else if new > self.now && queue.entries.iter().all(|entry| entry.status != EntryStatus::Admitted) {
+            queue.settings.opens_at = openings.into_iter().flatten().filter(|&time| time > self.now).min();
         }
     }
 
