@@ -10,8 +10,10 @@ use crate::product_id::{group_of, move_to_group};
 
 /// Leaves room for rows that are added later.
 const POSITION_STEP: u32 = 100;
-/// What stands between an article's title and a variant in a name.
-const SEPARATORS: [&str; 8] = [" - ", " – ", " — ", " / ", " | ", " · ", ", ", ": "];
+/// What can stand between an article's title and a variant in a name.
+const SEPARATORS: [char; 9] = [' ', '-', '–', '—', '/', '|', '·', ',', ':'];
+/// Words that introduce a variant.
+const OPTION_WORDS: [&str; 7] = ["size", "color", "colour", "größe", "gr.", "taille", "talla"];
 
 /// A row, and the product that it updates.
 type Row<'a> = (&'a mut ParsedProduct, Option<&'a ProductJson>);
@@ -35,17 +37,22 @@ pub(crate) fn arrange<'a>(rows: impl Iterator<Item = Row<'a>>, products: &[Produ
 
 fn number_rows(rows: &mut [Row<'_>], stored: &[&ProductJson]) {
     let is_alone = matches!(rows, [(only, _)] if !only.id.contains('.'));
-    let (mut position, step) = match stored.iter().map(|product| product.position).max() {
-        None if !is_alone => (0, POSITION_STEP),
-        // A numbered product would come before all the others.
-        None | Some(None) => return,
-        Some(Some(_)) if rows.iter().any(|(_, existing)| existing.is_some()) => (0, 1),
-        Some(Some(last)) => (last, POSITION_STEP),
-    };
-    for (parsed, existing) in rows {
-        if let Some(product) = existing {
-            position = product.position.unwrap_or(position);
-        } else if parsed.api_fields.get("position").is_none() {
+    let taken = BTreeSet::from_iter(stored.iter().filter_map(|product| product.position));
+    // Among products without a position, a numbered one would come first.
+    if taken.is_empty() && (is_alone || !stored.is_empty()) {
+        return;
+    }
+    let are_all_new = rows.iter().all(|(_, existing)| existing.is_none());
+    let mut position = taken.last().copied().filter(|_| are_all_new).unwrap_or(0);
+    for run in rows.chunk_by_mut(|(_, above), (_, below)| above.is_none() && below.is_none()) {
+        if let [(_, Some(existing))] = run {
+            position = existing.position.unwrap_or(position);
+            continue;
+        }
+        let gap_count = u32::try_from(run.len() + 1).unwrap_or(u32::MAX);
+        let next = taken.range(position.saturating_add(1)..).next();
+        let step = next.map_or(POSITION_STEP, |next| (next - position) / gap_count);
+        for (parsed, _) in run.iter_mut().filter(|(parsed, _)| parsed.api_fields.get("position").is_none()) {
             position = position.saturating_add(step);
             parsed.api_fields["position"] = position.into();
         }
@@ -64,14 +71,20 @@ fn title_articles(group: &str, rows: &mut [Row<'_>], stored: &[&ProductJson]) {
     let stored_set = BTreeSet::from_iter(stored_titles.values().copied());
     let mut titles = Vec::new();
     for (cell, variants) in &rows_by_cell {
+        // The article may exist under a title, with these variants or with others.
         let id_prefix = format!("{}_", move_to_group(cell, group));
         let sibling = stored_titles.range(&*id_prefix..).next().filter(|(id, _)| id.starts_with(&id_prefix));
         let kept = variants.iter().find_map(|(parsed, _)| stored_titles.get(&*parsed.id));
         let kept = kept.or(stored_set.get(&**cell)).or(sibling.map(|(_, title)| title));
         let names =
             Vec::from_iter(variants.iter().filter_map(|(parsed, _)| parsed.api_fields["name"].as_str()));
-        let new = common_title(&names, cell).filter(|title| !stored_set.contains(title));
-        titles.push(kept.copied().or(new).filter(|_| is_handle(cell)).unwrap_or(cell).to_owned());
+        titles.push(match kept {
+            _ if !is_handle(cell) => cell.clone(),
+            Some(&title) => title.to_owned(),
+            None => Some(new_title(&names, cell))
+                .filter(|title| !stored_set.contains(&**title))
+                .unwrap_or(cell.clone()),
+        });
     }
     // A title identifies its article, so two must not get the same.
     let mut use_counts = HashMap::<_, usize>::new();
@@ -93,22 +106,35 @@ fn is_handle(cell: &str) -> bool {
     !cell.contains(' ') && (!has_both_cases || cell.contains('_'))
 }
 
-fn common_title<'a>(names: &[&'a str], cell: &str) -> Option<&'a str> {
-    let &first = names.first()?;
-    let shared_before = |separator: &str| {
-        let mut ends = first.rmatch_indices(separator).map(|(end, _)| end);
-        let end =
-            ends.find(|end| names.iter().all(|name| name.starts_with(&first[..end + separator.len()])))?;
-        Some(first[..end].trim())
+fn new_title(names: &[&str], cell: &str) -> String {
+    let words_of_cell = cell.replace(['-', '_'], " ");
+    let names_article = |text: &str| {
+        words_of_cell.to_lowercase().split_whitespace().any(|word| text.to_lowercase().contains(word))
     };
-    let marked = SEPARATORS.into_iter().filter_map(shared_before).max_by_key(|title| title.len());
-    // Without a mark, names such as `Size M` and `Size L` share a word that is no title.
-    let names_article =
-        |title: &&str| cell.to_lowercase().split(['-', '_']).any(|word| title.to_lowercase().contains(word));
-    let unmarked = if names.len() == 1 { Some(first) } else { shared_before(" ") };
-    marked
-        .filter(names_article)
-        .or(unmarked.filter(names_article))
-        .or(marked)
-        .filter(|title| !title.is_empty())
+    let shared = shared_start(names);
+    // The name of an only variant can still end with its size.
+    let before_variant = [" - ", " – ", " — ", ", "].iter().find_map(|mark| shared.rsplit_once(mark));
+    let shared = match before_variant {
+        Some((title, _)) if names.len() == 1 && names_article(title) => title,
+        _ => &shared,
+    };
+    let title = shared.trim_end_matches(SEPARATORS);
+    // `Black / S` and `Black / M` share only an option.
+    let is_title = !shared.contains(" /") && (title.contains(' ') || shared.ends_with(['-', '–', '—']));
+    if !title.is_empty() && (is_title || names_article(title)) {
+        return title.to_owned();
+    }
+    let mut letters = words_of_cell.chars();
+    letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
+}
+
+/// Returns the words with which all names start, up to one that introduces a variant.
+fn shared_start(names: &[&str]) -> String {
+    let mut shared = Vec::from_iter(names.first().into_iter().flat_map(|name| name.split(' ')));
+    for name in names {
+        let count = name.split(' ').zip(&shared).take_while(|(word, other)| word == *other).count();
+        shared.truncate(count);
+    }
+    let words = shared.into_iter().take_while(|word| !OPTION_WORDS.contains(&&*word.to_lowercase()));
+    Vec::from_iter(words).join(" ")
 }

@@ -256,8 +256,13 @@ fn new_articles_are_titled_by_their_names_and_keep_the_files_order() {
             ["Aurora Hoodie", "Aurora Hoodie", "Aurora Cap"],
         ),
         ("tee,m,Logo Tee M;tee,l,Logo Tee L;Wool hat,c,Hat – grey", ["Logo Tee", "Logo Tee", "Wool hat"]),
-        ("tee,m,Size M;tee,l,Size L;cap,c,Aurora – Cap", ["tee", "tee", "Aurora – Cap"]),
-        ("men,m,Tee – M;men,l,Tee – L;women,s,Tee – S", ["men", "men", "women"]),
+        ("tee,m,Size M;tee,l,Size L;cap,c,Aurora – Cap", ["Tee", "Tee", "Aurora – Cap"]),
+        (
+            "a-1,r,Wool Scarf Red;a-1,b,Wool Scarf Blue;kappe,c,Aurora Cap",
+            ["Wool Scarf", "Wool Scarf", "Aurora Cap"],
+        ),
+        ("logo-tee,s,Black / S;logo-tee,m,Black / M;sock,a,Sock size 10", ["Logo tee", "Logo tee", "Sock"]),
+        ("tee-m,m,Tee – M;tee-m,l,Tee – L;tee-w,s,Tee – S", ["tee-m", "tee-m", "tee-w"]),
     ] {
         let plan = plan_drop(rows, &[]);
         assert_eq!(planned_values(&plan, "/product/article"), json!(titles));
@@ -268,16 +273,16 @@ fn new_articles_are_titled_by_their_names_and_keep_the_files_order() {
 #[test]
 fn added_variant_joins_its_article_and_changes_no_other() {
     for (title, position, inserted, appended) in
-        [("Logo Tee", Some(200), Some(201), Some(300)), ("tee", None, None, None)]
+        [("Logo Tee", Some(200), Some(100), Some(300)), ("tee", None, None, None)]
     {
         let stored = [ProductJson {
             article: Some(title.to_owned()),
             position,
             ..existing_product("drop.tee_a", "open")
         }];
-        let plan = plan_drop("tee,a,A;tee,b,New Tee – XL", &stored);
-        assert_eq!(planned_values(&plan, "/action"), json!(["unchanged", "create"]));
-        assert_eq!(planned_values(&plan, "/product/position"), json!([null, inserted]));
+        let plan = plan_drop("tee,b,New Tee – XS;tee,a,A", &stored);
+        assert_eq!(planned_values(&plan, "/action"), json!(["create", "unchanged"]));
+        assert_eq!(planned_values(&plan, "/product/position"), json!([inserted, null]));
         let product = &plan_drop("tee,b,New Tee – XL", &stored)["products"][0]["product"];
         assert_eq!(json!([product["article"], product["position"]]), json!([title, appended]));
     }
