@@ -180,7 +180,9 @@ pub(super) fn link_preview<'a>(
     products: &'a [Arc<ProductView>],
 ) -> LinkPreview<'a> {
     let settings = &sale.settings;
-    let first = products.first();
+    let mut products = Vec::from_iter(products);
+    products.sort_by_key(|product| product.details.position.map_or(u64::MAX, u64::from));
+    let first = products.first().copied();
     let photos = GroupPhotos::new(context, &sale.group);
     // A messenger needs an absolute URL.
     let origin = context.sale_page().origin();
@@ -189,12 +191,16 @@ pub(super) fn link_preview<'a>(
         None => product.details.image_url.as_deref().map(String::from),
     };
     LinkPreview {
-        title: settings.title.as_deref().or(first.map(|product| &*product.terms.name)).unwrap_or(&sale.group),
+        title: settings
+            .title
+            .as_deref()
+            .or(first.map(|it| it.details.article.as_deref().unwrap_or(&it.terms.name)))
+            .unwrap_or(&sale.group),
         description: settings.description.as_deref().or_else(|| first?.details.description.as_deref()),
         image_url: settings
             .image_url
             .as_deref()
             .map(String::from)
-            .or_else(|| products.iter().find_map(image_of)),
+            .or_else(|| products.into_iter().find_map(image_of)),
     }
 }
