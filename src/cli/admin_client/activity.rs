@@ -38,11 +38,21 @@ pub(super) async fn run(Args { operator, object, limit, after, connection }: Arg
 }
 
 pub(super) fn format_activity(entries: Vec<ActivityJson>) -> String {
-    let mut table = Table::new(["time", "operator", "action", "object", "detail"]);
-    for ActivityJson { created_at, operator, summary, object, detail, amount, currency, .. } in entries {
+    let mut table = Table::new(["time", "operator", "action", "object", "detail", "order number"]);
+    for ActivityJson {
+        created_at, operator, summary, object, order_number, detail, amount, currency, ..
+    } in entries
+    {
         let money = amount.zip(currency).map(|(amount, currency)| format_with_currency(amount, &currency));
         let detail = Vec::from_iter(money.into_iter().chain(detail)).join(" ");
-        table.push_row([&created_at, &operator, &summary, &object.unwrap_or_default(), &detail]);
+        table.push_row([
+            &created_at,
+            &operator,
+            &summary,
+            &object.unwrap_or_default(),
+            &detail,
+            &order_number.unwrap_or_default(),
+        ]);
     }
     table.render()
 }

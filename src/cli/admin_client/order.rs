@@ -335,7 +335,7 @@ fn format_list(orders: ListPageJson<OrderJson>) -> String {
 }
 
 fn format_note(note: &str) -> String {
-    table::render_labeled_values([("staff note", note.to_owned())].into_iter())
+    table::render_labeled_values(note.lines().map(|line| ("staff note", line.to_owned())))
 }
 
 fn format_refund(refund: RefundJson) -> String {

@@ -304,8 +304,7 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
             return Problem::new(ErrorCode::Conflict, detail);
         }
         ConflictingStatus::BuyerErased => {
-            let detail =
-                "the buyer of this order was erased, so it cannot have metadata; keep any note elsewhere";
+            let detail = "the buyer of this order was erased, so it cannot have metadata or a note; keep them elsewhere";
             return Problem::new(ErrorCode::Conflict, detail);
         }
         ConflictingStatus::TooManyCancellations => {

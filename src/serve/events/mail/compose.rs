@@ -122,7 +122,7 @@ impl Composer {
                 Vec::from_iter([product].into_iter().chain(more_products).map(name_of))
             }
         };
-        draft.content.product = names.join(", ");
+        draft.content.product = join_names(&names);
         let has_title = draft.sale.as_ref().is_some_and(|sale| sale.settings.title.is_some());
         if !has_title && matches!(kind, Kind::SaleCancellation | Kind::WaitCancellation) {
             // The shop's name would not say what was cancelled.
@@ -136,7 +136,7 @@ impl Composer {
                     if !refund.lines.is_empty() {
                         let lines =
                             refund.lines.iter().map(|(id, units)| format!("{units} × {}", name_of(id)));
-                        draft.content.product = Vec::from_iter(lines).join(", ");
+                        draft.content.product = join_names(&Vec::from_iter(lines));
                     }
                 }
                 draft.finish(&address, id, None)
@@ -267,6 +267,12 @@ impl Draft<'_> {
         if !matches!(self.content.kind, Kind::Refund | Kind::OrderCancellation) {
             self.content.lines = self.price_lines(order, names);
         }
+        if self.content.kind == Kind::WithdrawalNotice {
+            let email = order.metadata.get("email").or(self.composer.verified_address(&order.buyer));
+            for (key, text) in [("contact.name", order.metadata.get("name")), ("contact.email", email)] {
+                self.content.facts.extend(text.map(|text| self.row(key, text.to_owned())));
+            }
+        }
         if self.content.kind == Kind::Confirmation {
             self.content.facts.extend(self.destination(order));
         }
@@ -364,6 +370,10 @@ impl Draft<'_> {
         let mail = Mail::new(&config.sender, to, object_id, &content, &config.templates)?;
         Some(Letter { kind: content.kind, mail, useless_after, is_retry: false })
     }
+}
+
+fn join_names(names: &[String]) -> String {
+    names.join(if names.iter().any(|name| name.contains(',')) { "; " } else { ", " })
 }
 
 /// Returns black or white, whichever is readable on a `#rrggbb` color.
