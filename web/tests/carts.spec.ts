@@ -55,10 +55,10 @@ test("a buyer pays once for two articles, and one line is returned", async ({ pa
         .toMatchObject([{ lines, captured_amount: 5390 }]);
 
     await signIn(page, cluster, "#/orders");
-    await page.getByRole("row", { name: "drop.cap, 2 × drop.tee-M" }).getByRole("link").click();
-    await (await open(page, "Return")).getByLabel("Product").selectOption("drop.tee-M");
+    await page.getByRole("row", { name: "2 × Tee, M" }).getByRole("link").click();
+    await (await open(page, "Return")).getByLabel("Product").selectOption("Tee, M");
     await submit(page, "Return 1 unit", { Units: "1" });
-    await expect(unitsOf(page, "drop.tee-M")).toHaveText(["2", "0", "1", "1"]);
+    await expect(unitsOf(page, "Tee, M")).toHaveText(["2", "0", "1", "1"]);
     await inspect(page, "order-cart");
     expect(await listAll(cluster, "orders", "drop")).toMatchObject([
         { lines: [{ returned_quantity: 0 }, { returned_quantity: 1 }] },
@@ -135,7 +135,7 @@ test("a code from the console unlocks a product within its quota", async ({ page
     for (const name of ["Seat", "Backstage"]) await quota.getByLabel(name).check();
     await inspect(page, "quota-dialog");
     await submit(page, "Save", { Name: "hall", Capacity: "1" });
-    await expect(page.getByRole("row", { name: "hall" })).toContainText("gig.seat, gig.vip");
+    await expect(page.getByRole("row", { name: "hall" })).toContainText(/Seat.*Backstage/);
     await expect(rowsOf(page, "Products").first()).toContainText("10 1 can be bought");
     await inspect(page, "quotas");
     await page.goto(`${cluster.adminUrl}/console#/live`);
@@ -232,14 +232,14 @@ for (const payment of ["none", "provider"]) {
 
             await signIn(page, cluster, `#/orders/${orders[0].id}`);
             await (await open(page, "Refund")).getByLabel("Some units").check();
-            await fill(page, { [`${group}.adult`]: "1" });
+            await fill(page, { Adult: "1" });
             await inspect(page, "order-refund-units");
             await submit(page, "Refund €20.00");
             await expect(rowsOf(page, "Refunds")).toHaveText([/Succeeded/]);
-            await expect(unitsOf(page, ".infant")).toHaveText(["1", "0", "0", "1"]);
+            await expect(unitsOf(page, "Infant")).toHaveText(["1", "0", "0", "1"]);
             await open(page, "Cancel order");
             await submit(page, "Cancel 1 unit");
-            await expect(unitsOf(page, ".infant")).toHaveText(["1", "1", "0", "0"]);
+            await expect(unitsOf(page, "Infant")).toHaveText(["1", "1", "0", "0"]);
             await page.goto(`${cluster.url}/shop/${group}`);
             await expect(page.locator(".line", { hasText: "Adult" })).toContainText("1 refunded");
             await expect(page.locator(".line", { hasText: "Infant" })).toContainText("1 cancelled");
@@ -301,6 +301,7 @@ test("the page states and keeps the limit of a variant, an article or the sale",
 
     // The basket was filled under a higher limit.
     await choose("Hoodie");
+    await choose("S");
     await page.getByLabel("Quantity").selectOption("1");
     await button(page, "Update basket").click();
     await choose("M");

@@ -130,6 +130,13 @@ test("photos lead the page and load on demand, and browsing sends no API request
         "/v1/shop/look",
         "/v1/shop/look/stock",
     ]);
+
+    // The photo must not hide a turn from a buyer who follows the link in its mail.
+    await button(page, "Join the queue").click();
+    await expect(page.getByRole("timer")).toBeVisible();
+    await page.setViewportSize({ width: 375, height: 600 });
+    await page.goto(`${cluster.url}/shop/look?from=mail`);
+    await expect(page.getByRole("timer")).toBeInViewport();
 });
 
 const ahead = Array.from({ length: 8 }, (_, index) => `ahead-${index}`);

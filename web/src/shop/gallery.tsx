@@ -25,7 +25,7 @@ export function Gallery({ name, urls }: { name: string; urls: string[] }): JSX.E
                 aria-label={t("gallery.title")}
                 tabIndex={hasSeveral ? 0 : undefined}
                 onScroll={({ currentTarget: { scrollLeft, clientWidth } }) =>
-                    setScrolledTo(Math.round(scrollLeft / clientWidth))
+                    setScrolledTo(Math.round(scrollLeft / Math.max(clientWidth, 1)))
                 }
                 onClick={() => show((current + 1) % photos.length)}
             >

@@ -6,7 +6,7 @@ import "./steps.css";
 import "./summary.css";
 
 import { type JSX, render } from "preact";
-import { useEffect, useMemo, useRef } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { Badge, Button, Notice } from "../shared/controls";
 import { Account, History } from "./account";
 import { basket } from "./basket";
@@ -44,7 +44,8 @@ function useBuyer(): Buyer | null {
     const { mode } = sale;
     // Another round can be another draw, without the buyer's entry.
     const round = sale.draw?.round;
-    useEffect(() => {
+    // A deferred effect could run after a new buyer's first read, and repeat it.
+    useLayoutEffect(() => {
         if (buyer?.isLoaded) buyer.refresh();
     }, [buyer, mode, round]);
     const isFar = !!follow(buyer?.place ?? null);

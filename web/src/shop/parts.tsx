@@ -33,6 +33,8 @@ export type Heading = {
     tone?: Tone;
     /** The text below the heading. */
     lead?: ComponentChildren;
+    /** Scrolls past the photo even as the first step, because the buyer has come for this one. */
+    isUrgent?: boolean;
 };
 
 type StepProps = Heading & {
@@ -45,7 +47,7 @@ type StepProps = Heading & {
 
 let shownTitle: string | undefined;
 
-export function Step({ title, icon, tone, lead, buyer, isPage, children }: StepProps): JSX.Element {
+export function Step({ title, icon, tone, lead, isUrgent, buyer, isPage, children }: StepProps): JSX.Element {
     const Title = isPage ? "h1" : "h2";
     const heading = useRef<HTMLHeadingElement>(null);
     useLayoutEffect(() => {
@@ -55,12 +57,11 @@ export function Step({ title, icon, tone, lead, buyer, isPage, children }: StepP
         const isBrowsing = document.activeElement?.closest(".variants");
         // A sign-in removes the focused form, and can return to the same step.
         const needsFocus = shownTitle !== title || document.activeElement === document.body;
-        if (shownTitle !== undefined && needsFocus && !isBrowsing) {
-            heading.current?.focus();
-            heading.current?.scrollIntoView({ block: "nearest" });
-        }
+        const takesFocus = shownTitle !== undefined && needsFocus && !isBrowsing;
+        if (takesFocus) heading.current?.focus();
+        if (takesFocus || (isUrgent && !isBrowsing)) heading.current?.scrollIntoView({ block: "nearest" });
         shownTitle = title;
-    }, [title]);
+    }, [title, isUrgent]);
     return (
         <section class="step stack">
             <header>

@@ -173,7 +173,7 @@ export function FinishSignIn({ link }: { link: string }): JSX.Element {
             ? t("sign_in.ended")
             : explainVerify(error);
     return (
-        <Step icon="lock" title={t("sign_in.link_title")} lead={t("sign_in.link_lead")}>
+        <Step isUrgent icon="lock" title={t("sign_in.link_title")} lead={t("sign_in.link_lead")}>
             {error && <Notice tone="danger">{error}</Notice>}
             <Button variant="primary" busy={busy} onClick={() => run(finish, describe)}>
                 {t(joinsQueue ? "sign_in.to_join" : "sign_in.button")}

@@ -210,7 +210,7 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
                     ...contactFacts(reservation),
                 }}
             />
-            {(sale.mode === "draw" || allowed.length > 0) &&
+            {(sale.mode === "draw" || allowed.length > 0 || buyer.orders.length > 1) &&
                 back(canBuyMore ? t("order.buy_more") : t("page.back"))}
             {order_id && <CancelOrder buyer={buyer} id={order_id} amount={amount} />}
             <Withdrawal buyer={buyer} order={order} />

@@ -59,6 +59,7 @@ export function Queue({ buyer, item }: ChoiceProps): JSX.Element {
                     tone: "success",
                     title: t("queue.turn.title"),
                     lead: t("queue.turn.lead"),
+                    isUrgent: true,
                 }}
                 above={
                     <>
