@@ -125,6 +125,7 @@ test("the live page adds up the purchases of all nodes", async ({ page, context,
     );
     await expect(figure(page, "Attempts")).toContainText("7 granted, 1 sold out.");
 
+    await expect(page.getByLabel("Sale page")).toHaveValue(`${cluster.url}/shop/live`);
     const requests: string[] = [];
     page.on("request", (request) => requests.push(new URL(request.url()).pathname));
     await context.setOffline(true);

@@ -168,7 +168,7 @@ test("imports a shop's export and schedules a group in local time", async ({ pag
     await open(page, "Schedule");
     await fill(page, { "Opens (Europe/Berlin)": "2030-07-07T18:00" });
     await button(page, "Save schedule").click();
-    await expect(dialog.getByRole("status")).toContainText("queue");
+    await expect(dialog.getByRole("status")).toContainText(/queue.*Jun 1, 2030, 6:00/);
     await inspect(page, "schedule-warning");
     await submit(page, "Done");
     const mismatch = page.getByText(/The sale opens on Jul 7.*but its queue opens on/);

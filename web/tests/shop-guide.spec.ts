@@ -210,7 +210,7 @@ test("the guide leads from photos and a sheet to a refund by a staff member", as
     await expect(page.locator("html")).toHaveAttribute("lang", "de");
     await inspect(page, "guide-german");
 
-    await shop.followAfter("**restore both");
+    await shop.followAfter("restore the opening time");
     const scheduled = { opens_at: "2030-11-27T09:00:00.000Z" };
     expect(await shop.json("flashsale product show hoodie.l")).toMatchObject(scheduled);
     expect((await shop.json("flashsale access show hoodie")).queue).toMatchObject({

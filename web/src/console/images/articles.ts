@@ -14,7 +14,7 @@ export async function listArticles(group: string, signal: AbortSignal): Promise<
     const hasArticles = products.some(({ article }) => article);
     const articles = new Map<string | Product, Article>();
     for (const product of products) {
-        const key = hasArticles ? (product.article ?? product) : group;
+        const key = hasArticles || product.requires_code ? (product.article ?? product) : group;
         const article = articles.get(key) ?? {
             title: product.name,
             productId: product.id,

@@ -158,8 +158,10 @@ function describe({ product, changes }: ImportProduct): string[] {
 }
 
 export function Result({ run, onRestart }: { run: ImportRun; onRestart: () => void }): JSX.Element {
-    const { state, total, created, updated, skipped, failed, groups } = run;
+    const { state, total, created, updated, skipped, failed } = run;
     const written = created + updated;
+    // An incomplete sale is not ready to be posted.
+    const groups = written === total ? run.groups : [];
     if (state !== "ended") {
         return (
             <div class="card stack">

@@ -110,7 +110,7 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                 ]}
             />
             <PhotoEditor
-                key={product.article}
+                key={[product.article, product.requires_code].join()}
                 productId={product.id}
                 title="Photos"
                 description="Up to eight, shared by all variants of this article"

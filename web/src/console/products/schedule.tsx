@@ -4,12 +4,14 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { Schedule } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
-import { plural } from "../../shared/format";
+import { dateTime, plural } from "../../shared/format";
 import { client, errorMessage, FormDialog, toast } from "../kit";
 import { ChoiceField, TimeField, useForm } from "../kit/form";
 import { closingParser, localTime, timeParser, tryParse } from "../kit/parse";
 import type { ProductDialogProps } from "./actions";
 import { groupOf, isOpenNow } from "./model";
+
+const API_TIME = /\d{4}-\d\d-\d\dT[\d:.]+Z/g;
 
 type Scope = "product" | "group";
 
@@ -51,7 +53,7 @@ export function ScheduleDialog(props: ProductDialogProps & { scope: Scope }): JS
                 <p>The schedule is saved.</p>
                 {warnings.map((warning) => (
                     <Notice key={warning} tone="warning">
-                        {errorMessage(warning)}
+                        {errorMessage(warning.replace(API_TIME, dateTime))}
                     </Notice>
                 ))}
             </>
