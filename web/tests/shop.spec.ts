@@ -145,6 +145,7 @@ test("a buyer keeps their place and gets their turn under rate limits", async ({
     const lists = await rateLimit(page, "**/v1/orders?*", 60);
     await page.reload();
     await expect(step(page, "You are in the queue")).toBeVisible();
+    await page.getByRole("radio", { name: "Red" }).check();
     const products = await rateLimit(page, "**/v1/shop/scarf", 60);
     await cluster.call("PATCH", "/v1/products/scarf.Red", { max_per_buyer: 3 });
     await restock();
