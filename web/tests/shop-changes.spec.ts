@@ -83,6 +83,10 @@ test("a full quota sells out a scheduled product, and the waitlist gets the free
     page,
     cluster,
 }) => {
+    await cluster.product("unstocked", { stock: 0, opens_at: inSeconds(7200) });
+    await page.goto(`${cluster.url}/shop/unstocked`);
+    await expect(page.locator(".step h2")).toHaveText("The sale starts soon");
+
     await cluster.product("hall.door", { name: "Concert / Door", waitlist: true, opens_at: inSeconds(7200) });
     await cluster.product("hall.presale", { name: "Concert / Presale" });
     await cluster.call("PUT", "/v1/groups/hall/quotas/seats", {

@@ -116,6 +116,9 @@ pub struct ProductStockJson {
     pub available: u64,
     /// The further units that become available if every hold ends unpaid.
     pub held: u64,
+    /// Whether one of the product's quotas has no room. Omitted if false.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub quota_full: bool,
     pub revision: u64,
 }
 
@@ -124,7 +127,14 @@ impl ProductStockJson {
         let QuotaRoom { available, unsold } = product.room();
         let status = product.status.into();
         let revision = product.revision;
-        ProductStockJson { id: product.id.to_string(), status, available, held: unsold - available, revision }
+        ProductStockJson {
+            id: product.id.to_string(),
+            status,
+            available,
+            held: unsold - available,
+            quota_full: product.quota_room.is_some_and(|room| room.available == 0),
+            revision,
+        }
     }
 }
 

@@ -115,7 +115,8 @@ class Sale {
             const { available, held } = stock;
             const startsAt = product.opens_at && until(product.opens_at) > 0 ? product.opens_at : null;
             let status: Item["status"] = startsAt ? "scheduled" : "open";
-            if (available === 0) status = "sold_out";
+            // A product that has not opened may still get its stock.
+            if (available === 0 && (!startsAt || stock.quota_full)) status = "sold_out";
             if (stock.status === "paused" || stock.status === "frozen") status = "paused";
             if (stock.status === "closed" || (product.closes_at && until(product.closes_at) <= 0))
                 status = "closed";
