@@ -159,7 +159,7 @@ test("a sale without delivery asks for no address, and says when it is cancelled
     expect(metadata).toEqual({ email: "ann@example.com", name: "Ann" });
 
     await cluster.call("POST", "/v1/groups/course/cancellation");
-    await expect(page.getByText("The shop has cancelled this sale")).toBeVisible();
+    await expect(page.getByText("This sale is cancelled")).toBeVisible();
     await page.reload();
     await expect(page.getByText(number)).toBeVisible();
     await expect(page.getByText("Your order is confirmed")).toBeHidden();

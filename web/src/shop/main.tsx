@@ -182,7 +182,7 @@ function App(): JSX.Element {
                 </div>
                 <div class="steps">
                     {sale.isCancelled && (orderId ?? reservation) && (
-                        <Notice tone="warning">{t("page.cancelled.lead")}</Notice>
+                        <Notice tone="warning">{t("page.cancelled.title")}</Notice>
                     )}
                     {!isLoaded ? (
                         <Skeleton />
