@@ -11,10 +11,10 @@ export async function listArticles(group: string, signal: AbortSignal): Promise<
     const products = await listGroup(group, signal);
     const rank = ({ position }: Product) => position ?? Number.MAX_SAFE_INTEGER;
     products.sort((a, b) => rank(a) - rank(b));
-    const hasArticles = products.some(({ article }) => article);
+    const hasArticles = products.some((it) => it.article && !it.requires_code && it.status !== "archived");
     const articles = new Map<string | Product, Article>();
     for (const product of products) {
-        const key = hasArticles || product.requires_code ? (product.article ?? product) : group;
+        const key = product.article ?? (hasArticles || product.requires_code ? product : "");
         const article = articles.get(key) ?? {
             title: product.name,
             productId: product.id,
