@@ -207,7 +207,8 @@ export function Outcome({ buyer, reservation }: Props): JSX.Element {
             <Facts
                 rows={{
                     [t("order.number")]: order_id && <code>{orderNumber(order_id)}</code>,
-                    ...contactFacts(reservation),
+                    // A correction by staff changes only the order.
+                    ...contactFacts(order ?? reservation),
                 }}
             />
             {(sale.mode === "draw" || allowed.length > 0 || buyer.orders.length > 1) &&
