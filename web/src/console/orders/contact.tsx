@@ -26,6 +26,7 @@ const LABELS = {
 type Key = keyof typeof LABELS;
 
 const CONTACT_KEYS = Object.keys(LABELS) as Key[];
+const ADDRESS_KEYS: Key[] = ["line1", "city", "country"];
 const CONSENT_KEYS = ["terms_url", "terms_accepted_at"];
 
 /** Returns the entries that are neither contact details nor consent. */
@@ -108,6 +109,9 @@ export function CorrectDialog({ order, onChange, onClose }: DialogProps): JSX.El
         }
         if (metadata.email && !/^[^\s@]+@[^\s@]+\.[^\s@]+$/.test(metadata.email))
             form.reject({ email: "Enter one address, such as ann@example.org." });
+        const cleared = ADDRESS_KEYS.find((key) => metadata[key] === null);
+        if (cleared && ADDRESS_KEYS.some((key) => form.values[key].trim()))
+            form.reject({ [cleared]: "An address needs this. Fill it in, or clear the whole address." });
         if (Object.keys(metadata).length === 0) return;
         await client.orders.update(order.id, { metadata }, { idempotencyKey });
         toast("Order corrected");

@@ -2,10 +2,12 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { count, plural } from "../../shared/format";
 import { client, FormDialog, Loaded, Section, toast, useLoad } from "../kit";
 import { DialogButton, TextField, useForm } from "../kit/form";
 
 const POLL_MS = 10_000;
+const CHARACTERS_MAX = 1000;
 
 export function NotePanel({ id, canEdit }: { id: string; canEdit: boolean }): JSX.Element {
     const load = useLoad(id, (signal) => client.orders.retrieveNote(id, { signal }), { pollMs: POLL_MS });
@@ -31,6 +33,8 @@ function NoteDialog({ id, note, onChange, onClose }: DialogProps): JSX.Element {
     const form = useForm({ note });
     async function submit(): Promise<void> {
         const wanted = form.values.note.trim();
+        const excess = Array.from(wanted).length - CHARACTERS_MAX;
+        if (excess > 0) form.reject({ note: `The note is too long. Remove ${plural(excess, "character")}.` });
         const stored = (await client.orders.retrieveNote(id)).note ?? "";
         if (stored !== seen && stored !== wanted) {
             setSeen(stored);
@@ -45,7 +49,7 @@ function NoteDialog({ id, note, onChange, onClose }: DialogProps): JSX.Element {
             <TextField
                 label="Note"
                 rows={6}
-                hint="Up to 1,000 characters. The buyer cannot see it, and exports leave it out."
+                hint={`Up to ${count(CHARACTERS_MAX)} characters. The buyer cannot see it, and exports leave it out.`}
                 {...form.inputs.note}
             />
         </FormDialog>

@@ -103,7 +103,7 @@ const REFUND_COLUMNS: Column<Refund>[] = [
     },
     { header: "Back on sale", cell: (refund) => (refund.restock ? "Yes" : "No") },
     {
-        header: "Made in",
+        header: "Refunded through",
         cell: (refund) => (refund.source === "provider" ? "The provider's dashboard" : "flashsale"),
     },
     { header: "Date", cell: (refund) => dateTime(refund.created_at), numeric: true },
