@@ -234,6 +234,9 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         await page.keyboard.press("Enter");
         await expect(dialog).toContainText("Only the buyer can accept the terms");
         await inspect(page, "order-correct");
+        await fill(page, { City: "", "Key 1": "gift" });
+        await page.keyboard.press("Enter");
+        await expect(dialog).toContainText("An address needs this");
         await submit(page, "Save", { City: " Wien ", Phone: "", "Key 1": "gift", "Value 1": "no" });
         await expect(figure(page, "Address")).toContainText("Wien Österreich");
         await expect(figure(page, "gift")).toHaveText("no");

@@ -13,8 +13,7 @@ function describeMismatch(queue: Queue, products: Product[]): string | null {
     const offered = products.filter(
         ({ status, requires_code }) => !requires_code && status !== "closed" && status !== "archived",
     );
-    // A queue without a time serves buyers in order of arrival, whenever the sale opens.
-    if (!queue.opens_at || offered.length === 0) return null;
+    if (offered.length === 0) return null;
     // Times that have passed count as equal.
     const now = Date.now();
     const fromNow = (time?: string | null) => Math.max(time ? Date.parse(time) : 0, now);
@@ -22,6 +21,8 @@ function describeMismatch(queue: Queue, products: Product[]): string | null {
     const admission = fromNow(queue.opens_at);
     if (admission === sale) return null;
     const saleOpens = sale === now ? "is open" : `opens on ${dateTime(sale)}`;
+    if (!queue.opens_at)
+        return `The sale ${saleOpens}, but its queue has no opening time, so it does not shuffle those who come early.`;
     const times = `The sale ${saleOpens}, but its queue ${admission === now ? "opened" : "opens"} on ${dateTime(queue.opens_at)}.`;
     return admission < sale
         ? `${times} Buyers who come after that miss the shuffle.`
