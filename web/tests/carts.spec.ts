@@ -106,6 +106,8 @@ test("a buyer fills the basket before and in a queue, and has it at their turn",
     await cluster.call("PATCH", `${group}/access`, { paused: false });
     await resume(page);
     await reach(page, "It’s your turn");
+    await expect(page.locator(".basket ~ .variants")).toHaveCount(2);
+    await inspect(page, "turn-basket");
     await button(page, "Check out").click();
     await reach(page, "Shipping details");
     expect(await listAll(cluster, "reservations", "wait")).toMatchObject([{ amount: 26300 }]);
@@ -298,6 +300,8 @@ test("the page states and keeps the limit of a variant, an article or the sale",
     await choose("Cap");
     await expect(page.locator(".notes")).toHaveText(/left\s*Limit 5 per customer in the whole sale$/);
     await expect(page.getByLabel("Quantity").locator("option")).toHaveText(["1", "2"]);
+
+    await expect(page.getByLabel("Quantity")).toHaveValue("1");
 
     // The basket was filled under a higher limit.
     await choose("Hoodie");

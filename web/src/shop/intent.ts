@@ -36,7 +36,7 @@ export function followIntent(buyer: Buyer): void {
         return;
     }
     const item = stored.intent === "draw" ? selected : sale.waitlistFor(selected);
-    const quantity = Math.min(selection.quantity, buyer.allowance(item));
+    const quantity = Math.min(selection.quantityOf(item), buyer.allowance(item));
     if (quantity < 1) return;
     if (stored.intent === "draw") {
         if (sale.mode === "draw") void buyer.enterDraw(item.id, quantity);

@@ -6,12 +6,13 @@ import { load, store } from "./storage";
 import { notify } from "./updates";
 
 const storageKey = `${sale.group}:`;
-const quantityKey = `${sale.group} quantity`;
+const quantitiesKey = `${sale.group} quantities`;
 const variantsKey = `${sale.group} variants`;
 let productId = new URLSearchParams(location.search).get("product") ?? load<string>(storageKey);
 // The link in a mail names no product, and must lead back to this one.
 store(storageKey, productId);
 let hasBrowsed = false;
+const quantities = new Map(load<[string, number][]>(quantitiesKey));
 
 /** Returns what can be bought now, or else soonest. */
 function bestOf(items: Item[]): Item | undefined {
@@ -31,7 +32,6 @@ export function preferredOf(variants: Item[]): Item | undefined {
 }
 
 export const selection = {
-    quantity: load<number>(quantityKey) ?? 1,
     /** The order that the page shows instead of the sale. */
     orderId: new URLSearchParams(location.search).get("order"),
 
@@ -57,9 +57,14 @@ export const selection = {
         notify();
     },
 
-    setQuantity(quantity: number): void {
-        selection.quantity = quantity;
-        store(quantityKey, quantity);
+    /** Each article has its own, so that two hoodies do not become two caps. */
+    quantityOf({ articleKey }: Item): number {
+        return quantities.get(articleKey) ?? 1;
+    },
+
+    setQuantity({ articleKey }: Item, quantity: number): void {
+        quantities.set(articleKey, quantity);
+        store(quantitiesKey, [...quantities]);
         notify();
     },
 

@@ -2,7 +2,7 @@
 
 import type { CartLine, WaitlistEntry } from "@flashsale/client";
 import type { ComponentChildren, JSX } from "preact";
-import { useEffect } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { Button, Field, Notice } from "../../shared/controls";
 import { count, dateTime, money } from "../../shared/format";
 import { allowance, basket, payingItem } from "../basket";
@@ -57,7 +57,7 @@ export function OrderForm({
                 )}
             </Notice>
         );
-    const quantity = Math.min(selection.quantity, max);
+    const quantity = Math.min(selection.quantityOf(item), max);
     const add = () => basket.replace([...others, { product_id: item.id, quantity }]);
     // Once the basket has a line, it has the only button that buys. A waitlist keeps its own.
     const canSubmit =
@@ -70,7 +70,9 @@ export function OrderForm({
                         <select
                             {...attributes}
                             value={quantity}
-                            onInput={(event) => selection.setQuantity(Number(event.currentTarget.value))}
+                            onInput={(event) =>
+                                selection.setQuantity(item, Number(event.currentTarget.value))
+                            }
                         >
                             {Array.from({ length: max }, (_, index) => (
                                 <option key={index} value={index + 1}>
@@ -231,6 +233,8 @@ export function Choose({ buyer, item, heading, canBuy = true, above, children }:
     useEffect(() => {
         if (hasWaitlist) buyer?.checkWaitlist(listed.id);
     }, [buyer, hasWaitlist, listed.id]);
+    // A turn is short, so a basket that was filled before it comes first. It does not move while the buyer edits it.
+    const [isBasketFirst] = useState(!!heading?.isUrgent && basket.lines.length > 0);
     const joinWaitlist = (buyer: Buyer, quantity: number) => {
         selection.select(listed.id);
         return buyer.joinWaitlist(listed.id, quantity);
@@ -247,6 +251,7 @@ export function Choose({ buyer, item, heading, canBuy = true, above, children }:
     return (
         <Step {...shown} buyer={buyer}>
             {above}
+            {isBasketFirst && <Basket buyer={buyer} />}
             {isScheduled && item.startsAt && <Countdown label="time.starts" to={item.startsAt} />}
             <Variants item={item} />
             {(hasWaitlist || isWaiting) && <WaitlistNote item={item} listed={listed} />}
@@ -265,7 +270,7 @@ export function Choose({ buyer, item, heading, canBuy = true, above, children }:
             ) : (
                 canBuy && <Prepare buyer={buyer} item={item} />
             )}
-            <Basket buyer={buyer} />
+            {!isBasketFirst && <Basket buyer={buyer} />}
             {!buyer &&
                 (isScheduled ? (
                     <SignIn label="sign_in.to_be_ready" />
