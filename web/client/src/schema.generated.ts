@@ -4370,6 +4370,8 @@ export interface components {
              */
             held: number;
             id: string;
+            /** @description Whether one of the product's quotas has no room. Omitted if false. */
+            quota_full?: boolean;
             /** Format: int64 */
             revision: number;
             /** @enum {string} */
