@@ -140,7 +140,7 @@ fn after_sale_commands_with_arbitrary_values_never_panic() {
     };
     fuzz_decoder(&[codec::encode(&batch)], |bytes| {
         let Some(batch) = harness::decode_batch(bytes) else { return false };
-        let mut shard = shard_with_rules(3, cart_proposals()).0;
+        let mut shard = shard_with_rules(4, cart_proposals()).0;
         apply(&mut shard, START_TIME, batch.proposals);
         harness::check_state_hash(&shard);
         true
