@@ -170,7 +170,7 @@ pub const TIMELINE_POINTS_MAX: usize = 200;
 /// Maximum products in one reply with a report.
 pub const REPORT_PRODUCTS_PER_PAGE: usize = 250;
 
-/// An image is written in parts of this size, so that no log entry delays a sale.
+/// An image is written in parts of this size, so that sales on its shard continue between them.
 pub const IMAGE_PART_BYTES: u32 = 32 << 10;
 pub const IMAGE_BYTES_MAX: u32 = 2 << 20;
 /// Every node keeps all images in memory.

@@ -154,7 +154,7 @@ pub(crate) fn record(command: Command) -> Command {
 /// data. Even a metadata key can be such data.
 fn detail(command: &Command) -> Option<String> {
     Some(match command {
-        Command::EditOrder(_, MetadataPatch::Clear) => "removed all metadata".to_owned(),
+        Command::EditOrder(_, MetadataPatch::Clear) => "removed all metadata except any consent".to_owned(),
         Command::EditOrder(_, MetadataPatch::Merge(changes)) => {
             let keys = || changes.iter().map(|(key, _)| key);
             let mut names = Vec::from_iter(keys().filter(|key| CONTACT_KEYS.contains(key)));

@@ -146,6 +146,8 @@ fn names_articles(products: &[Arc<ProductView>]) -> bool {
     products.iter().any(|product| product.details.article.is_some() && !*product.details.requires_code)
 }
 
+/// Unlike the engine's rule for purchase limits, this keeps hidden products apart. The console repeats it in
+/// `web/src/console/images/articles.ts`.
 fn is_same_article(product: &ProductView, other: &ProductView, group_has_articles: bool) -> bool {
     match [product, other].map(|it| &*it.details.article) {
         _ if product.id == other.id => true,
