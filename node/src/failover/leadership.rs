@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::codec;
+use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
 use raft::fatal_exit;
 use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
@@ -35,6 +36,8 @@ const TRANSFER_LAG_MAX: u64 = 64;
 const CAN_LEAD_CALL_TIMEOUT: Duration = Duration::from_millis(400);
 /// Timeout for transferring all shards at shutdown.
 const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+/// openraft sends a transfer request once, and abandons the transfer after an election timeout.
+const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Publishes each Raft group's leader and membership until `stop` is cancelled.
 pub(crate) async fn watch_raft_groups(replicas: Replicas, stop: CancellationToken) {
@@ -201,27 +204,30 @@ pub(crate) async fn transfer_leadership(raft: &Raft, to: NodeId) {
 /// Transfers every shard that this node leads to the most up-to-date connected voter, and waits until other
 /// nodes lead them or the timeout expires.
 pub(crate) async fn transfer_all_leaderships(replicas: &Replicas, peers: &PeerPool) {
-    let deadline = Instant::now() + SHUTDOWN_TRANSFER_TIMEOUT;
     let mut replicas = replicas.open_replicas();
     // A sole voter has no successor to wait for.
     replicas.retain(|replica| replica.membership.get().all_voters().len() > 1);
-    for replica in &replicas {
+    let transfers = replicas.iter().map(|replica| async move {
+        if timeout(SHUTDOWN_TRANSFER_TIMEOUT, hand_over(replica, peers)).await.is_err() {
+            info!(shard = %replica.shard, "leadership transfer timed out");
+        }
+    });
+    join_all(transfers).await;
+}
+
+async fn hand_over(replica: &Replica, peers: &PeerPool) {
+    let raft = &replica.raft;
+    let mut leader = replica.leader_id_sender.subscribe();
+    loop {
         let members = replica.membership.get();
         // Consider only connected nodes: on an idle shard, even a dead node shows no lag.
-        let target = least_lagging_node(
-            &replica.raft,
-            peers.connected_nodes().into_iter().filter(|&node| members.is_voter(node)),
-        );
-        if let Some(node) = target.filter(|_| replica.raft.is_leader()) {
-            transfer_leadership(&replica.raft, node).await;
+        let voters = peers.connected_nodes().into_iter().filter(|&node| members.is_voter(node));
+        if let Some(node) = least_lagging_node(raft, voters).filter(|_| raft.is_leader()) {
+            transfer_leadership(raft, node).await;
         }
-    }
-    for replica in replicas {
-        let mut leader = replica.leader_id_sender.subscribe();
-        let own_id = *replica.raft.node_id();
-        let transferred = leader.wait_for(|leader| leader.is_some_and(|leader| leader != own_id));
-        if tokio::time::timeout_at(deadline, transferred).await.is_err() {
-            info!(shard = %replica.shard, "leadership transfer timed out");
+        let transferred = leader.wait_for(|leader| leader.is_some_and(|leader| leader != *raft.node_id()));
+        if timeout(TRANSFER_RETRY_INTERVAL, transferred).await.is_ok() {
+            return;
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Tests that a dead leader is replaced before the election timeout, and that a live leader never is.
 
+use std::collections::BTreeMap;
 use std::future::pending;
 use std::io;
 use std::sync::Arc;
@@ -17,24 +18,29 @@ fn known_leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u6
     nodes.into_iter().flat_map(|node| node.leaders().map(|(_, leader)| leader)).collect()
 }
 
+/// Starts a cluster whose election timeouts exceed the test's timeout.
+async fn start_without_elections(env: impl Fn(u64, &BTreeMap<u64, String>) -> NodeEnvironment) -> Cluster {
+    let timing =
+        RaftTiming { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..RAFT_TIMING };
+    let cluster = Cluster::start_with_env(timing, env).await;
+    // Wait until all logs are equal, because a follower denies its vote if its log is longer than the
+    // candidate's. A new cluster's logs stop growing once the newest state machine version is active.
+    wait_until("the newest rules version is active on all nodes", async || {
+        cluster
+            .nodes()
+            .all(|node| shard_stats(node).active_state_machine_version() == engine::MAX_STATE_MACHINE_VERSION)
+    })
+    .await;
+    cluster.wait_until_all_applied().await;
+    cluster
+}
+
 /// The leader stops while one follower is shutting down. That follower starts no election, but it must still
 /// vote for the other follower.
 #[tokio::test(flavor = "local")]
 async fn follower_that_is_shutting_down_still_votes_to_replace_dead_leader() {
-    // Election timeouts exceed the test's timeout, so only fast failover can elect a leader.
-    let timing =
-        RaftTiming { election_min: 10 * TEST_TIMEOUT, election_max: 20 * TEST_TIMEOUT, ..RAFT_TIMING };
     for departing_index in [0, 1] {
-        let cluster = Cluster::start_with_env(timing, |_, _| NodeEnvironment::real()).await;
-        // Wait until all logs are equal, because a follower denies its vote if its log is longer than the
-        // candidate's. A new cluster's logs stop growing once the newest state machine version is active.
-        wait_until("the newest rules version is active on all nodes", async || {
-            cluster.nodes().all(|node| {
-                shard_stats(node).active_state_machine_version() == engine::MAX_STATE_MACHINE_VERSION
-            })
-        })
-        .await;
-        cluster.wait_until_all_applied().await;
+        let cluster = start_without_elections(|_, _| NodeEnvironment::real()).await;
         let Cluster { leader, followers, data_dir: _data_dir } = cluster;
         followers[departing_index].transfer_leadership().await;
         leader.stop().await;
@@ -77,15 +83,35 @@ impl Transport for FaultyTransport {
             tokio::spawn(async move {
                 let (mut outbound, mut inbound) = split(proxy_stream);
                 tokio::select! {
+                    biased;
+                    () = partition_trigger.cancelled() => {}
                     _ = copy(&mut outbound, &mut writer) => {}
                     _ = copy(&mut reader, &mut inbound) => {}
-                    () = partition_trigger.cancelled() => {}
                 }
             });
             let (reader, writer) = split(client_stream);
             Ok(SplitStream { reader: Box::new(reader), writer: Box::new(writer) })
         })
     }
+}
+
+#[tokio::test(flavor = "local")]
+async fn stopping_leader_repeats_a_lost_transfer() {
+    let partition_trigger = CancellationToken::new();
+    let cluster = start_without_elections(|node, addresses| {
+        // With equal logs, node 1 asks node 2 first.
+        let transport = Arc::new(FaultyTransport {
+            refused_address: None,
+            partitioned_addresses: Vec::from_iter((node == 1).then(|| addresses[&2].clone())),
+            partition_trigger: partition_trigger.clone(),
+        });
+        NodeEnvironment { transport, ..NodeEnvironment::real() }
+    })
+    .await;
+    partition_trigger.cancel();
+    cluster.leader.transfer_leadership().await;
+    wait_until("node 3 leads", async || known_leaders(&cluster.followers) == [Some(3); 2]).await;
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "local")]
