@@ -61,7 +61,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
             "Applies to all products of the group that have this product's `article`, or to the whole group if \
-             none has an `article`. An image is deleted with its last use.",
+             none has an `article`. A hidden product without an `article` has its own photos. \
+             An image is deleted with its last use.",
         )
         .request_body::<PhotosBody>()
         .json_response::<PhotosJson>(200, "Returns the photos.")
