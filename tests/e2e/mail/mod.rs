@@ -316,6 +316,7 @@ async fn withdrawal_reaches_the_buyer_although_the_sellers_mail_is_refused() {
     shop.smtp.set_faults(&[]);
     shop.restart().await;
     shop.smtp.wait_for_mail("shop@", withdrawn.str_field("number")).await;
+    shop.smtp.wait_for_mail("shop@", "Visit the shop:").await;
     assert_eq!(shop.smtp.state.borrow().mails_to("ann@").len(), 2);
 }
 

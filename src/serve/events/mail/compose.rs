@@ -256,7 +256,6 @@ impl Draft<'_> {
         self.content.order = order.id.to_string();
         self.order_number = order.id.number();
         self.content.amount = self.money(order.price.amount, order.price.currency);
-        self.content.link += &format!("?order={}", order.id);
         self.content.time = self.time(
             order
                 .withdrawal_requested_at
@@ -272,6 +271,9 @@ impl Draft<'_> {
             for (key, text) in [("contact.name", order.metadata.get("name")), ("contact.email", email)] {
                 self.content.facts.extend(text.map(|text| self.row(key, text.to_owned())));
             }
+        } else {
+            // Only the buyer can open an order on the sale page.
+            self.content.link += &format!("?order={}", order.id);
         }
         if self.content.kind == Kind::Confirmation {
             self.content.facts.extend(self.destination(order));
