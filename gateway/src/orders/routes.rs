@@ -47,7 +47,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::SupportOrService)
         .description(
             "Refunds an amount, or units of the order's lines. If the order's `capture` is `external`, it \
-             only records the refund, and a `service` token is enough.",
+             only records the refund.",
         )
         .requires_idempotency_key()
         .request_body::<RefundBody>()
@@ -62,10 +62,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     post("/v1/orders/{id}/returns", "return_units", "Return units of an order")
         .requires_auth(AuthRequirement::SupportOrService)
         .requires_idempotency_key()
-        .description(
-            "Puts units back on sale and frees the buyer's limit. It does not refund any money. A `service` \
- token is enough if the order's `capture` is `external`.",
-        )
+        .description("Puts units back on sale and frees the buyer's limit. It does not refund any money.")
         .request_body::<ReturnBody>()
         .json_response::<ReturnJson>(201, "Returns the record of the returned units.")
         .response_headers(&[REPLAYED_HEADER_DOC])

@@ -55,7 +55,12 @@ impl AuthRequirement {
                 "Requires a token with the `service` role or higher, unless `auth.buyers` is `open`."
                     .to_owned()
             }
-            AuthRequirement::Role(Role::Support) | AuthRequirement::SupportOrService => {
+            AuthRequirement::SupportOrService => {
+                "Requires a token with the `support` or `admin` role. A `service` token is enough if the \
+                 provider did not take the order's payment."
+                    .to_owned()
+            }
+            AuthRequirement::Role(Role::Support) => {
                 "Requires a token with the `support` or `admin` role.".to_owned()
             }
             AuthRequirement::Role(role) => {
