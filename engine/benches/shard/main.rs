@@ -4,7 +4,6 @@
 //! with every batch.
 
 mod access;
-mod carts;
 mod commands;
 mod expiry;
 mod fixture;
@@ -14,7 +13,6 @@ mod lists;
 mod refusal;
 mod report;
 mod reserve;
-mod search;
 mod snapshot;
 mod timing;
 
@@ -30,9 +28,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 type Benchmark = fn(&Reporter, Options);
 
-const BENCHMARKS: [(&str, Benchmark); 11] = [
+const BENCHMARKS: [(&str, Benchmark); 9] = [
     ("access", access::run),
-    ("carts", carts::run),
     ("commands", commands::run),
     ("expiry", expiry::run),
     ("footprint", footprint::run),
@@ -40,7 +37,6 @@ const BENCHMARKS: [(&str, Benchmark); 11] = [
     ("lists", lists::run),
     ("refusal", refusal::run),
     ("reserve", reserve::run),
-    ("search", search::run),
     ("snapshot", snapshot::run),
 ];
 /// The number of repetitions of each measurement.
