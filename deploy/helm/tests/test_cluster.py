@@ -74,6 +74,26 @@ class ClusterTest(unittest.TestCase):
         self.assertCountEqual(self.identities("pods"), [*STORAGE, GATEWAY])
         self.sell(GATEWAY, "http")
 
+    def test_name_and_shards_cannot_change(self) -> None:
+        self.kubernetes.enter_namespace("immutable")
+        self.helm("install", "--set=config.cluster.shards=12")
+        with self.assertRaisesRegex(CommandError, "has shards = 12"):
+            self.helm("upgrade", "--set=config.cluster.bootstrap=false")
+        with self.assertRaisesRegex(CommandError, 'has name = "flashsale"'):
+            self.change("config.cluster.name=shop")
+        self.kubernetes.kubectl("delete", "configmap", "flashsale")
+        self.change("config.cluster.name=shop")
+
+    def test_notes_after_failed_install(self) -> None:
+        self.kubernetes.enter_namespace("retry")
+        with self.assertRaisesRegex(CommandError, "memory limit"):
+            self.helm("install", "--set=storage.resources.requests.memory=8Gi")
+        self.follow(self.helm("upgrade", "--install", "--reset-values"))
+        self.assertTrue(self.token("admin"))
+        certificate = self.pods.directory / "tls/node-1.crt"
+        for name in ["flashsale", "flashsale.retry", "flashsale.retry.svc", "flashsale.retry.svc.cluster.local"]:
+            run("openssl", "verify", "-CAfile", self.pods.ca, "-verify_hostname", name, certificate)
+
     def test_restore(self) -> None:
         self.kubernetes.enter_namespace("lost")
         one_node = "--set=storage.count=1,config.cluster.replicas=1"

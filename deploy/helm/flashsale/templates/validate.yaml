@@ -53,6 +53,17 @@
   {{- end }}
 {{- end }}
 
+{{- /* With another name or number of shards, each node would fail at its next start. */}}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace $name }}
+  {{- $section := get .data "cluster.toml" | regexFind "(?m)^\\[cluster\\]\n(.+\n)*" }}
+  {{- range $key := list "name" "shards" }}
+    {{- $installed := regexFind (printf "(?m)^%s = .*" $key) $section }}
+    {{- if and $installed (ne $installed (pick $config.cluster $key | include "flashsale.toml.pairs")) }}
+      {{- fail (printf "config.cluster.%s cannot change, and the ConfigMap %s has %s; pass your values file with that value, or delete the ConfigMap if no volume was written with it" $key $name $installed) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
 {{- if and (eq .Values.service.target "gateways") (not .Values.gateways.count) }}
   {{- fail "service.target is gateways, but there are none; raise gateways.count, or set service.target to storage" }}
 {{- end }}
