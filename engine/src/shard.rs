@@ -65,8 +65,8 @@ use crate::state::timers::ReservationTimers;
 use crate::types::command::CasRegister;
 use crate::types::view::ProductView;
 use crate::types::{
-    AccountName, EventBlock, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, ProductId, Recovery,
-    SalesStats, ShardId, UnixMillis,
+    AccountName, EventBlock, Feature, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, ProductId,
+    Recovery, SalesStats, ShardId, UnixMillis,
 };
 
 /// The state of one shard. An unpaid reservation uses about 200 bytes of memory, including its indexes, timer
@@ -190,6 +190,11 @@ impl Shard {
 
     pub fn state_machine_version(&self) -> u16 {
         self.state_machine_version
+    }
+
+    #[inline]
+    pub fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.state_machine_version)
     }
 
     /// Returns the key used to hash client-controlled input, or `None` before initialization.

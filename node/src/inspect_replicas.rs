@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use engine::ShardId;
 use engine::snapshot::StateSnapshot;
+use engine::{Feature, ShardId};
 use hmac::{Hmac, Mac};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::types::NodeId;
@@ -30,12 +30,9 @@ impl Node {
         self.inspect_shard(shard, engine::Shard::snapshot).await
     }
 
-    /// Returns whether `shard` still runs the first version of the state machine, as it does during a rolling
-    /// upgrade.
-    pub(crate) fn runs_initial_state_machine(&self, shard: ShardId) -> bool {
-        self.replicas.slot(shard).is_none_or(|slot| {
-            slot.stats.active_state_machine_version() == engine::INITIAL_STATE_MACHINE_VERSION
-        })
+    /// Returns whether this node has seen `shard` activate `feature`.
+    pub(crate) fn has(&self, feature: Feature, shard: ShardId) -> bool {
+        self.replicas.slot(shard).is_some_and(|slot| slot.stats.has(feature))
     }
 
     /// Subscribes to the sequence number of the local replica's newest event.

@@ -7,7 +7,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engine::saga::{PaymentTaskReport, ProviderResult};
-use engine::{AccountName, Command, CommandResult, DurationMillis, ShardId, SubmitError, UnixMillis};
+use engine::{
+    AccountName, Command, CommandResult, DurationMillis, Feature, ShardId, SubmitError, UnixMillis,
+};
 use payment::Provider;
 use payment::client::Transport;
 use payment::config::Config;
@@ -118,10 +120,10 @@ impl ReportWriter for NodeReportWriter {
         mut report: PaymentTaskReport,
     ) -> Result<ReportStatus, ReportError> {
         let node = self.0.upgrade().ok_or(ReportError::NotProposed)?;
-        if node.replicas.slot(shard).is_none_or(|slot| slot.stats.active_state_machine_version() < 3) {
+        if !node.has(Feature::CardLimits, shard) {
             report.result = report.result.without_card();
         }
-        if node.runs_initial_state_machine(shard) {
+        if !node.has(Feature::PaymentSync, shard) {
             if let ProviderResult::PartiallyCaptured(amount) = report.result {
                 let reservation = report.reservation;
                 warn!(%reservation, amount, "a partial capture is recorded as full; run `flashsale order sync` after the upgrade");

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{ShardId, codec};
+use engine::{Feature, ShardId, codec};
 use raft::blocking;
 use raft::peer::{
     CallKind, CallResponder, IncomingCall, PeerPool, PeerRefusal, PeerRegistry, PeerRequestHandler,
@@ -247,7 +247,8 @@ impl PeerRequestHandler for NodePeerRequestHandler {
         body: Bytes,
     ) -> Result<Bytes, PeerRefusal> {
         // Tests simulate a release without rounds by its state machine version.
-        if !matches!(kind, call_kind::REFUSAL_ROUND | call_kind::REFUSE) || self.max_state_machine_version < 3
+        if !matches!(kind, call_kind::REFUSAL_ROUND | call_kind::REFUSE)
+            || !Feature::RefusalRounds.is_in(self.max_state_machine_version)
         {
             // Boxed so that it does not enlarge the task of every refusal round, which is copied several times.
             return Box::pin(self.handle_other_call(from, shard, kind, body)).await;

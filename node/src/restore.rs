@@ -12,7 +12,7 @@ use std::sync::Arc;
 use engine::archive::ArchiveFile;
 use engine::lane::{LaneView, SharedProductState};
 use engine::lanes::{LaneReset, lane_shard};
-use engine::{INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, ProductId, Shard, ShardId};
+use engine::{Feature, MAX_STATE_MACHINE_VERSION, ProductId, Shard, ShardId};
 use openraft::BasicNode;
 use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::{Disk, ReadOnlyDisk, RealDisk};
@@ -132,7 +132,7 @@ fn describe_snapshot(path: &Path, shard: ShardId, is_outline: bool) -> Result<Ve
         event_sequence: state.event_sequence(),
         acknowledged_event_sequence: acknowledged_sequence(&state),
         last_erasure_sequence: state.erased_buyers().last_sequence(),
-        needs_journal: state.state_machine_version() > INITIAL_STATE_MACHINE_VERSION,
+        needs_journal: state.has(Feature::Journal),
         archive_files: state.archive_manifest().files().cloned().collect(),
         stock_lanes: state
             .products()

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use engine::archive::ArchiveFileId;
-use engine::{INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, Shard, ShardId, UnixMillis};
+use engine::{Feature, MAX_STATE_MACHINE_VERSION, Shard, ShardId, UnixMillis};
 use openraft::EntryPayload;
 use raft::data_dir::{self, StoppedDataDir};
 use raft::disk::{ReadOnlyDisk, RealDisk};
@@ -287,7 +287,7 @@ pub fn write_shard(
     let (mut state, meta) = latest?;
     let copy_error = |error| Error::Copy(shard, error);
     order_archive::salvage::copy(&mut state, &dirs, out).map_err(copy_error)?;
-    if state.state_machine_version() > INITIAL_STATE_MACHINE_VERSION {
+    if state.has(Feature::Journal) {
         let replayed = state.take_event_blocks();
         let count = event_journal::salvage::merge(&state, replayed, &dirs, out).map_err(copy_error)?;
         if count > 0 {

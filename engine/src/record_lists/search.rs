@@ -123,9 +123,6 @@ pub struct OrderSearch {
 }
 
 impl OrderSearch {
-    /// The state machine version from which every member of a shard can decode a search.
-    pub const STATE_MACHINE_VERSION: u16 = 3;
-
     /// Reads text as people type or paste it. If the text has an email address, `sign_in_address` is its
     /// form in a buyer id. Returns `None` for blank text.
     pub fn parse(text: &str, sign_in_address: Option<String>) -> Option<OrderSearch> {

@@ -12,8 +12,8 @@ use crate::types::command_policy::{PaymentStart, RequiredObject};
 use crate::types::limits::{IDEMPOTENCY_KEYS_PER_BUYER, PROVIDER_PAYMENT_GRACE};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    AccountName, CommandSuccess, DurationMillis, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint,
-    Query, Refusal, ShardResponse, UnixMillis,
+    AccountName, CommandSuccess, DurationMillis, Feature, IdempotencyFingerprint, Query, Refusal,
+    ShardResponse, UnixMillis,
 };
 
 impl Shard {
@@ -67,9 +67,7 @@ impl Shard {
         let key_count = buyer.map_or(0, |buyer| self.buyers.idempotency_key_count(buyer));
         // The placeholder buyer is exempt from the limit, because it collects the keys of all buyers whose
         // personal data was erased, including the keys of their orders' refunds.
-        let is_placeholder = |buyer| {
-            self.state_machine_version > INITIAL_STATE_MACHINE_VERSION && self.buyers.id(buyer).is_erased()
-        };
+        let is_placeholder = |buyer| self.has(Feature::Erasure) && self.buyers.id(buyer).is_erased();
         if has_idempotency_key
             && key_count >= IDEMPOTENCY_KEYS_PER_BUYER
             && !buyer.is_some_and(is_placeholder)

@@ -19,7 +19,7 @@ use crate::types::command::Refund;
 use crate::types::limits::CANCELLATION_STEPS_PER_BATCH;
 use crate::types::operator::Activity;
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, ReservationStatus};
-use crate::types::{EventPayload, GroupId, InvalidField, OrderId, RefundId, Refusal};
+use crate::types::{EventPayload, Feature, GroupId, InvalidField, OrderId, RefundId, Refusal};
 
 /// What an order of a cancelled sale needs next.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -200,8 +200,9 @@ impl Shard {
         let is_capture_pending = order.capture_status() == CaptureStatus::Pending;
         let Some(history) = order.optional.history().filter(|history| history.is_cancellation_announced)
         else {
-            // From rules 4, the announcement precedes the capture, whose event would otherwise cause a shipment.
-            let is_due = order.can_be_withdrawn() && (!is_capture_pending || self.state_machine_version >= 4);
+            // The announcement precedes the capture, whose event would otherwise cause a shipment.
+            let is_due =
+                order.can_be_withdrawn() && (!is_capture_pending || self.has(Feature::UnpaidCancellations));
             return if is_due { OrderStep::Announce } else { OrderStep::Nothing };
         };
         let refunds = self.refunds.iter_for_order(slot, None).map(|slot| self.refunds.at(slot));
@@ -230,7 +231,7 @@ impl Shard {
 
     /// Nothing was collected for such an order, so nothing is owed.
     fn waives(&self, order: &Order) -> bool {
-        self.state_machine_version >= 4 && order.uncollected_amount() > 0
+        self.has(Feature::UnpaidCancellations) && order.uncollected_amount() > 0
     }
 
     pub(super) fn has_due_cancellation_step(&self) -> bool {
@@ -254,7 +255,7 @@ impl Shard {
         let slots = self.products.group_slots(group);
         let number = self.products.at(*slots.first()?).group_number;
         let mut stats = self.stats.sum(&slots);
-        if self.state_machine_version >= 4 {
+        if self.has(Feature::UnpaidCancellations) {
             for currency in Vec::from_iter(stats.revenues().iter().map(|revenue| revenue.currency)) {
                 let uncollected =
                     slots.iter().map(|&slot| self.orders.sale_index.uncollected_amount(slot, currency));

@@ -6,7 +6,7 @@ use crate::state::{InvariantViolation, NO_SLOT, StorageSlot};
 use crate::types::command::Reserve;
 use crate::types::limits::{OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD, RECORD_RETENTION};
 use crate::types::{
-    CommandSuccess, Event, EventBlock, EventPayload, IdempotencyFingerprint, Refusal, UnixMillis,
+    CommandSuccess, Event, EventBlock, EventPayload, Feature, IdempotencyFingerprint, Refusal, UnixMillis,
 };
 use crate::{OmittedIfDefault, codec};
 
@@ -60,20 +60,6 @@ impl<'a> ApplyContext<'a> {
         self.shard.now
     }
 
-    /// Returns whether the shard runs state machine version 2 or later. If so, all replicas support that
-    /// version.
-    pub(crate) fn is_state_machine_v2(&self) -> bool {
-        self.shard.state_machine_version >= 2
-    }
-
-    pub(crate) fn is_state_machine_v3(&self) -> bool {
-        self.shard.state_machine_version >= 3
-    }
-
-    pub(crate) fn is_state_machine_v4(&self) -> bool {
-        self.shard.state_machine_version >= 4
-    }
-
     /// Emits an event. The payload is built only if the caller or an event consumer needs it.
     pub(crate) fn emit(&mut self, payload: impl FnOnce(&Shard) -> EventPayload) {
         self.shard.event_sequence += 1;
@@ -81,14 +67,15 @@ impl<'a> ApplyContext<'a> {
         // are already on disk (up to `journaled_through`). Version 1 cannot skip them, because it keeps its
         // events in the outbox, which must be the same on every replica.
         let should_store = self.shard.outbox.has_consumers()
-            && (self.shard.event_sequence > self.shard.journaled_through || !self.is_state_machine_v2());
+            && (self.shard.event_sequence > self.shard.journaled_through
+                || !self.shard.has(Feature::Journal));
         if self.events.is_none() && !should_store {
             return;
         }
         let event = self.newest_event(payload(self.shard));
         if should_store {
             EventBlock::append(&mut self.shard.event_blocks, &event);
-            if !self.is_state_machine_v2() {
+            if !self.shard.has(Feature::Journal) {
                 self.shard.outbox.append(&event, &mut self.shard.digest);
             }
         }
@@ -172,7 +159,7 @@ impl<'a> ApplyContext<'a> {
         const NONE: u8 = 0;
         let hold = self.shard.reservations.at(slot);
         let is_only_journaled = self.events.is_none()
-            && self.is_state_machine_v2()
+            && self.shard.has(Feature::Journal)
             && self.shard.outbox.has_consumers()
             && self.shard.event_sequence >= self.shard.journaled_through;
         if !is_only_journaled || !hold.optional.is_empty() {

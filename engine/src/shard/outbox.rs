@@ -2,7 +2,7 @@
 //! journal.
 
 use super::Shard;
-use crate::types::{ConsumerName, EventBlock, INITIAL_STATE_MACHINE_VERSION};
+use crate::types::{ConsumerName, EventBlock, Feature};
 
 impl Shard {
     /// Returns the consumer's cursor: the sequence number of the last event that it acknowledged.
@@ -25,7 +25,7 @@ impl Shard {
     /// Returns the sequence number at which the journal starts: every later event was handed to the journal.
     /// If the shard has no consumer, returns the sequence number of the newest event.
     pub fn journal_start_cursor(&self) -> u64 {
-        if self.state_machine_version > INITIAL_STATE_MACHINE_VERSION && self.outbox.has_consumers() {
+        if self.has(Feature::Journal) && self.outbox.has_consumers() {
             return self.outbox.journal_state().start_sequence;
         }
         self.outbox.oldest_sequence().map_or(self.event_sequence, |first| first.saturating_sub(1))

@@ -15,10 +15,10 @@ use crate::types::command::{CasRegister, InitShard};
 use crate::types::idempotency::keyed_hash;
 use crate::types::limits::{DUE_TIMERS_MAX, RESTORED_PAYMENT_GRACE};
 use crate::types::saga::{PaymentTask, PaymentTaskStep};
-use crate::types::{Batch, Command, INITIAL_STATE_MACHINE_VERSION, Recovery, Stock, UnixMillis};
+use crate::types::{Batch, Command, Feature, Recovery, Stock, UnixMillis};
 
 /// The state machine version that every build supports which can load a restored shard.
-const RESTORED_VERSION: u16 = 3;
+const RESTORED_VERSION: u16 = Feature::Recovery.version();
 
 impl Shard {
     /// Returns a random number that differs for each founding and each restore, or `None` until the shard
@@ -48,7 +48,7 @@ impl Shard {
     pub fn mark_restored(&mut self, is_paused: bool) {
         // A snapshot of version 1 has undelivered events, which the upgrade drops. It is upgraded only after
         // the node has loaded them.
-        if self.state_machine_version > INITIAL_STATE_MACHINE_VERSION {
+        if self.has(Feature::Journal) {
             upgrade_state_machine::activate(self, RESTORED_VERSION);
         }
         // The register describes the old cluster's nodes, and the new cluster may reuse an earlier name.

@@ -6,7 +6,7 @@ use crate::state::StorageSlot;
 use crate::types::limits::REPORT_PRODUCTS_PER_PAGE;
 use crate::types::report::{Funnel, ProductReport, ReportView, TaxTotal};
 use crate::types::view::ReservationStatus;
-use crate::types::{GroupId, ProductId};
+use crate::types::{Feature, GroupId, ProductId};
 
 pub(super) fn count_refusals(ctx: &mut ApplyContext<'_>, counts: &[(ProductId, u64)]) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
@@ -25,7 +25,7 @@ pub(super) fn count_refusals(ctx: &mut ApplyContext<'_>, counts: &[(ProductId, u
 impl Shard {
     #[inline]
     pub(super) fn count_hold(&mut self, product: StorageSlot) {
-        if self.state_machine_version >= 3 {
+        if self.has(Feature::Reports) {
             self.reports.pending_mut(product, self.now).held += 1;
         }
     }
@@ -47,7 +47,7 @@ impl Shard {
 
     /// Counts the tax of a new order, and notes the products that it sold out.
     pub(super) fn count_order(&mut self, slot: StorageSlot) {
-        if self.state_machine_version < 3 {
+        if !self.has(Feature::Reports) {
             return;
         }
         let order = self.orders.at(slot);

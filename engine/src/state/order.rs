@@ -22,8 +22,8 @@ use crate::types::report::TaxTotal;
 use crate::types::sale::CardHash;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView};
 use crate::types::{
-    AccountName, BuyerId, Currency, ExtraChargeKind, INITIAL_STATE_MACHINE_VERSION, IntentId, Money, OrderId,
-    PaymentReference, ProductId, ReservationId, Sku, UnixMillis,
+    AccountName, BuyerId, Currency, ExtraChargeKind, Feature, IntentId, Money, OrderId, PaymentReference,
+    ProductId, ReservationId, Sku, UnixMillis,
 };
 
 /// An order's payment through the payment provider.
@@ -301,11 +301,8 @@ impl Order {
         } = self;
         // Under state machine version 1, report 0 returned units. Some replicas may then run an older release
         // without this field, and all replicas must encode identical events, which embed this view.
-        let returned = if state_machine_version > INITIAL_STATE_MACHINE_VERSION {
-            quantity - self.sold_units()
-        } else {
-            0
-        };
+        let returned =
+            if Feature::Returns.is_in(state_machine_version) { quantity - self.sold_units() } else { 0 };
         let dispute = self.disputes().iter().max_by_key(|dispute| dispute.is_open());
         let SaleRecord {
             tax,

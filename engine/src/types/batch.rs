@@ -1,4 +1,4 @@
-//! The batch of commands that forms one Raft log entry, and the state machine versions that can apply it.
+//! The batch of commands that forms one Raft log entry.
 
 use bincode::de::Decoder;
 use bincode::de::read::Reader;
@@ -8,14 +8,6 @@ use bincode::{Decode, Encode};
 use super::command::Command;
 use super::idempotency::IdempotencyFingerprint;
 use super::time::UnixMillis;
-
-/// The newest state machine version that this build supports. A version fixes which commands exist and how
-/// they are applied. Each batch is applied under the version in [`Batch::state_machine_version`], so the
-/// behaviour of a released version must never change.
-pub const MAX_STATE_MACHINE_VERSION: u16 = 4;
-
-/// The state machine version of a new shard, until [`Command::UpgradeStateMachine`] raises it.
-pub const INITIAL_STATE_MACHINE_VERSION: u16 = 1;
 
 /// The content of one log entry. An empty batch only advances the shard's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode)]

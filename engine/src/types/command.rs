@@ -6,6 +6,7 @@ use super::access::AccessCommand;
 use super::access_code::{CodeCommand, CodeHash};
 use super::archive::{ArchiveFileId, ArchiveOrders, RestoreOrder};
 use super::cart::ReserveExtras;
+use super::feature::Feature;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::{LaneTransfer, LaneUsage, SyncLane};
 use super::metadata::Metadata;
@@ -329,10 +330,13 @@ impl Reserve {
 
     pub(super) fn required_state_machine_version(&self) -> u16 {
         if let Some(extras) = &*self.extras {
-            return if *extras.is_email_trusted { 4 } else { 3 };
+            return Feature::Carts
+                .version()
+                .max(Feature::AccessCodes.version_if(extras.code.is_some()))
+                .max(Feature::TrustedEmail.version_if(*extras.is_email_trusted));
         }
         if !self.metadata.is_empty() {
-            return 2;
+            return Feature::HoldEdits.version();
         }
         state_machine_version_for_id(Some(&self.buyer))
             .max(state_machine_version_for_id(self.reference.as_deref()))

@@ -11,6 +11,7 @@ use super::access_code::CodeAction;
 use super::command::{
     AbandonCheckout, AbandonPayment, Cancel, Checkout, Command, Confirm, Pay, Purchase, ReservationAttempt,
 };
+use super::feature::{Feature, INITIAL_STATE_MACHINE_VERSION};
 use super::gate::GateAction;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, SignInId};
 use super::limits::{HOLD_DURATION_MAX, LANES_MAX};
@@ -80,13 +81,15 @@ impl Command {
                 .reserve
                 .required_state_machine_version()
                 .max(purchase.params.required_state_machine_version()),
-            Command::Refund(refund) if refund.lines.is_some() => 4,
+            Command::Refund(refund) if refund.lines.is_some() => Feature::LineRefunds.version(),
             Command::Code(code) if matches!(&code.action, CodeAction::PutSet(_, terms) if *terms.is_reusable_after_refund) => {
-                4
+                Feature::ReusableCodes.version()
             }
-            Command::SetSale(sale) if sale.settings.needs_rules_4() => 4,
-            Command::Access(command) if matches!(**command, AccessCommand::Gate(..)) => 4,
-            Command::Confirm(confirm) if confirm.options.is_some() => 4,
+            Command::SetSale(sale) => sale.settings.required_state_machine_version(),
+            Command::Access(command) if matches!(**command, AccessCommand::Gate(..)) => {
+                Feature::Gates.version()
+            }
+            Command::Confirm(confirm) if confirm.options.is_some() => Feature::ConfirmOptions.version(),
             Command::Cancel(Cancel { buyer, .. })
             | Command::Checkout(Checkout { buyer, .. })
             | Command::Confirm(Confirm { buyer, .. })
@@ -97,63 +100,55 @@ impl Command {
                 .max(pay.params.required_state_machine_version()),
             Command::ReportTask(report) => report.result.required_state_machine_version(),
             Command::PutProduct(put) => state_machine_version_for_terms(&put.terms),
-            Command::EditReservation(edit) if edit.included_tax.is_some() => 4,
-            Command::SaveProduct(save) if save.details.needs_rules_4() => 4,
-            Command::SyncLane(sync) if sync.shared_state.details.needs_rules_4() => 4,
-            Command::SaveProduct(save) if save.details.needs_rules_3() => 3,
-            Command::SyncLane(sync)
-                if sync.shared_state.details.needs_rules_3() || *sync.shared_state.cancellation_round > 0 =>
-            {
-                3
+            Command::EditReservation(edit) if edit.included_tax.is_some() => Feature::IncludedTax.version(),
+            Command::SaveProduct(save) => save.details.required_state_machine_version(),
+            Command::SyncLane(sync) => Feature::Lanes
+                .version()
+                .max(sync.shared_state.details.required_state_machine_version())
+                .max(Feature::SaleCancellation.version_if(*sync.shared_state.cancellation_round > 0)),
+            Command::ReturnUnits(unit_return) if unit_return.product.is_some() => Feature::Carts.version(),
+            Command::Recorded(recorded) => {
+                recorded.command.required_state_machine_version().max(Feature::ActivityLog.version())
             }
-            Command::ReturnUnits(unit_return) if unit_return.product.is_some() => 3,
-            Command::SaveProduct(_)
-            | Command::SyncLane(_)
-            | Command::ReportLanes(..)
+            Command::AcknowledgeEvents(acknowledge) => {
+                Feature::Journal.version_if(*acknowledge.replay_count > 0)
+            }
+            Command::ReportLanes(..)
             | Command::SendUnits(_)
             | Command::ReceiveUnits(_)
-            | Command::SettleUnits(_)
-            | Command::ChangeStatus(_)
-            | Command::ChangeGroup(_)
-            | Command::ChangeStock(_)
-            | Command::ReturnUnits(_)
-            | Command::EditReservation(_)
-            | Command::AbandonPayment(_)
-            | Command::SyncOrder(_)
-            | Command::PaymentChanged(_)
-            | Command::AdvanceProviderCursor(..)
-            | Command::ReplayEvents(_)
-            | Command::ArchiveOrders(_)
-            | Command::RestoreOrder(_)
-            | Command::RewriteArchiveFile(_)
-            | Command::SetCasRegister(_)
-            | Command::EraseBuyer(_)
-            | Command::Access(_) => 2,
-            Command::ResumeShard
-            | Command::SetSale(_)
-            | Command::RequestWithdrawal(..)
-            | Command::SetQuota(_)
-            | Command::Code(_)
-            | Command::EditOrder(..)
-            | Command::CancelFreeOrder(_)
-            | Command::CancelSale(_)
-            | Command::ForceEraseBuyer(_)
-            | Command::RecordActivity(_)
-            | Command::Revoke(..)
-            | Command::CountRefusals(_)
-            | Command::SignIn(_) => 3,
-            Command::Recorded(recorded) => recorded.command.required_state_machine_version().max(3),
-            Command::Storefront(_)
-            | Command::CreateToken(_)
-            | Command::SetOrderNote(..)
-            | Command::ResendConfirmation(_) => 4,
-            Command::AcknowledgeEvents(acknowledge) => {
-                if *acknowledge.replay_count == 0 {
-                    1
-                } else {
-                    2
-                }
+            | Command::SettleUnits(_) => Feature::Lanes.version(),
+            Command::ChangeStatus(_) | Command::ChangeGroup(_) | Command::ChangeStock(_) => {
+                Feature::CatalogEdits.version()
             }
+            Command::ReturnUnits(_) => Feature::Returns.version(),
+            Command::EditReservation(_) => Feature::HoldEdits.version(),
+            Command::AbandonPayment(_) => Feature::PaymentOptions.version(),
+            Command::SyncOrder(_) | Command::PaymentChanged(_) | Command::AdvanceProviderCursor(..) => {
+                Feature::PaymentSync.version()
+            }
+            Command::ReplayEvents(_) => Feature::Journal.version(),
+            Command::ArchiveOrders(_) | Command::RestoreOrder(_) | Command::RewriteArchiveFile(_) => {
+                Feature::Archive.version()
+            }
+            Command::SetCasRegister(_) => Feature::ClusterLayout.version(),
+            Command::EraseBuyer(_) => Feature::Erasure.version(),
+            Command::Access(_) => Feature::FairAccess.version(),
+            Command::ResumeShard => Feature::Recovery.version(),
+            Command::RequestWithdrawal(..) => Feature::Withdrawals.version(),
+            Command::SetQuota(_) => Feature::Quotas.version(),
+            Command::Code(_) => Feature::AccessCodes.version(),
+            Command::EditOrder(..) => Feature::OrderCorrections.version(),
+            Command::CancelFreeOrder(_) => Feature::FreeCancellation.version(),
+            Command::CancelSale(_) => Feature::SaleCancellation.version(),
+            Command::ForceEraseBuyer(_) => Feature::ForcedErasure.version(),
+            Command::RecordActivity(_) => Feature::ActivityLog.version(),
+            Command::Revoke(..) => Feature::Revocations.version(),
+            Command::CountRefusals(_) => Feature::Reports.version(),
+            Command::SignIn(_) => Feature::SignIn.version(),
+            Command::Storefront(_) => Feature::Storefront.version(),
+            Command::CreateToken(_) => Feature::StaffTokens.version(),
+            Command::SetOrderNote(..) => Feature::OrderNotes.version(),
+            Command::ResendConfirmation(_) => Feature::ResentConfirmations.version(),
             Command::InitShard(_)
             | Command::UpgradeStateMachine(_)
             | Command::PauseProduct(_)
@@ -163,7 +158,7 @@ impl Command {
             | Command::Refund(_)
             | Command::ProviderEvent(_)
             | Command::Subscribe(_)
-            | Command::Unsubscribe(_) => 1,
+            | Command::Unsubscribe(_) => INITIAL_STATE_MACHINE_VERSION,
         }
     }
 
@@ -284,7 +279,8 @@ impl Command {
     /// 2 would count a buyer's joins against the operators' limit on keys, which buyers could then exhaust.
     #[inline]
     pub fn accepts_idempotency_key(&self, state_machine_version: u16) -> bool {
-        state_machine_version >= 3 || !matches!(self, Command::Access(command) if command.buyer().is_some())
+        Feature::KeyedJoins.is_in(state_machine_version)
+            || !matches!(self, Command::Access(command) if command.buyer().is_some())
     }
 
     /// Returns the order that this command changes.
@@ -429,11 +425,11 @@ impl AccessCommand {
     }
 }
 
-/// Returns the state machine version that a product's sale terms need. Version 2 is needed to split stock
-/// into lanes, or to hold units for more than a day. A value that is invalid in every version
-/// needs only version 1, because that version can already refuse it.
+/// Returns the state machine version that a product's sale terms need. A value that is invalid in every
+/// version needs only the first, which can already refuse it.
 fn state_machine_version_for_terms(terms: &SaleTerms) -> u16 {
     let is_long_hold = terms.hold_duration > HOLD_DURATION_MAX
         && terms.hold_duration <= terms.payment_mode.hold_duration_max();
-    if is_long_hold || (2..=LANES_MAX).contains(&terms.lane_count) { 2 } else { 1 }
+    let has_lanes = (2..=LANES_MAX).contains(&terms.lane_count);
+    Feature::LongHolds.version_if(is_long_hold).max(Feature::Lanes.version_if(has_lanes))
 }

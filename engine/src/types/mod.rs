@@ -11,6 +11,7 @@ pub mod command_policy;
 pub(crate) mod decode;
 pub mod event;
 pub mod event_block;
+pub mod feature;
 pub mod gate;
 pub mod id;
 pub mod idempotency;
@@ -36,10 +37,11 @@ pub mod text;
 pub mod time;
 pub mod view;
 
-pub use batch::{Batch, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION, Proposal};
+pub use batch::{Batch, Proposal};
 pub use command::Command;
 pub use event::{Event, EventPayload};
 pub use event_block::EventBlock;
+pub use feature::{Feature, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION};
 pub use id::{
     ActivityId, AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId, SignInId,
 };

@@ -2,6 +2,7 @@
 
 use bincode::{Decode, Encode};
 
+use super::feature::Feature;
 use super::limits::{EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX};
 use super::metadata::Metadata;
 use super::money::Money;
@@ -82,12 +83,13 @@ pub struct ProductDetails {
 }
 
 impl ProductDetails {
-    pub(super) fn needs_rules_3(&self) -> bool {
-        self.article.is_some() || *self.requires_code
-    }
-
-    pub(super) fn needs_rules_4(&self) -> bool {
-        self.total_min.is_some() || self.position.is_some()
+    pub(super) fn required_state_machine_version(&self) -> u16 {
+        Feature::CatalogEdits
+            .version()
+            .max(Feature::Articles.version_if(self.article.is_some()))
+            .max(Feature::AccessCodes.version_if(*self.requires_code))
+            .max(Feature::FreeCartLines.version_if(self.total_min.is_some()))
+            .max(Feature::ProductPositions.version_if(self.position.is_some()))
     }
 }
 

@@ -8,6 +8,7 @@ use super::access::{AccessListName, AccessView, EntryCursor, EntryView, ListedEn
 use super::access_code::{CodeChange, CodeHash, CodeSetView, CodeView};
 use super::cancellation::{AttentionReason, CancellationView};
 use super::command::CasRegister;
+use super::feature::{Feature, INITIAL_STATE_MACHINE_VERSION};
 use super::gate::{GatePlace, GateView};
 use super::id::{OrderId, RefundId, ReservationId};
 use super::lane::{LaneView, SharedProductState};
@@ -114,42 +115,35 @@ impl Query {
     /// this query.
     pub fn required_state_machine_version(&self) -> u16 {
         match self {
-            Query::Product(_) | Query::Refund(_) => 1,
+            Query::Product(_) | Query::Refund(_) => INITIAL_STATE_MACHINE_VERSION,
             Query::Reservation(_, buyer) | Query::Order(_, buyer) => {
                 state_machine_version_for_id(buyer.as_deref())
             }
-            Query::Refunds { .. }
-            | Query::EventSequence
-            | Query::ArchiveGeneration
-            | Query::CanErase(_)
-            | Query::CasRegister
-            | Query::Access(_)
-            | Query::Lane(_)
-            | Query::LaneTerms(_)
-            | Query::Entry(..) => 2,
-            Query::Recovery
-            | Query::Entries { .. }
-            | Query::Sale(_)
-            | Query::ListedSales
-            | Query::Withdrawals { .. }
-            | Query::Quotas(_)
-            | Query::CodeSets(_)
-            | Query::Code(..)
-            | Query::Cancellation(_)
-            | Query::OrdersNeedingAttention { .. }
-            | Query::Activity(_)
-            | Query::OrderActivity(_)
-            | Query::Revocations
-            | Query::Report(..)
-            | Query::SignInRevocation => 3,
-            Query::KnownBuyers(_)
-            | Query::Gates
-            | Query::Gate(_)
-            | Query::GatePlace(..)
-            | Query::Storefront(_)
-            | Query::ImagePart(..)
-            | Query::StaffTokens(_)
-            | Query::OrderNote(_) => 4,
+            Query::Refunds { .. } => Feature::PaymentSync.version(),
+            Query::EventSequence => Feature::Journal.version(),
+            Query::ArchiveGeneration => Feature::Archive.version(),
+            Query::CanErase(_) => Feature::Erasure.version(),
+            Query::CasRegister => Feature::ClusterLayout.version(),
+            Query::Access(_) | Query::Entry(..) => Feature::FairAccess.version(),
+            Query::Lane(_) | Query::LaneTerms(_) => Feature::Lanes.version(),
+            Query::Recovery => Feature::Recovery.version(),
+            Query::Entries { .. } => Feature::EntryLists.version(),
+            Query::Sale(_) | Query::ListedSales => Feature::SaleSettings.version(),
+            Query::Withdrawals { .. } => Feature::Withdrawals.version(),
+            Query::Quotas(_) => Feature::Quotas.version(),
+            Query::CodeSets(_) | Query::Code(..) => Feature::AccessCodes.version(),
+            Query::Cancellation(_) | Query::OrdersNeedingAttention { .. } => {
+                Feature::SaleCancellation.version()
+            }
+            Query::Activity(_) | Query::OrderActivity(_) => Feature::ActivityLog.version(),
+            Query::Revocations => Feature::Revocations.version(),
+            Query::Report(..) => Feature::Reports.version(),
+            Query::SignInRevocation => Feature::SignIn.version(),
+            Query::KnownBuyers(_) => Feature::CountryDomains.version(),
+            Query::Gates | Query::Gate(_) | Query::GatePlace(..) => Feature::Gates.version(),
+            Query::Storefront(_) | Query::ImagePart(..) => Feature::Storefront.version(),
+            Query::StaffTokens(_) => Feature::StaffTokens.version(),
+            Query::OrderNote(_) => Feature::OrderNotes.version(),
         }
     }
 }

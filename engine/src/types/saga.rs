@@ -6,6 +6,7 @@
 
 use bincode::{Decode, Encode};
 
+use super::feature::{Feature, INITIAL_STATE_MACHINE_VERSION};
 use super::id::{OrderId, RefundId, ReservationId};
 use super::money::Money;
 use super::sale::CardHash;
@@ -32,7 +33,7 @@ pub struct PaymentParams {
 
 impl PaymentParams {
     pub(super) fn required_state_machine_version(&self) -> u16 {
-        if *self.options == PaymentOptions::default() { 1 } else { 2 }
+        Feature::PaymentOptions.version_if(*self.options != PaymentOptions::default())
     }
 }
 
@@ -260,10 +261,10 @@ impl ProviderResult {
             PartiallyCaptured, PaymentObserved, RefundReduced, RequestFailed, StartedWithWindow, TimedOut,
         };
         match self {
-            StartedWithWindow(_) | RequestFailed(_) | TimedOut | PartiallyCaptured(_) | RefundReduced(..)
-            | PaymentObserved(_) => 2,
-            ProviderResult::CardAuthorized { .. } => 3,
-            _ => 1,
+            StartedWithWindow(_) | RequestFailed(_) | TimedOut => Feature::PaymentOptions.version(),
+            PartiallyCaptured(_) | RefundReduced(..) | PaymentObserved(_) => Feature::PaymentSync.version(),
+            ProviderResult::CardAuthorized { .. } => Feature::CardLimits.version(),
+            _ => INITIAL_STATE_MACHINE_VERSION,
         }
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 
+use super::feature::Feature;
 use super::limits::{COUNTRIES_MAX, UNIT_PRICE_MAX};
 use super::metadata::Metadata;
 use super::money::Currency;
@@ -161,10 +162,12 @@ impl SaleSettings {
             || *self.limits_per_article
     }
 
-    pub(super) fn needs_rules_4(&self) -> bool {
-        *self.limits_per_article
-            || *self.has_no_delivery
-            || self.rates.as_ref().is_some_and(|rates| rates.tax_country.is_some())
+    pub(super) fn required_state_machine_version(&self) -> u16 {
+        let has_tax_country = self.rates.as_ref().is_some_and(|rates| rates.tax_country.is_some());
+        Feature::SaleSettings
+            .version()
+            .max(Feature::ArticleLimits.version_if(*self.limits_per_article))
+            .max(Feature::NoDelivery.version_if(*self.has_no_delivery || has_tax_country))
     }
 
     pub(crate) fn is_valid(&self) -> bool {

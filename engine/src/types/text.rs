@@ -13,6 +13,8 @@ use bincode::enc::{Encode, Encoder};
 use bincode::error::{DecodeError, EncodeError};
 use smol_str::SmolStr;
 
+use super::feature::Feature;
+
 /// The error returned when a string is not valid for its type.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{expected}")]
@@ -464,7 +466,7 @@ impl From<&GroupId> for ProductId {
 /// Returns the [state machine version](crate::MAX_STATE_MACHINE_VERSION) needed to decode a [`BuyerId`] or a
 /// [`MerchantReference`]. Version 1 limits both to 64 characters.
 pub(super) fn state_machine_version_for_id(id: Option<&str>) -> u16 {
-    if id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64) { 2 } else { 1 }
+    Feature::LongIds.version_if(id.is_some_and(|id| id.len() > 64 && id.chars().count() > 64))
 }
 
 /// This conversion needs no validation because both types have the same limits.

@@ -6,7 +6,7 @@ use std::time::Instant;
 use api_model::schemas;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{BuyerId, Query, ShardId, ShardResponse};
+use engine::{BuyerId, Feature, Query, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -127,10 +127,7 @@ impl HandlerContext {
         let shards = (0..client.shard_count()).map(ShardId);
         let query = Query::KnownBuyers(ids.clone());
         // During a rolling upgrade, the older nodes still give out these ids.
-        if shards
-            .clone()
-            .any(|shard| client.state_machine_version(shard) < query.required_state_machine_version())
-        {
+        if shards.clone().any(|shard| !self.has(Feature::CountryDomains, shard)) {
             return Ok(ids.into_iter().collect());
         }
         let mut known = BTreeSet::new();

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::limits::STAFF_TOKENS_PER_PAGE;
 use engine::operator::{Revocation, StaffRole};
-use engine::{ActivityText, Command, ConflictingStatus, Query, Refusal, ShardResponse, UnixMillis};
+use engine::{ActivityText, Command, ConflictingStatus, Feature, Query, Refusal, ShardResponse, UnixMillis};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
@@ -77,7 +77,7 @@ impl HandlerContext {
 
     /// Learns of every staff token so far. If that fails, this node's own copy has to do.
     pub(crate) async fn refresh_staff_tokens(&self) {
-        if self.has_rules_4(OPERATOR_SHARD) {
+        if self.has(Feature::StaffTokens, OPERATOR_SHARD) {
             let deadline = Instant::now() + OPERATOR_SHARD_TIMEOUT;
             self.read_staff_tokens(
                 |query| async move { self.query(OPERATOR_SHARD, query, deadline).await.ok() },

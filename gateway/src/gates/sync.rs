@@ -8,7 +8,9 @@ use engine::access::AccessCommand;
 use engine::types::gate::{GateAction, GateReport, GateStock, VISITS_PER_REPORT};
 use engine::types::quota::units_over_quota;
 use engine::view::ProductView;
-use engine::{Command, GroupId, ProductFilter, ProductId, ProductStatus, Query, ShardId, ShardResponse};
+use engine::{
+    Command, Feature, GroupId, ProductFilter, ProductId, ProductStatus, Query, ShardId, ShardResponse,
+};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -57,7 +59,7 @@ fn deadline() -> std::time::Instant {
 }
 
 async fn discover(context: &HandlerContext, shard: ShardId) {
-    if context.has_rules_4(shard)
+    if context.has(Feature::Gates, shard)
         && let Some(ShardResponse::Gates(gates)) = local_query(context, shard, Query::Gates).await
     {
         for gate in gates {

@@ -9,8 +9,8 @@ use axum::http::{Extensions, HeaderMap};
 use engine::lanes::lane_shard;
 use engine::limits::PRODUCTS_PER_SHARD;
 use engine::{
-    Command, KeyedAttempt, Language, ProductFilter, ProductId, Query, Refusal, ScopedIdempotencyKey, ShardId,
-    ShardResponse,
+    Command, Feature, KeyedAttempt, Language, ProductFilter, ProductId, Query, Refusal, ScopedIdempotencyKey,
+    ShardId, ShardResponse,
 };
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, try_join_all};
@@ -116,8 +116,8 @@ impl HandlerContext {
         product.shard(self.backend.shard_client.shard_count())
     }
 
-    pub(crate) fn has_rules_4(&self, shard: ShardId) -> bool {
-        self.backend.shard_client.state_machine_version(shard) >= 4
+    pub(crate) fn has(&self, feature: Feature, shard: ShardId) -> bool {
+        feature.is_in(self.backend.shard_client.state_machine_version(shard))
     }
 
     /// Returns `shard` if it exists, and a 404 problem otherwise. Use it for a shard number taken from an id.
@@ -356,7 +356,11 @@ impl HandlerContext {
     }
 
     pub(crate) fn stream_url_signer(&self, credential: Credential) -> StreamUrlSigner<'_> {
-        self.stream_ticket_keys.url_signer(time::now(), credential, self.has_rules_4(ShardId(0)))
+        self.stream_ticket_keys.url_signer(
+            time::now(),
+            credential,
+            self.has(Feature::RevocableStreamTickets, ShardId(0)),
+        )
     }
 
     /// Returns the credential of a request that was authorized by its headers.

@@ -99,9 +99,11 @@ impl Action {
 }
 
 impl HandlerContext {
-    /// Asks a replica, which may lag, for state that rules 4 have added. An older node could not decode the query.
+    /// Asks a replica, which may lag. Returns `None` while an older node might be unable to decode the query.
     pub(crate) async fn poll_operator_shard(&self, query: Query) -> Option<ShardResponse> {
-        if !self.has_rules_4(OPERATOR_SHARD) {
+        if self.backend.shard_client.state_machine_version(OPERATOR_SHARD)
+            < query.required_state_machine_version()
+        {
             return None;
         }
         let response = self.backend.access.local_query(OPERATOR_SHARD, query);

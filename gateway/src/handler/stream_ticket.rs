@@ -100,11 +100,11 @@ impl StreamTicketKeys {
         &self,
         now: UnixMillis,
         credential: Credential,
-        has_rules_4: bool,
+        is_revocable: bool,
     ) -> StreamUrlSigner<'_> {
         // Nodes of earlier releases refuse a ticket that is bound to a credential.
         let (credential, flags) =
-            if has_rules_4 { (credential, SIPHASH_FLAG) } else { (Credential::Irrevocable, 0) };
+            if is_revocable { (credential, SIPHASH_FLAG) } else { (Credential::Irrevocable, 0) };
         StreamUrlSigner { keys: Some(self), now, credential, flags }
     }
 
@@ -341,9 +341,10 @@ mod tests {
     }
 
     #[test]
-    fn url_ticket_keeps_the_released_signature_until_rules_4() {
+    fn url_ticket_keeps_the_released_signature_until_it_is_revocable() {
         let keys = keys_from_byte(7);
-        let flags = |has_rules_4| keys.url_signer(UnixMillis(0), Credential::Irrevocable, has_rules_4).flags;
+        let flags =
+            |is_revocable| keys.url_signer(UnixMillis(0), Credential::Irrevocable, is_revocable).flags;
         assert_eq!([flags(false), flags(true)], [0, SIPHASH_FLAG]);
     }
 

@@ -3,7 +3,7 @@
 use api_model::schemas;
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{Command, OrderId, OrderNote, Query, ShardResponse};
+use engine::{Command, Feature, OrderId, OrderNote, Query, ShardResponse};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::Object;
@@ -63,7 +63,8 @@ async fn get_note(PathId(id): PathId<OrderId>, request: ApiRequest) -> Result<Re
     let context = request.authorize()?;
     let shard = context.check_shard_exists(id.shard())?;
     // No order has a note until every node is upgraded.
-    let query = if context.has_rules_4(shard) { Query::OrderNote(id) } else { Query::Order(id, None) };
+    let query =
+        if context.has(Feature::OrderNotes, shard) { Query::OrderNote(id) } else { Query::Order(id, None) };
     match context.query(shard, query, request.deadline).await? {
         ShardResponse::OrderNote(note) => Ok(note_response(note.as_ref())),
         ShardResponse::Order(_) => Ok(note_response(None)),

@@ -8,7 +8,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{ChangeStatus, PutProduct, SaveProduct, StatusChange};
 use engine::view::ProductView;
-use engine::{Command, GroupId, Money, ProductId, ProductStatus, Query, SaleTerms, ShardResponse};
+use engine::{Command, Feature, GroupId, Money, ProductId, ProductStatus, Query, SaleTerms, ShardResponse};
 use utoipa::openapi::Object;
 
 use super::patch_body::ProductPatch;
@@ -160,7 +160,7 @@ pub(super) async fn allows_low_prices(
 ) -> Result<bool, Problem> {
     let Ok(group) = GroupId::new(group) else { return Ok(false) };
     let shard = context.shard_of(&ProductId::from(&group));
-    if context.backend.shard_client.state_machine_version(shard) < 4 {
+    if !context.has(Feature::FreeCartLines, shard) {
         return Ok(false);
     }
     match context.query(shard, Query::Sale(group), deadline).await {
@@ -262,7 +262,7 @@ fn build_write_command(
     let stored_details = stored.map(|stored| stored.details.0.clone()).unwrap_or_default();
     let mut details = validated_product.merge_details(stored_details.clone());
     // An import gives each new product a position, and must work during a rolling upgrade.
-    if stored.is_none() && !context.has_rules_4(context.shard_of(id)) {
+    if stored.is_none() && !context.has(Feature::ProductPositions, context.shard_of(id)) {
         details.position.0 = None;
     }
     let put = PutProduct { product: id.clone(), terms: validated_product.terms, if_revision };

@@ -11,7 +11,8 @@ use engine::command::{Purchase, Reserve};
 use engine::saga::PaymentParams;
 use engine::view::ReservationStatus;
 use engine::{
-    BuyerId, Command, KeyedAttempt, OmittedIfDefault, OrderId, PaymentMode, ProductId, ReservationId, ShardId,
+    BuyerId, Command, Feature, KeyedAttempt, OmittedIfDefault, OrderId, PaymentMode, ProductId,
+    ReservationId, ShardId,
 };
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Either, ready};
@@ -138,7 +139,7 @@ impl ReservationAttempt {
             && client
                 .cached_product(&self.product)
                 .is_none_or(|it| it.terms.payment_mode == PaymentMode::None)
-            && client.state_machine_version(self.shard) >= 4
+            && context.has(Feature::TrustedEmail, self.shard)
             && is_from_shop()
         {
             self.fields.extras.get_or_insert_default().is_email_trusted.0 = true;

@@ -10,7 +10,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use engine::storefront::{ImageId, StorefrontCommand, StorefrontView};
-use engine::{Command, Query, ShardResponse};
+use engine::{Command, Feature, Query, ShardResponse};
 use futures_util::stream;
 
 use crate::backend_api::{OPERATOR_SHARD, SubmitError};
@@ -60,7 +60,7 @@ impl HandlerContext {
 
     /// Returns the storefront with every acknowledged change.
     pub(super) async fn current_storefront(&self, deadline: Instant) -> Result<Arc<StorefrontView>, Problem> {
-        if self.has_rules_4(OPERATOR_SHARD) {
+        if self.has(Feature::Storefront, OPERATOR_SHARD) {
             let query = Query::Storefront(self.storefront().revision);
             self.adopt_storefront(self.query(OPERATOR_SHARD, query, deadline).await?);
         }

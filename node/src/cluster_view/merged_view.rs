@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use engine::{INITIAL_STATE_MACHINE_VERSION, ShardId};
+use engine::{Feature, ShardId};
 use raft::members::Members;
 use raft::types::NodeId;
 
@@ -104,7 +104,7 @@ impl MergedView {
         }
         // While the shard is on the initial state machine version, other nodes may run an old release. That
         // release assigns leaders round-robin, so do the same.
-        if self.shard(shard).active_state_machine_version <= INITIAL_STATE_MACHINE_VERSION {
+        if !Feature::ClusterLayout.is_in(self.shard(shard).active_state_machine_version) {
             let voters = self.shard(shard).members.target_voters();
             return voters.iter().nth(index.checked_rem(voters.len())?).copied();
         }

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use engine::ShardId;
+use engine::{Feature, ShardId};
 use raft::members::Members;
 use raft::types::NodeId;
 use tracing::info;
 
 use crate::Role;
-use crate::membership::change_requests::{ChangeError, ChangeProgress, MEMBERSHIP_RULES_VERSION};
+use crate::membership::change_requests::{ChangeError, ChangeProgress};
 use crate::membership::coordinator::{MembershipCoordinator, StoredLayout};
 use crate::membership::layout::{ClusterLayout, LayoutNode};
 use crate::membership::placement;
@@ -102,7 +102,7 @@ impl MembershipCoordinator {
         }
         let rules =
             self.replicas.slot(ShardId(0)).map_or(0, |slot| slot.stats.active_state_machine_version());
-        if rules < MEMBERSHIP_RULES_VERSION {
+        if !Feature::AddressChanges.is_in(rules) {
             return refuse(format!(
                 "the cluster still runs rules version {rules}: finish the upgrade, or put the address in every \
                  node's configuration and restart the nodes one at a time"

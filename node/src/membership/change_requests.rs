@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use engine::{INITIAL_STATE_MACHINE_VERSION, ShardId};
+use engine::{Feature, ShardId};
 use futures_util::future::{BoxFuture, join_all};
 use raft::members::Members;
 use raft::replacement_history::ReplacementHistory;
@@ -28,8 +28,6 @@ const PLAN_ATTEMPTS_MAX: usize = 3;
 /// Timeout for reading the layout during a node replacement. It is short, so that most of the replacement
 /// request's time is left for changing the shards' Raft memberships.
 const REPLACEMENT_READ_TIMEOUT: Duration = Duration::from_secs(1);
-/// The rules version of the first release that understands aborted replacements and former addresses.
-pub(super) const MEMBERSHIP_RULES_VERSION: u16 = 3;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChangeProgress {
@@ -234,7 +232,7 @@ impl MembershipCoordinator {
         }
     }
 
-    /// Checks that every responding node supports [`MEMBERSHIP_RULES_VERSION`]. The active version does not
+    /// Checks that every responding node supports [`Feature::AddressChanges`]. The active version does not
     /// tell: it ignores gateways, and a lost node keeps it from rising.
     pub(super) async fn check_nodes_upgraded(&self, report: &ClusterReport) -> Result<(), ChangeError> {
         let deadline = Instant::now() + STATUS_TIMEOUT;
@@ -243,7 +241,11 @@ impl MembershipCoordinator {
         let fetches =
             Vec::from_iter(nodes.iter().map(|&node| fetch_supported_version(&self.peers, node, deadline)));
         let versions = join_all(fetches).await;
-        match nodes.iter().zip(versions).find(|(_, version)| *version < Some(MEMBERSHIP_RULES_VERSION)) {
+        match nodes
+            .iter()
+            .zip(versions)
+            .find(|(_, version)| *version < Some(Feature::AddressChanges.version()))
+        {
             Some((node, Some(_))) => {
                 Err(ChangeError::Refused(format!("node {node} runs an older release: upgrade it first")))
             }
@@ -266,7 +268,7 @@ impl MembershipCoordinator {
     /// Returns the stored layout. If shard 0 is unavailable, returns the newest layout that this node knows,
     /// so that a failed node can still be replaced in the other shards.
     pub(super) async fn layout_for_replacement(&self) -> Option<ClusterLayout> {
-        if self.runs_initial_state_machine() {
+        if !self.can_store_layout() {
             return None;
         }
         match timeout(REPLACEMENT_READ_TIMEOUT, self.read_layout()).await {
@@ -282,7 +284,7 @@ impl MembershipCoordinator {
         replacement: &NodeReplacement,
         outgoing_nodes: &BTreeSet<NodeId>,
     ) -> Result<(), ChangeError> {
-        if self.runs_initial_state_machine() {
+        if !self.can_store_layout() {
             return Ok(());
         }
         let StoredLayout { version, mut layout, replacement_lock } = self.read_layout().await?;
@@ -311,12 +313,8 @@ impl MembershipCoordinator {
             .ok_or_else(|| ChangeError::Unavailable("the layout changed concurrently".to_owned()))
     }
 
-    /// Returns whether shard 0 still runs the first state machine version, which cannot store a layout.
-    pub(super) fn runs_initial_state_machine(&self) -> bool {
-        self.replicas
-            .slots()
-            .first()
-            .is_none_or(|slot| slot.stats.active_state_machine_version() <= INITIAL_STATE_MACHINE_VERSION)
+    pub(super) fn can_store_layout(&self) -> bool {
+        self.replicas.slots().first().is_some_and(|slot| slot.stats.has(Feature::ClusterLayout))
     }
 
     pub(super) fn derive_layout(&self, shard_memberships: &[Members]) -> ClusterLayout {

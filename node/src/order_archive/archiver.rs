@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use engine::archive::{ArchiveFileId, ArchiveOrders, ArchivedOrder};
 use engine::view::OrderStatus;
-use engine::{Command, CommandResult, UnixMillis};
+use engine::{Command, CommandResult, Feature, UnixMillis};
 use futures_util::future::{OptionFuture, join_all, join3};
 use raft::blocking;
 use tokio::sync::Mutex;
@@ -297,7 +297,7 @@ impl Archiver<'_> {
 /// machine version supports archiving.
 fn log_time_if_leader(replica: &Replica) -> Option<UnixMillis> {
     let now = replica.leader_info.borrow().as_ref()?.clock.now(ClockReading::now());
-    (replica.stats.active_state_machine_version() > engine::INITIAL_STATE_MACHINE_VERSION).then_some(now)
+    replica.stats.has(Feature::Archive).then_some(now)
 }
 
 /// Proposes empty batches until the shard's replicated clock reaches `now`, for at most [`COMMAND_TIMEOUT`].

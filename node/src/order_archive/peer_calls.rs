@@ -8,7 +8,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::archive::ArchiveFileId;
-use engine::{INITIAL_STATE_MACHINE_VERSION, ProductId, ShardId, codec};
+use engine::{Feature, ProductId, ShardId, codec};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use raft::peer::{self, PeerPool, PeerRefusal};
@@ -217,7 +217,7 @@ pub(super) async fn fetch_file(
 
 /// Returns whether the shard's leader is known to run the initial state machine version. That version does
 /// not support archives.
-pub(super) async fn leader_runs_initial_state_machine(
+pub(super) async fn leader_lacks_archive(
     slot: &ReplicaSlot,
     own_id: NodeId,
     peers: &PeerPool,
@@ -226,7 +226,7 @@ pub(super) async fn leader_runs_initial_state_machine(
     let leader = *slot.leader.borrow();
     let Some(leader) = leader else { return false };
     if leader == own_id {
-        return slot.stats.active_state_machine_version() == INITIAL_STATE_MACHINE_VERSION;
+        return !slot.stats.has(Feature::Archive);
     }
     match peers
         .call(
@@ -238,9 +238,7 @@ pub(super) async fn leader_runs_initial_state_machine(
         )
         .await
     {
-        Ok(response) => {
-            codec::decode::<u16>(&response).is_ok_and(|version| version == INITIAL_STATE_MACHINE_VERSION)
-        }
+        Ok(response) => codec::decode::<u16>(&response).is_ok_and(|version| !Feature::Archive.is_in(version)),
         Err(error) => matches!(error, peer::Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
     }
 }

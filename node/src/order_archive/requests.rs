@@ -7,7 +7,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use engine::archive::{ArchivedOrder, RestoreOrder};
 use engine::{
-    BuyerId, Command, CommandResult, ConflictingStatus, IntentId, OrderId, Query, RefundId, Refusal,
+    BuyerId, Command, CommandResult, ConflictingStatus, Feature, IntentId, OrderId, Query, RefundId, Refusal,
     ReservationId, Shard, ShardId, ShardResponse, SubmitError,
 };
 use futures_util::future::{BoxFuture, join_all};
@@ -222,16 +222,9 @@ impl Node {
         // The initial state machine version has no archive, and a leader that runs the previous release
         // cannot decode the query below. So while this replica is at the initial version, first ask for the
         // leader's version. If the leader's is newer, wait for this replica to catch up.
-        while self.runs_initial_state_machine(shard) {
+        while !self.has(Feature::Archive, shard) {
             let slot = self.replicas.slot(shard).ok_or(SubmitError::Unavailable)?;
-            if peer_calls::leader_runs_initial_state_machine(
-                slot,
-                self.config.node,
-                &self.peer_pool,
-                deadline,
-            )
-            .await
-            {
+            if peer_calls::leader_lacks_archive(slot, self.config.node, &self.peer_pool, deadline).await {
                 return Ok(0);
             }
             if Instant::now() >= deadline {

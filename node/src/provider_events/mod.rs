@@ -6,7 +6,7 @@
 mod poller;
 
 use engine::command::{PaymentChanged, ProviderEvent};
-use engine::{AccountName, Command, CommandResult, IntentId, ReservationId};
+use engine::{AccountName, Command, CommandResult, Feature, IntentId, ReservationId};
 use payment::Provider;
 use payment::client::{CallOutcome, ProviderCall, ProviderObject};
 use payment::webhook::{ProviderEventKind, VerifiedEvent};
@@ -90,7 +90,7 @@ pub async fn record_event(
     if let Some(intent) = event
         .intent
         .clone()
-        .filter(|_| !is_about_intent && !node.runs_initial_state_machine(reservation.shard()))
+        .filter(|_| !is_about_intent && node.has(Feature::PaymentSync, reservation.shard()))
     {
         let changed = PaymentChanged { event: event.id.clone(), reservation, intent };
         if submit_command(Command::PaymentChanged(Box::new(changed))).await? {

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engine::{AccountName, Command, DurationMillis, ProviderEventId, ShardId, UnixMillis};
+use engine::{AccountName, Command, DurationMillis, Feature, ProviderEventId, ShardId, UnixMillis};
 use futures_util::future::join_all;
 use payment::Provider;
 use payment::client::{CallOutcome, Event, Page, ProviderCall, ProviderObject};
@@ -102,7 +102,7 @@ async fn run(
     loop {
         drop(leader_info.wait_for(Option::is_some).await.ok()?);
         let node = node.upgrade()?;
-        let is_upgrading = node.shard_stats().any(|(shard, _)| node.runs_initial_state_machine(shard));
+        let is_upgrading = node.shard_stats().any(|(shard, _)| !node.has(Feature::PaymentSync, shard));
         // Accounts have separate rate limits, so poll them concurrently: an account with many events must not
         // delay the other accounts.
         let polls = poll_states.iter_mut().filter(|_| !is_upgrading).map(async |poll_state| {

@@ -1,13 +1,12 @@
 //! Reads pages of a shard's reservations or orders from another node that has a replica of the shard.
 
 use bincode::{Decode, Encode};
-use engine::record_lists::{ListCursor, ListFilter, ListPage, OrderSearch};
+use engine::record_lists::{ListCursor, ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{ReservationId, ShardId, SubmitError};
+use engine::{Feature, ReservationId, ShardId, SubmitError};
 
 use super::{REMOTE_READ_TIMEOUT, RemoteRead};
 use crate::Node;
-use crate::shard::stats::ShardStats;
 
 /// The parameters of one page of a list. `S` is the status type.
 #[derive(Clone, Encode, Decode)]
@@ -54,10 +53,7 @@ impl Node {
         shard: ShardId,
         query: PageQuery<OrderStatus>,
     ) -> Result<ListPage<OrderView>, SubmitError> {
-        let can_search = |(id, stats): (ShardId, &ShardStats)| {
-            id == shard && stats.active_state_machine_version() >= OrderSearch::STATE_MACHINE_VERSION
-        };
-        if query.filter.search.is_some() && !self.shard_stats().any(can_search) {
+        if query.filter.search.is_some() && !self.has(Feature::OrderSearch, shard) {
             return Err(SubmitError::Unavailable);
         }
         self.read_remote(shard, RemoteRead::Orders(query), REMOTE_READ_TIMEOUT).await

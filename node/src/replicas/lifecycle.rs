@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{INITIAL_STATE_MACHINE_VERSION, ShardId};
+use engine::{Feature, ShardId};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use tokio::time::sleep;
@@ -129,10 +129,7 @@ impl ReplicaLifecycle {
     /// Returns whether the node may still be downgraded to a release that cannot read tombstones (the records
     /// of deleted replicas). While this is true, no replica is deleted.
     fn may_be_downgraded(&self) -> bool {
-        self.replicas
-            .slots()
-            .iter()
-            .all(|slot| slot.stats.active_state_machine_version() <= INITIAL_STATE_MACHINE_VERSION)
+        self.replicas.slots().iter().all(|slot| !slot.stats.has(Feature::ClusterLayout))
     }
 
     /// Returns the log index of the shard's current membership, if the shard's leader confirms that this node

@@ -4,7 +4,7 @@ use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{CommandResult, KeyScope, OmittedIfDefault, SubmitError, UnixMillis};
+use engine::{CommandResult, Feature, KeyScope, OmittedIfDefault, SubmitError, UnixMillis};
 use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
@@ -108,7 +108,7 @@ impl ShardRoute {
         times: (ClockReading, ClockReading),
         (deadline, timeout): (Instant, Duration),
     ) -> Vec<LeaderReply> {
-        let is_minimal = is_minimal && self.stats.active_state_machine_version() >= 4;
+        let is_minimal = is_minimal && self.stats.has(Feature::MinimalReplies);
         let build_request = request_builder(target.leader, times, timeout, is_minimal);
         let (handles, replies) = ReplyTo::local_batch(ops.len(), deadline + RESPONSE_GRACE);
         let requests = ops.iter().zip(handles).map(|(op, reply_to)| (build_request(op), reply_to));

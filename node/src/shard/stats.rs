@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 use engine::view::AlarmCounts;
-use engine::{DurationMillis, OmittedIfDefault};
+use engine::{DurationMillis, Feature, OmittedIfDefault};
 use raft::types::LogId;
 use telemetry::metrics::{BucketLayout, Histogram};
 use tokio::sync::watch;
@@ -170,6 +170,11 @@ impl ShardStats {
     /// Records the newest state machine version that all members support. Returns whether it changed.
     pub(crate) fn set_agreed_state_machine_version(&self, version: u16) -> bool {
         self.agreed_state_machine_version.swap(version, Ordering::Relaxed) != version
+    }
+
+    #[inline]
+    pub fn has(&self, feature: Feature) -> bool {
+        feature.is_in(self.active_state_machine_version())
     }
 
     pub fn active_state_machine_version(&self) -> u16 {

@@ -16,7 +16,7 @@ use crate::types::limits::{
     ACCESS_ENTRIES_MAX, DRAW_CANCEL_DELAY, DRAW_POSTPONEMENTS_MAX, EXTERNAL_HOLD_DURATION_MAX,
     HOLD_DURATION_MAX, HOLD_DURATION_MIN,
 };
-use crate::types::{ConflictingStatus, GroupFeature, GroupId, InvalidField, Refusal, UnixMillis};
+use crate::types::{ConflictingStatus, Feature, GroupFeature, GroupId, InvalidField, Refusal, UnixMillis};
 
 pub(super) fn set_access_mode(
     shard: &mut Shard,
@@ -83,7 +83,7 @@ impl Shard {
         let is_public = |product: &&Product| !product.archived && !*product.details.requires_code;
         let openings =
             || self.products.iter_same_group(product).filter(is_public).map(|it| it.terms.opens_at);
-        if self.state_machine_version < 4
+        if !self.has(Feature::QueueRescheduling)
             || queue.settings.opens_at != Some(old)
             || old <= self.now
             || !is_public(&moved)
@@ -114,7 +114,7 @@ impl Shard {
         for &id in &waitlists {
             self.drop_list(id);
         }
-        if self.state_machine_version >= 4 {
+        if self.has(Feature::CancelledEntries) {
             for id in waitlists.into_iter().chain(queue).chain(draw) {
                 self.access.change_list(id).kind = AccessKind::Cancelled;
             }
@@ -128,7 +128,7 @@ impl Shard {
         mode: &AccessMode,
     ) -> Option<(AccessListId, UnixMillis)> {
         let (AccessMode::Draw(new), (id, draw)) = (mode, self.draw_of(product)?) else { return None };
-        let is_postponed = self.state_machine_version >= 3
+        let is_postponed = self.has(Feature::DrawPostponement)
             && super::draw::check_open(self, draw).is_ok()
             && new.opens_at <= Some(self.now)
             && new.closes_at > draw.settings.closes_at

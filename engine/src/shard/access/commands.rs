@@ -10,10 +10,11 @@ use crate::types::access::{
     AccessCommand, AccessConflict, AccessListId, AccessListName, EntryStatus, JoinRequest,
 };
 use crate::types::gate::GateAction;
-use crate::types::{BuyerId, CommandSuccess, InvalidField, Refusal, ShardResponse, UnixMillis};
+use crate::types::{BuyerId, CommandSuccess, Feature, InvalidField, Refusal, ShardResponse, UnixMillis};
 
 pub(in crate::shard) fn run_command(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResult {
-    let Some(buyer) = command.buyer().filter(|_| ctx.idempotency_key.is_some() && ctx.is_state_machine_v3())
+    let Some(buyer) =
+        command.buyer().filter(|_| ctx.idempotency_key.is_some() && ctx.shard.has(Feature::KeyedJoins))
     else {
         ctx.check_operator_idempotency_key_limit()?;
         return dispatch(ctx, command);

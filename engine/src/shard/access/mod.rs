@@ -30,7 +30,9 @@ use crate::types::limits::{
     ACCESS_ENTRIES_MAX, ACCESS_ENTRIES_PER_SHARD, ACCESS_STEPS_MIN, ACCESS_STEPS_PER_BATCH,
     ACCESS_STEPS_PER_MS, RECORD_RETENTION,
 };
-use crate::types::{BuyerId, ConflictingStatus, DurationMillis, EventPayload, GroupId, Refusal, UnixMillis};
+use crate::types::{
+    BuyerId, ConflictingStatus, DurationMillis, EventPayload, Feature, GroupId, Refusal, UnixMillis,
+};
 
 /// The time of a step that is due regardless of the clock.
 const IMMEDIATELY: UnixMillis = UnixMillis(0);
@@ -166,7 +168,7 @@ impl Shard {
         let product = self.products.at(slot);
         let is_on_sale = self.now >= product.terms.opens_at && !product.paused && !product.frozen;
         let is_quota_sold =
-            self.state_machine_version >= 4 && product.quota_room.is_some_and(|room| room.unsold == 0);
+            self.has(Feature::QuotaSellOut) && product.quota_room.is_some_and(|room| room.unsold == 0);
         let supply = if self.sale_ended_at(slot).is_some() {
             StockSupply::SaleEnded
         } else if *product.details.requires_code {
@@ -301,10 +303,10 @@ impl Shard {
         self.update_supply(product);
     }
 
-    /// From rules 3, a group's waitlists share their numbers, so that entries of a quota's products have an order.
+    /// A group's waitlists share their numbers, so that entries of a quota's products have an order.
     fn next_entry_number(&self, id: AccessListId) -> u32 {
         let list = self.access.list(id);
-        let is_shared = self.state_machine_version >= 3 && matches!(list.kind, AccessKind::Waitlist);
+        let is_shared = self.has(Feature::Quotas) && matches!(list.kind, AccessKind::Waitlist);
         let others = is_shared.then(|| self.group_lists_of(list.product)).flatten();
         let others = others.into_iter().flat_map(|lists| lists.waitlists.values());
         others.map(|&id| self.access.list(id).next_entry_number).fold(list.next_entry_number, u32::max)

@@ -15,7 +15,7 @@ use crate::types::access::{
 use crate::types::idempotency::keyed_hash;
 use crate::types::limits::{ACCESS_RETENTION, ADMIT_BUYERS_MAX};
 use crate::types::view::ReservationStatus;
-use crate::types::{BuyerId, GroupId, InvalidField, Refusal, UnixMillis};
+use crate::types::{BuyerId, Feature, GroupId, InvalidField, Refusal, UnixMillis};
 
 /// How far a queue may catch up on admissions that its rate limit has already allowed. The shard admits
 /// buyers only when it applies a batch of commands, so a high rate needs several admissions in each batch.
@@ -133,7 +133,7 @@ pub(super) fn admit_by_operator(
             Some(entry) if entry.status == EntryStatus::Admitted => {
                 (Some(entry.deadline), entry.details().kept_place.0)
             }
-            Some(entry) if entry.status == EntryStatus::Waiting && shard.state_machine_version >= 3 => {
+            Some(entry) if entry.status == EntryStatus::Waiting && shard.has(Feature::PresaleKeepsPlace) => {
                 (None, Some(entry.sort_key))
             }
             _ => (None, None),

@@ -13,7 +13,7 @@ use crate::types::access::{
     AccessConflict, AccessListId, AccessListName, AccessTask, AccessView, DrawContents, DrawEntry, DrawView,
     EntryStatus, EntryView, QueueView,
 };
-use crate::types::{BuyerId, GroupId, ProductId, Refusal};
+use crate::types::{BuyerId, Feature, GroupId, ProductId, Refusal};
 
 impl Shard {
     /// Returns a product group's access mode and access lists. The cost is linear in the number of the
@@ -120,7 +120,7 @@ impl Shard {
             admitted_total: queue.admitted_total,
             no_show_total: queue.no_show_total,
             departed_total: OmittedIfDefault(
-                (self.state_machine_version >= 3 && are_all_in_turn).then_some(departed_total),
+                (self.has(Feature::QueueDepartures) && are_all_in_turn).then_some(departed_total),
             ),
             mean_slot_duration: queue.mean_slot_duration(self.now),
             seed: queue.shuffle_seed,

@@ -19,7 +19,7 @@ use crate::types::access::{
 use crate::types::limits::{ACCESS_RETENTION, QUANTITY_MAX};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    BuyerId, ConflictingStatus, DurationMillis, InvalidField, ProductId, Refusal, UnixMillis,
+    BuyerId, ConflictingStatus, DurationMillis, Feature, InvalidField, ProductId, Refusal, UnixMillis,
 };
 
 impl Shard {
@@ -128,7 +128,7 @@ pub(super) fn plan_join(
     };
     if let Some(slot) = list.and_then(|list| shard.find_entry(list, buyer)).filter(is_active) {
         let entry = shard.access.entry(slot);
-        if shard.state_machine_version >= 3
+        if shard.has(Feature::LowerWaitlistQuantity)
             && entry.status == EntryStatus::Waiting
             && quantity < entry.quantity
         {

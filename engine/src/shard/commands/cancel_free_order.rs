@@ -6,7 +6,7 @@ use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::order::Order;
 use crate::types::command::{CancelFreeOrder, Refund};
 use crate::types::limits::CANCELLED_FREE_ORDERS_MAX;
-use crate::types::{CommandSuccess, ConflictingStatus, Refusal};
+use crate::types::{CommandSuccess, ConflictingStatus, Feature, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &CancelFreeOrder) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
@@ -18,7 +18,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &CancelFreeOrder) -> Hand
         return Err(Refusal::Conflict(ConflictingStatus::OrderNotCancellable));
     }
     if order.can_be_withdrawn() {
-        let is_limited = command.buyer.is_some() && ctx.is_state_machine_v4();
+        let is_limited = command.buyer.is_some() && ctx.shard.has(Feature::FreeCancellationLimit);
         if is_limited && cancelled_count(ctx.shard, order) >= CANCELLED_FREE_ORDERS_MAX {
             return Err(Refusal::Conflict(ConflictingStatus::TooManyCancellations));
         }

@@ -12,7 +12,7 @@ use crate::types::access::AccessModeKind;
 use crate::types::access_code::CodeProblem;
 use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::limits::{CART_LINES_MAX, QUANTITY_MAX};
-use crate::types::{ConflictingStatus, InvalidField, LineRefusal, PaymentMode, ProductId, Refusal};
+use crate::types::{ConflictingStatus, Feature, InvalidField, LineRefusal, PaymentMode, ProductId, Refusal};
 
 /// Checks a cart's shape and that the buyer can see its products. Returns the first.
 pub(super) fn validate(shard: &Shard, cart: &Reserve) -> Result<StorageSlot, Refusal> {
@@ -59,7 +59,7 @@ pub(super) fn lines_of(shard: &Shard, request: &Reserve, first: StorageSlot) -> 
 /// Returns the position of the line whose product decides how a cart is paid. Free lines follow the others, and a
 /// cart without any price needs a payment if one of its products does.
 fn paying_line(shard: &Shard, lines: &[(StorageSlot, u32)]) -> usize {
-    if shard.state_machine_version < 4 {
+    if !shard.has(Feature::FreeCartLines) {
         return 0;
     }
     let terms = || lines.iter().map(|&(slot, _)| &shard.products.at(slot).terms);
@@ -107,7 +107,7 @@ pub(super) fn check_reservable(
     let paying = lines[if is_hold { paying_line(shard, &lines) } else { 0 }].0;
     let is_paid_alike = |slot| terms_of(slot).payment_mode == terms_of(paying).payment_mode;
     let is_free_extra =
-        |slot| is_hold && shard.state_machine_version >= 4 && terms_of(slot).price.amount == 0;
+        |slot| is_hold && shard.has(Feature::FreeCartLines) && terms_of(slot).price.amount == 0;
     let fits = |slot| {
         terms_of(slot).price.currency == terms_of(first).price.currency
             && (is_paid_alike(slot) || is_free_extra(slot))

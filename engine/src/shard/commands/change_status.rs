@@ -3,8 +3,8 @@
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::StorageSlot;
-use crate::types::ProductId;
 use crate::types::command::StatusChange;
+use crate::types::{Feature, ProductId};
 
 pub(super) fn run(
     ctx: &mut ApplyContext<'_>,
@@ -37,7 +37,7 @@ pub(super) fn run(
 pub(in crate::shard) fn archive(ctx: &mut ApplyContext<'_>, slot: StorageSlot) {
     ctx.shard.products.clear_sale_timers(slot);
     ctx.shard.products.mark_for_lane_sync_mut(slot).archived = true;
-    if ctx.is_state_machine_v2() {
+    if ctx.shard.has(Feature::Archive) {
         ctx.shard.products.record_archive_time(slot, ctx.shard.now);
     }
     ctx.emit_product_event(slot);

@@ -4,7 +4,7 @@ use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_N
 use crate::state::optional_fields::OptionalFields;
 use crate::types::sale::CONSENT_KEYS;
 use crate::types::{
-    CommandSuccess, ConflictingStatus, EventPayload, InvalidField, Metadata, MetadataPatch, OrderId,
+    CommandSuccess, ConflictingStatus, EventPayload, Feature, InvalidField, Metadata, MetadataPatch, OrderId,
     OrderNote, Refusal,
 };
 
@@ -15,7 +15,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch
     let old = &order.optional;
     let has_consent = CONSENT_KEYS.iter().all(|key| old.metadata().get(key).is_some());
     let metadata = match patch {
-        MetadataPatch::Clear if ctx.is_state_machine_v4() && has_consent => {
+        MetadataPatch::Clear if ctx.shard.has(Feature::KeptConsent) && has_consent => {
             let old = old.metadata();
             let consent = old.iter().filter(|(key, _)| CONSENT_KEYS.contains(key));
             Metadata::new(consent.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
@@ -29,7 +29,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch
     }
     if metadata != old.metadata() {
         let mut details = old.details().cloned().unwrap_or_default();
-        if ctx.is_state_machine_v4()
+        if ctx.shard.has(Feature::TrustedEmail)
             && order.amount == 0
             && metadata.get("email") != old.metadata().get("email")
         {

@@ -13,8 +13,8 @@ use crate::types::limits::{BUYER_EDITS_MAX, EXTRA_CHARGES_MAX, QUANTITY_MAX};
 use crate::types::sale::{AddressProblem, Quote, Tax, TaxSource};
 use crate::types::view::ReservationStatus;
 use crate::types::{
-    ConflictingStatus, EditReservation, ExtraChargeKind, ExtraChargeLine, InvalidField, PaymentMode, Refusal,
-    UnixMillis,
+    ConflictingStatus, EditReservation, ExtraChargeKind, ExtraChargeLine, Feature, InvalidField, PaymentMode,
+    Refusal, UnixMillis,
 };
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> HandlerResult {
@@ -149,7 +149,7 @@ fn included_tax(
         None => hold.optional.sale().tax.filter(|tax| *tax.source == TaxSource::Stated),
     };
     let rates = shard.sales.rates(|| shard.products.at(hold.product_slot).id.group());
-    let applies = shard.state_machine_version >= 4
+    let applies = shard.has(Feature::IncludedTax)
         && at_rate.rate > 0
         && rates.is_some_and(|rates| rates.is_tax_included)
         && charges.iter().all(|charge| charge.kind != ExtraChargeKind::Tax);

@@ -4,7 +4,7 @@
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::{AcknowledgeEvents, ReplayEvents};
 use crate::types::limits::EVENT_CONSUMERS_MAX;
-use crate::types::{ConsumerName, InvalidField, Refusal};
+use crate::types::{ConsumerName, Feature, InvalidField, Refusal};
 
 /// Registers a consumer, which receives all later events. An existing consumer keeps its cursor.
 pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> HandlerResult {
@@ -18,7 +18,7 @@ pub(super) fn subscribe(ctx: &mut ApplyContext<'_>, consumer: &ConsumerName) -> 
         let sequence = ctx.shard.event_sequence;
         // Events are written to disk (journaled) only while the shard has a consumer. This is the first
         // consumer, so record where the journal starts.
-        if ctx.is_state_machine_v2() && !ctx.shard.outbox.has_consumers() {
+        if ctx.shard.has(Feature::Journal) && !ctx.shard.outbox.has_consumers() {
             ctx.shard
                 .outbox
                 .change_journal_state(&mut ctx.shard.digest, |journal| journal.start_sequence = sequence);

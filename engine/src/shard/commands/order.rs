@@ -7,7 +7,7 @@ use crate::state::order::{Order, ProviderPayment};
 use crate::state::reservation::Reservation;
 use crate::types::sale::{AddressProblem, CardHash};
 use crate::types::view::{OrderStatus, ReservationStatus};
-use crate::types::{ConflictingStatus, OrderId, PaymentMode, PaymentReference, Refusal};
+use crate::types::{ConflictingStatus, Feature, OrderId, PaymentMode, PaymentReference, Refusal};
 
 pub(in crate::shard) fn check_order_id_unused(shard: &Shard, id: OrderId) -> Result<(), Refusal> {
     match shard.orders.find(id) {
@@ -79,7 +79,7 @@ pub(in crate::shard) fn create(
         });
     }
     if let Some(set) = optional.sale().code.and_then(|code| ctx.shard.codes.set(code.set))
-        && ctx.is_state_machine_v4()
+        && ctx.shard.has(Feature::OrderCodeSets)
     {
         optional.change_history(|history| history.code_set.0 = Some(set.name.clone()));
     }

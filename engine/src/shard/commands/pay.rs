@@ -13,7 +13,7 @@ use crate::types::command::Pay;
 
 use crate::types::saga::{IntentOptions, PaymentParams};
 use crate::types::view::ReservationStatus;
-use crate::types::{CommandSuccess, ConflictingStatus, OrderId, PaymentMode, Refusal};
+use crate::types::{CommandSuccess, ConflictingStatus, Feature, OrderId, PaymentMode, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Pay) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
@@ -48,8 +48,8 @@ pub(super) fn start_payment_attempt(
 ) -> (CommandSuccess, IdempotencyTarget) {
     let hold = ctx.shard.reservations.at(slot);
     let reservation_id = hold.id;
-    let terms = ctx.is_state_machine_v2().then(|| {
-        let more_lines = if ctx.is_state_machine_v4() { hold.optional.more_lines() } else { &[] };
+    let terms = ctx.shard.has(Feature::PaymentOptions).then(|| {
+        let more_lines = if ctx.shard.has(Feature::PaymentLines) { hold.optional.more_lines() } else { &[] };
         let intent_options = IntentOptions {
             payment: params.options.0.clone(),
             more_lines: OmittedIfDefault(
@@ -57,7 +57,7 @@ pub(super) fn start_payment_attempt(
             ),
             reference: hold.optional.reference().cloned(),
             item: OmittedIfDefault(
-                ctx.is_state_machine_v3().then(|| (hold.quantity, item_name(ctx.shard, hold))),
+                ctx.shard.has(Feature::PaymentItems).then(|| (hold.quantity, item_name(ctx.shard, hold))),
             ),
             has_return_url: params.return_url.is_some(),
         };

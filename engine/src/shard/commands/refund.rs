@@ -10,7 +10,7 @@ use crate::state::order::Order;
 use crate::state::refund::{ProviderRefund, Refund as Record, RefundOrigin};
 use crate::types::command::Refund;
 use crate::types::view::{CaptureStatus, OrderStatus};
-use crate::types::{CommandSuccess, ConflictingStatus, InvalidField, Refusal};
+use crate::types::{CommandSuccess, ConflictingStatus, Feature, InvalidField, Refusal};
 
 pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult {
     let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
@@ -88,7 +88,7 @@ fn build_refund(shard: &Shard, order_slot: StorageSlot, command: &Refund) -> Res
     }
     if order.provider_payment.is_some() && (refund.amount > 0 || refund.lines.is_empty()) {
         let origin = match fixed_amount {
-            None if shard.state_machine_version >= 2 => RefundOrigin::Remainder(refund.amount),
+            None if shard.has(Feature::PaymentSync) => RefundOrigin::Remainder(refund.amount),
             _ => RefundOrigin::FixedAmount,
         };
         refund.provider_refund = Some(Box::new(ProviderRefund::new(origin)));

@@ -3,7 +3,7 @@
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::command::UpgradeStateMachine;
-use crate::types::{InvalidField, Refusal};
+use crate::types::{Feature, InvalidField, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &UpgradeStateMachine) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
@@ -19,12 +19,15 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &UpgradeStateMachine) -> 
 
 /// Raises the version to at least `version`, and migrates the state.
 pub(in crate::shard) fn activate(shard: &mut Shard, version: u16) {
-    if shard.state_machine_version < 2 && version >= 2 {
-        migrate_to_state_machine_v2(shard);
-    }
     let old_version = shard.state_machine_version;
+    let activates = |feature: Feature| feature.is_in(version) && !feature.is_in(old_version);
+
+    if activates(Feature::Journal) || activates(Feature::Archive) {
+        migrate_to_journal_and_archive(shard);
+    }
     shard.state_machine_version = old_version.max(version);
-    if old_version < 4 && version >= 4 {
+
+    if activates(Feature::UnpaidCancellations) || activates(Feature::QuotaSellOut) {
         // More steps are due now, and a replica that loads a snapshot would find them.
         shard.index_cancellations(|_| true);
         shard.reschedule_all_access_lists();
@@ -33,7 +36,7 @@ pub(in crate::shard) fn activate(shard: &mut Shard, version: u16) {
 
 /// Removes the stored events from the replicated state, because version 2 keeps events in files. Also records
 /// the current time as the archiving time of products that are already archived.
-fn migrate_to_state_machine_v2(shard: &mut Shard) {
+fn migrate_to_journal_and_archive(shard: &mut Shard) {
     if shard.outbox.has_consumers() {
         let journal_start_cursor = shard.journal_start_cursor();
         shard

@@ -20,7 +20,7 @@ use crate::state::{StorageSlot, hashing};
 use crate::types::limits::DISPUTES_PER_ORDER_MAX;
 use crate::types::saga::{ObservedPayment, ObservedRefund};
 use crate::types::view::{CaptureStatus, Dispute, DisputeView, RefundStatus};
-use crate::types::{EventPayload, RefundId};
+use crate::types::{EventPayload, Feature, RefundId};
 
 /// A refund as read from the provider, and the local records that it updates.
 struct RefundUpdate<'a> {
@@ -37,7 +37,7 @@ impl ApplyContext<'_> {
     /// Requests a read of the order's payment. Does nothing under state machine version 1, which has no
     /// syncs.
     pub(in crate::shard) fn request_payment_sync(&mut self, order_slot: StorageSlot) {
-        if self.is_state_machine_v2() {
+        if self.shard.has(Feature::PaymentSync) {
             self.shard.change_provider_payment(order_slot, |payment| {
                 payment.changes_at_provider_mut().sync_requests.increment()
             });
@@ -107,7 +107,7 @@ impl ApplyContext<'_> {
         for dispute in payment.disputes.iter() {
             self.update_dispute(order_slot, dispute);
         }
-        if payment.disputes.len() > DISPUTES_PER_ORDER_MAX && self.is_state_machine_v4() {
+        if payment.disputes.len() > DISPUTES_PER_ORDER_MAX && self.shard.has(Feature::UrgentDisputes) {
             self.keep_most_urgent_disputes(order_slot, &payment.disputes);
         }
         Ok(())

@@ -9,7 +9,7 @@ use crate::state::StorageSlot;
 use crate::state::refund::{ProviderRefund, RefundOrigin};
 use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{CaptureStatus, RefundStatus};
-use crate::types::{ProviderErrorCode, ProviderRefundId};
+use crate::types::{Feature, ProviderErrorCode, ProviderRefundId};
 
 /// The provider's error code for a refund of a payment that is already fully refunded.
 const ALREADY_REFUNDED_CODE: &str = "charge_already_refunded";
@@ -100,7 +100,7 @@ impl ApplyContext<'_> {
         }
         // The operator asked for a restock, but the order was already fully refunded at the provider. Keep
         // the request, so that the order is restocked once that full refund is read from the provider.
-        if self.is_state_machine_v2()
+        if self.shard.has(Feature::PaymentSync)
             && self.shard.refunds.at(refund_slot).restocks_whole_order()
             && **code == *ALREADY_REFUNDED_CODE
         {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use engine::limits::SIGN_IN_LIFETIME;
 use engine::sign_in::{SIGN_IN_SHARD, SignInCommand, SignInMail, SignInOutcome};
-use engine::{Command, Query, ShardResponse, SignInId};
+use engine::{Command, Feature, Query, ShardResponse, SignInId};
 use gateway::SignInTokens;
 use node::Node;
 use node::shard::request::ShardOp;
@@ -40,7 +40,7 @@ pub(super) async fn follow_revocations(node: Arc<Node>, tokens: SignInTokens) {
             tokens.update(&key, until);
             interval = REVOCATION_POLL_INTERVAL;
         }
-        if node.shard_stats().all(|(_, stats)| stats.active_state_machine_version() >= 4) {
+        if node.shard_stats().all(|(_, stats)| stats.has(Feature::CountryDomains)) {
             tokens.fold_country_domains();
         }
         sleep(interval).await;

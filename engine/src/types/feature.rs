@@ -1,0 +1,150 @@
+//! What each state machine version added. Code asks for a feature by name, and only this file has the numbers.
+//!
+//! A new feature gets the version after that of the latest release, and a case in `tests/compatibility/features/`.
+
+/// The state machine version of a new shard, until [`UpgradeStateMachine`](super::command::UpgradeStateMachine)
+/// raises it.
+pub const INITIAL_STATE_MACHINE_VERSION: u16 = 1;
+
+/// The newest state machine version that this build supports. A version fixes which commands exist and how
+/// they are applied. Each [`Batch`](super::Batch) is applied under its own version, so the behaviour of a released
+/// version must never change.
+pub const MAX_STATE_MACHINE_VERSION: u16 = Feature::ALL[Feature::ALL.len() - 1].version();
+
+macro_rules! features {
+    ($($version:literal => { $($(#[$doc:meta])* $name:ident,)+ })+) => {
+        /// Something that nodes may do only once every member of a shard supports it.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Feature {
+            $($($(#[$doc])* $name,)+)+
+        }
+
+        impl Feature {
+            /// Oldest first.
+            pub const ALL: &[Feature] = &[$($(Feature::$name,)+)+];
+
+            /// Returns the state machine version that activates the feature.
+            #[inline(always)]
+            pub const fn version(self) -> u16 {
+                match self {
+                    $($(Feature::$name)|+ => $version,)+
+                }
+            }
+        }
+    };
+}
+
+features! {
+    2 => {
+        Archive,
+        /// A product's details, and changes to its status, its stock or its whole group.
+        CatalogEdits,
+        /// Adding and removing nodes, with balanced leaders and tombstones of deleted replicas.
+        ClusterLayout,
+        Erasure,
+        /// Queues, waitlists and draws.
+        FairAccess,
+        /// Metadata of holds, and edits of them.
+        HoldEdits,
+        /// Events are kept in files instead of the replicated state, and can be replayed.
+        Journal,
+        Lanes,
+        LongHolds,
+        /// Buyer ids and references above 64 characters.
+        LongIds,
+        /// A payment has its own amount, options and time window, and can be abandoned.
+        PaymentOptions,
+        /// Orders follow the captures, refunds and disputes at the provider.
+        PaymentSync,
+        Returns,
+    }
+    3 => {
+        AccessCodes,
+        ActivityLog,
+        /// Former addresses of nodes, and aborted replacements.
+        AddressChanges,
+        Articles,
+        CardLimits,
+        Carts,
+        DrawPostponement,
+        EntryLists,
+        ForcedErasure,
+        FreeCancellation,
+        /// Joins and leaves honour an idempotency key.
+        KeyedJoins,
+        LowerWaitlistQuantity,
+        OrderCorrections,
+        OrderSearch,
+        /// The provider gets a payment's quantity and description.
+        PaymentItems,
+        /// A waiting buyer who is admitted to a presale keeps their place.
+        PresaleKeepsPlace,
+        /// A queue says how many buyers have left its front, from which clients work out their position.
+        QueueDepartures,
+        Quotas,
+        /// A restored shard has a new identity, and can be paused.
+        Recovery,
+        RefusalRounds,
+        Reports,
+        Revocations,
+        SaleCancellation,
+        SaleSettings,
+        SignIn,
+        Withdrawals,
+    }
+    4 => {
+        ArticleLimits,
+        /// The entries of a cancelled sale say so.
+        CancelledEntries,
+        /// A confirmation can bring charges, and can replace an expired hold.
+        ConfirmOptions,
+        /// Sign-in ignores a `+tag` at Microsoft's country domains.
+        CountryDomains,
+        FreeCancellationLimit,
+        /// A cart can mix free and paid products, and the provider's minimum applies to its total.
+        FreeCartLines,
+        Gates,
+        /// A hold with the shop's own charges records the tax that its amount includes.
+        IncludedTax,
+        /// Clearing an order's metadata keeps the buyer's consent.
+        KeptConsent,
+        LineRefunds,
+        /// The leader leaves out of a reply what a minimal response does not need.
+        MinimalReplies,
+        NoDelivery,
+        OrderCodeSets,
+        OrderNotes,
+        /// The provider gets every line of a cart.
+        PaymentLines,
+        ProductPositions,
+        /// A queue's opening time moves with that of its products.
+        QueueRescheduling,
+        /// A queue is sold out when its products' quotas are.
+        QuotaSellOut,
+        ResentConfirmations,
+        ReusableCodes,
+        RevocableStreamTickets,
+        StaffTokens,
+        /// Images and the brand.
+        Storefront,
+        /// A free order is confirmed to an address that the shop gave.
+        TrustedEmail,
+        /// A cancelled sale waives orders without a payment, and does not wait for a capture to announce it.
+        UnpaidCancellations,
+        /// An order with more disputes than it can store keeps the most urgent.
+        UrgentDisputes,
+    }
+}
+
+impl Feature {
+    #[inline(always)]
+    pub const fn is_in(self, state_machine_version: u16) -> bool {
+        state_machine_version >= self.version()
+    }
+
+    /// Returns the version that a command needs on account of this feature.
+    #[inline(always)]
+    pub(super) const fn version_if(self, is_used: bool) -> u16 {
+        if is_used { self.version() } else { INITIAL_STATE_MACHINE_VERSION }
+    }
+}
