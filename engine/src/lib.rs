@@ -13,9 +13,9 @@ mod state;
 pub mod types;
 
 pub use codec::OmittedIfDefault;
-pub use primitives::codec;
 #[cfg(feature = "injected-bugs")]
 pub use primitives::injected_bugs;
+pub use primitives::{codec, extension};
 pub use shard::{
     AttemptCheck, Availability, DrawSnapshot, LimitClaim, PREFETCH_LOOKUP_COUNT, Shard, UncommittedStockClaim,
 };

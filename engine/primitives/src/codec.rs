@@ -2,8 +2,9 @@
 //!
 //! A value is one format byte followed by its bincode 2 encoding (little endian, variable-length integers).
 //! Data written by a released version must stay readable: new enum variants go at the end, and new struct
-//! fields are wrapped in [`OmittedIfDefault`]. Any other layout change needs a new format byte and a decoder for
-//! the old format. The `samples` directories of `engine`, `raft` and `node` have examples of every format.
+//! fields go in an [`extension!`](crate::extension!) block. Any other layout change needs a new format byte
+//! and a decoder for the old format. The `samples` directories of `engine`, `raft` and `node` have examples
+//! of every format.
 
 use std::ops::Deref;
 
@@ -31,14 +32,13 @@ pub enum Error {
     TrailingBytes { bytes: usize, trailing_bytes: usize },
 }
 
-/// Wraps a field that was added to a struct after the struct's encoding was released.
+/// Wraps a field that a released struct gained by 0.4.0. Later fields use [`extension!`](crate::extension!).
 ///
 /// The default value encodes as no bytes, so a struct that leaves the field at its default keeps its released
 /// encoding and hash. Any other value encodes as the byte 0xFF followed by the value.
 ///
-/// The decoder detects the field by that byte, so the next field's encoding must never start with 0xFF. The
-/// next field can be a string, an `Option`, an enum, a `bool` or an integer wider than a byte. It must not be
-/// a UUID or another `OmittedIfDefault`; use [`AlsoOmitted`] for that.
+/// The decoder detects the field by that byte, so the next field's encoding must never start with 0xFF.
+/// `engine/tests/engine/added_fields.rs` checks that.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OmittedIfDefault<T>(pub T);
 
@@ -90,7 +90,7 @@ impl<'de, C, T: Decode<C> + Default> BorrowDecode<'de, C> for OmittedIfDefault<T
     }
 }
 
-/// Like [`OmittedIfDefault`], for the field right after one. It is for structs that have no other place left.
+/// Like [`OmittedIfDefault`], for the field right after one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AlsoOmitted<T>(pub T);
 

@@ -2,6 +2,7 @@
 //! other.
 
 pub mod codec;
+pub mod extension;
 #[cfg(feature = "injected-bugs")]
 pub mod injected_bugs;
 

@@ -6,7 +6,7 @@
 //!
 //! Each section is encoded separately by [`crate::codec`]. See that module before changing a layout.
 //!
-//! To add state, wrap a new field of a row in [`OmittedIfDefault`], or add a section as `Recovery` does: a
+//! To add state, put a field in a row's extension block (ADR 3), or add a section as `Recovery` does: a
 //! variant and its write order here, a `chain` in `encode.rs`, an arm in `load.rs`, and a digest in
 //! `state_snapshot.rs`. State at its default value must write no section and have the digest 0.
 

@@ -1,6 +1,7 @@
 //! Tests of the engine's public interface.
 
 mod access;
+mod added_fields;
 mod after_sale;
 mod archive;
 mod archive_files;
