@@ -8,7 +8,8 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::CancelFreeOrder;
 use engine::sale::{CONSENT_KEYS, COUNTRY_KEY};
-use engine::{Command, Country, Metadata, MetadataPatch, OrderId, Query, ShardResponse};
+use engine::view::OrderView;
+use engine::{Command, Country, EmailAddress, Metadata, MetadataPatch, OrderId, Query, ShardResponse};
 
 use crate::backend_api::ids;
 use crate::handler::api_request::ApiRequest;
@@ -21,6 +22,7 @@ use crate::http::identity::{ResponseAudience, Role};
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
 use crate::reservations::patch_body::OrderPatch;
+use crate::reservations::payment_body::is_email_address;
 use crate::reservations::requester::BuyerOrShop;
 use crate::reservations::steps::AdmittedBuyerRequest;
 
@@ -31,8 +33,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     patch("/v1/orders/{id}", "update_order", "Correct an order")
         .requires_auth(AuthRequirement::Role(Role::Support))
         .description(
-            "Merges `metadata` by key. The amounts do not change, even if the country does. In a group with \
-             a sale page, `country` must be a country code, and the accepted terms cannot be changed.",
+            "Merges `metadata` by key. The amounts do not change, even if the country does. In an order from \
+             the sale page, a new `country` must be a country code, and the accepted terms cannot be changed.",
         )
         .accepts_idempotency_key()
         .request_body::<OrderPatch>()
@@ -81,8 +83,7 @@ async fn update_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> R
     )
 }
 
-/// Checks the keys that the sale page owns, and returns the patch with the standard form of its country. In other
-/// groups, the shop decides what these keys mean.
+/// Checks the values that the patch changes, and returns it with their standard forms.
 async fn check_correction(
     context: &HandlerContext,
     id: OrderId,
@@ -92,27 +93,54 @@ async fn check_correction(
     let MetadataPatch::Merge(changes) = &patch else { return Ok(patch) };
     let response = context.query(id.shard(), Query::Order(id, None), deadline).await?;
     let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
-    if context.sale_page().check_group_has_page(order.product.group()).is_err() {
-        return Ok(patch);
-    }
+    let is_from_page = is_from_sale_page(context, &order);
+
     let mut checked = BTreeMap::new();
     for (key, value) in changes.iter() {
         let is_changed = value != order.metadata.get(key).unwrap_or_default();
-        if is_changed && CONSENT_KEYS.contains(&key) {
-            return Err(Problem::invalid_request(format!(
-                "`metadata.{key}` records the buyer's consent and cannot be changed; omit it"
-            )));
-        }
-        let country = Country::from_code(value.trim()).filter(|_| key == COUNTRY_KEY);
-        if is_changed && key == COUNTRY_KEY && !value.is_empty() && country.is_none() {
-            return Err(Problem::invalid_field(
-                "metadata.country",
-                "a two-letter ISO 3166-1 country code, like AT",
-            ));
-        }
-        checked.insert(key.to_owned(), country.as_deref().unwrap_or(value).to_owned());
+        let value = if is_changed { check_new_value(key, value, is_from_page)? } else { value.to_owned() };
+        checked.insert(key.to_owned(), value);
     }
     Metadata::new(checked).map(MetadataPatch::Merge).map_err(|_| Problem::internal())
+}
+
+/// An order does not store its origin, so this looks for the traces of the page. In any other order, the shop decides
+/// what the metadata means.
+fn is_from_sale_page(context: &HandlerContext, order: &OrderView) -> bool {
+    let has_page = context.sale_page().check_group_has_page(order.product.group()).is_ok();
+    let has_consent = CONSENT_KEYS.iter().all(|key| order.metadata.get(key).is_some());
+    has_page && order.reference.is_none() && (has_consent || is_signed_in(context, order))
+}
+
+fn is_signed_in(context: &HandlerContext, order: &OrderView) -> bool {
+    context.authenticator.email_sign_in().and(order.buyer.email_address()).is_some()
+}
+
+/// Returns the value to store. An empty one deletes the key.
+fn check_new_value(key: &str, value: &str, is_from_page: bool) -> Result<String, Problem> {
+    if is_from_page && CONSENT_KEYS.contains(&key) {
+        return Err(Problem::invalid_request(format!(
+            "`metadata.{key}` records the buyer's consent and cannot be changed; omit it"
+        )));
+    }
+
+    let text = value.trim();
+    match key {
+        _ if value.is_empty() => Ok(String::new()),
+        COUNTRY_KEY if is_from_page => Country::from_code(text).map(|it| it.to_string()).ok_or_else(|| {
+            Problem::invalid_field("metadata.country", "a two-letter ISO 3166-1 country code, like AT")
+        }),
+        "email" if !is_acceptable_email(text, is_from_page) => Err(Problem::invalid_request(
+            "`metadata.email` is not an email address; correct it, or remove it with null",
+        )),
+        _ => Ok(value.to_owned()),
+    }
+}
+
+/// Mail to an unusual address would be skipped without an error. A shop's own backend may be able to use it.
+fn is_acceptable_email(text: &str, is_from_page: bool) -> bool {
+    catalog::email::parse_address(text).is_some()
+        || (!is_from_page && text.parse::<EmailAddress>().is_ok() && is_email_address(text))
 }
 
 async fn resend_confirmation(
@@ -135,8 +163,9 @@ async fn resend_confirmation(
             "this cluster sends no mail; add `[mail]` to its configuration",
         ));
     }
-    let is_signed_in = context.authenticator.email_sign_in().and(order.buyer.email_address()).is_some();
-    if !is_signed_in && order.metadata.get("email").and_then(catalog::email::parse_address).is_none() {
+    if !is_signed_in(&context, &order)
+        && order.metadata.get("email").and_then(catalog::email::parse_address).is_none()
+    {
         return Err(Problem::new(
             ErrorCode::Conflict,
             "the order has no email address; set its `metadata.email` first",

@@ -10,7 +10,7 @@ use crate::handler::shared_fields::{
     deserialize_some, validate_metadata,
 };
 use crate::http::body::json_body::{FieldSpec, JsonBody, JsonObject};
-use crate::http::problem::{ErrorCode, Problem};
+use crate::http::problem::Problem;
 use crate::http::time;
 
 pub(super) const CHARGE_TYPE_FIELD: FieldSpec =
@@ -117,19 +117,7 @@ impl JsonBody for OrderPatch {
 
 impl OrderPatch {
     pub(crate) fn validate(self) -> Result<MetadataPatch, Problem> {
-        let patch = validate_metadata_patch(self.metadata)?;
-        // Mail to such an address would be skipped without an error.
-        if let MetadataPatch::Merge(changes) = &patch
-            && changes
-                .get("email")
-                .is_some_and(|text| !text.is_empty() && catalog::email::parse_address(text).is_none())
-        {
-            return Err(Problem::new(
-                ErrorCode::InvalidRequest,
-                "`metadata.email` is not an email address; correct it, or remove it with null",
-            ));
-        }
-        Ok(patch)
+        validate_metadata_patch(self.metadata)
     }
 }
 

@@ -145,7 +145,7 @@ fn check_payment_method(method: &str, is_token_field: bool) -> Result<(), Proble
 
 /// Returns whether `text` has the form `name@host.domain`. The provider refuses the whole payment if its
 /// receipt address is malformed.
-fn is_email_address(text: &str) -> bool {
+pub(crate) fn is_email_address(text: &str) -> bool {
     text.split_once('@').is_some_and(|(name, domain)| {
         let is_label =
             |label: &str| !label.is_empty() && label.chars().all(|c| c.is_alphanumeric() || c == '-');

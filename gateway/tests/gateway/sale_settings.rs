@@ -5,6 +5,7 @@ use gateway::{BuyerAuth, Config, SalePageConfig, ShopProfile};
 use serde_json::{Value, json};
 
 use crate::client::{TestRequest, TestResponse};
+use crate::email_sign_in::sign_in_config;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth, test_config};
 
 async fn shop() -> GatewayFixture {
@@ -193,6 +194,7 @@ async fn correction_keeps_the_consent_and_a_note_reaches_no_buyer() {
             .json(&json!({ "metadata": metadata }))
     };
     correct(json!({ "country": "Österreich" })).await.assert_invalid_request(&["like AT"]);
+    correct(json!({ "email": "jörg@example.org" })).await.assert_invalid_request(&["`metadata.email`"]);
     correct(json!({ "terms_accepted_at": "2020-01-01" })).await.assert_invalid_request(&["consent"]);
     correct(json!({ "terms_url": null })).await.assert_invalid_request(&["consent"]);
     correct(consent.clone()).await.assert_status(200);
@@ -209,6 +211,41 @@ async fn correction_keeps_the_consent_and_a_note_reaches_no_buyer() {
     let log = fixture.get(&format!("{path}/activity")).bearer_token(VIEWER_TOKEN).await.assert_status(200);
     assert_eq!(log["data"][0]["order_number"], order["number"]);
     assert!(!format!("{order}{log}").contains("Called"));
+}
+
+#[tokio::test]
+async fn correction_checks_only_changed_values_of_orders_from_the_sale_page() {
+    let fixture =
+        GatewayFixture::new(Config { sale_page: Some(SalePageConfig::default()), ..sign_in_config(1).0 });
+    fixture.create_product("cap", json!({ "payment": "none" })).await;
+    let stored = json!({ "email": "none given", "country": "de" });
+    for (buyer, reference, is_from_page) in [
+        ("ann", None, false),
+        ("email:ben@example.org", Some("cart-1"), false),
+        ("email:eve@example.org", None, true),
+    ] {
+        let purchase = fixture.post("/v1/products/cap/purchases").bearer_token(ADMIN_TOKEN).buyer(buyer);
+        let body = json!({ "quantity": 1, "metadata": stored, "reference": reference });
+        let path = format!(
+            "/v1/orders/{}",
+            purchase.idempotency_key("k").json(&body).await.string_field("order_id")
+        );
+        let correct = |metadata: &Value| {
+            TestRequest::new(&fixture.app, Method::PATCH, &path)
+                .bearer_token(ADMIN_TOKEN)
+                .json(&json!({ "metadata": metadata }))
+        };
+
+        assert_eq!(correct(&stored).await.assert_status(200)["metadata"], stored);
+        for (key, value) in [("country", "AUT"), ("email", "jörg@example.org"), ("terms_url", "v2")] {
+            let response = correct(&json!({ key: value })).await;
+            if is_from_page {
+                response.assert_invalid_request(&[key]);
+            } else {
+                assert_eq!(response.assert_status(200)["metadata"][key], value);
+            }
+        }
+    }
 }
 
 #[tokio::test]
