@@ -2,7 +2,7 @@
 //! with flashsale.
 
 use std::fmt::Write;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use axum::extract::{FromRequest, Request};
 use axum::handler::Handler;
@@ -42,8 +42,14 @@ impl<S: Send + Sync> FromRequest<S> for ReserveRequest {
         let idempotency_key = required_header(request.headers(), "idempotency-key")?;
         let Json(ReserveRequestBody { quantity }) =
             Json::from_request(request, state).await.map_err(|_| StatusCode::BAD_REQUEST)?;
-        Ok(ReserveRequest { buyer, idempotency_key, quantity, hold_id: Uuid::now_v7().to_string() })
+        Ok(ReserveRequest { buyer, idempotency_key, quantity, hold_id: new_hold_id().to_string() })
     }
+}
+
+/// `Uuid::now_v7` would make a system call, which flashsale avoids too.
+pub(super) fn new_hold_id() -> Uuid {
+    let now_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap();
+    uuid::Builder::from_unix_timestamp_millis(now_ms, &rand::random()).into_uuid()
 }
 
 fn required_header(headers: &HeaderMap, name: &str) -> Result<String, StatusCode> {

@@ -1,10 +1,12 @@
-//! A Redis implementation of reservations, for comparison in benchmarks. A Lua script reserves stock
-//! atomically, and Redis syncs the write to disk before it responds.
+//! A Redis implementation of reservations, for comparison in benchmarks. One call of a Lua script decides a whole
+//! batch atomically, and Redis syncs the write to disk before it responds. Single attempts that wait at the same time
+//! share a call, as they share a log entry in flashsale.
 
 use std::borrow::Cow;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::Router;
 use axum::body::Bytes;
@@ -14,6 +16,7 @@ use axum::routing::post;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, Cmd, Script};
 use serde::Deserialize;
+use tokio::sync::{mpsc, oneshot};
 use uuid::Uuid;
 
 use super::frontend::{self, RESPONSE_HEADER_BYTES, ReserveRequest};
@@ -22,14 +25,23 @@ use super::process::DatabaseProcess;
 const SOCKET_FILE: &str = "redis.sock";
 /// More stock than a run can reserve.
 const AMPLE_STOCK: u32 = 1_000_000_000;
-/// The number of arguments and bytes to preallocate for one call of the Lua script.
-const CALL_ARGUMENT_COUNT: usize = 11;
-const CALL_BYTES: usize = 256;
+/// Every attempt takes this product's stock. In a scenario with several products, that favours Redis.
+const PRODUCT: &str = "sample";
+/// The bytes to preallocate for an attempt's arguments.
+const ATTEMPT_BYTES: usize = 96;
+/// Lua unpacks at most 8,000 values, and an attempt needs two.
+const CALL_ATTEMPTS_MAX: usize = 1_000;
+/// Redis reads 16 KiB of a connection between two syncs, so batches share a sync only on separate connections.
+const CONNECTION_COUNT: usize = 16;
 
 struct RedisStore {
-    connection: MultiplexedConnection,
+    connections: Vec<MultiplexedConnection>,
+    call_count: AtomicUsize,
     script_hash: String,
 }
+
+/// A single attempt, and where its response goes.
+type Waiting = (ReserveRequest, oneshot::Sender<Response>);
 
 #[derive(Deserialize)]
 struct BatchRequestBody<'a> {
@@ -39,8 +51,6 @@ struct BatchRequestBody<'a> {
 
 #[derive(Deserialize)]
 struct BatchedReservation<'a> {
-    #[serde(borrow)]
-    product_id: Cow<'a, str>,
     #[serde(borrow)]
     buyer_id: Cow<'a, str>,
     #[serde(borrow)]
@@ -59,63 +69,108 @@ pub(super) fn start_server() -> Option<DatabaseProcess> {
 }
 
 pub(super) async fn router(dir: &Path, response_bytes: usize) -> Router {
-    let client = Client::open(format!("redis+unix://{}", dir.join(SOCKET_FILE).display())).unwrap();
-    // No timeout: a slow response should be measured, not fail.
-    let config = AsyncConnectionConfig::new().set_response_timeout(None);
-    let connect = async || client.get_multiplexed_async_connection_with_config(&config).await;
-    let mut connection = frontend::connect_with_retry(connect).await;
-    let () =
-        redis::cmd("SET").arg("free:sample").arg(AMPLE_STOCK).query_async(&mut connection).await.unwrap();
-    let script_hash = Script::new(include_str!("redis.lua")).load_async(&mut connection).await.unwrap();
-    let store = Arc::new(RedisStore { connection, script_hash });
-    let batch_store = Arc::clone(&store);
+    let store = Arc::new(RedisStore::connect(dir).await);
+    store.check_duties().await;
+    store.set_stock(AMPLE_STOCK).await;
+
+    let (queue, waiting) = mpsc::channel(CALL_ATTEMPTS_MAX);
+    tokio::spawn(Arc::clone(&store).reserve_waiting(waiting, response_bytes));
+
     let reserve_handler = async move |request: ReserveRequest| {
-        let ReserveRequest { buyer, idempotency_key, quantity, hold_id } = &request;
-        let call = store.reserve_command("sample", buyer, idempotency_key, *quantity, hold_id);
-        let db_result: String = call.query_async(&mut store.connection.clone()).await.unwrap();
-        request.build_response(&db_result, response_bytes)
+        let (reply, response) = oneshot::channel();
+        queue.send((request, reply)).await.unwrap();
+        response.await.unwrap()
     };
-    let batch_handler = async move |body: Bytes| batch_store.reserve_batch(&body, response_bytes).await;
+    let batch_handler = async move |body: Bytes| store.reserve_batch(&body, response_bytes).await;
     frontend::reservation_router(reserve_handler).route("/v1/reservations/batch", post(batch_handler))
 }
 
+fn add_attempt(call: &mut Cmd, buyer: &str, idempotency_key: &str, hold_id: &str, quantity: u32) {
+    call.arg([buyer, idempotency_key].join(":")).arg(buyer).arg(hold_id).arg(quantity);
+}
+
 impl RedisStore {
-    fn reserve_command(
-        &self,
-        product: &str,
-        buyer: &str,
-        idempotency_key: &str,
-        quantity: u32,
-        hold_id: &str,
-    ) -> Cmd {
-        let mut call = Cmd::with_capacity(CALL_ARGUMENT_COUNT, CALL_BYTES);
-        call.arg("EVALSHA").arg(&self.script_hash).arg(5);
-        call.arg(format!("answer:{buyer}:{idempotency_key}")).arg(format!("bought:{product}:{buyer}"));
-        call.arg(format!("free:{product}")).arg(format!("hold:{hold_id}")).arg("ends");
-        call.arg(hold_id).arg(buyer).arg(quantity);
+    async fn connect(dir: &Path) -> RedisStore {
+        let client = Client::open(format!("redis+unix://{}", dir.join(SOCKET_FILE).display())).unwrap();
+        // No timeout: a slow response should be measured, not fail.
+        let config = AsyncConnectionConfig::new().set_response_timeout(None);
+        let connect = async || client.get_multiplexed_async_connection_with_config(&config).await;
+        let mut connections = Vec::new();
+        for _ in 0..CONNECTION_COUNT {
+            connections.push(frontend::connect_with_retry(connect).await);
+        }
+
+        let script_hash =
+            Script::new(include_str!("redis.lua")).load_async(&mut connections[0]).await.unwrap();
+        RedisStore { connections, call_count: AtomicUsize::new(0), script_hash }
+    }
+
+    async fn set_stock(&self, stock: u32) {
+        self.run(redis::cmd("SET").arg(format!("{PRODUCT}:free")).arg(stock)).await;
+    }
+
+    /// The scenarios send only attempts that succeed, so they would not notice a script that skips a duty.
+    async fn check_duties(&self) {
+        self.set_stock(2).await;
+        for round in ["first", "retry"] {
+            let mut call = self.new_call(5);
+            let attempts = [("ann", "a"), ("ann", "a"), ("ann", "b"), ("ben", "a"), ("eve", "a")];
+            for (index, (buyer, key)) in attempts.into_iter().enumerate() {
+                add_attempt(&mut call, buyer, key, &format!("{round}-{index}"), 1);
+            }
+            assert_eq!(self.run(&call).await, "first-0 first-0 limit_reached first-3 sold_out");
+        }
+    }
+
+    fn new_call(&self, attempt_count: usize) -> Cmd {
+        let mut call = Cmd::with_capacity(4 * (attempt_count + 1), ATTEMPT_BYTES * (attempt_count + 1));
+        call.arg("EVALSHA").arg(&self.script_hash).arg(1).arg(PRODUCT);
         call
     }
 
-    /// Runs the Lua script once per reservation request in `body`, all in one pipeline.
+    /// Returns a hold id or a refusal for each attempt, separated by spaces.
+    async fn run(&self, call: &Cmd) -> String {
+        let turn = self.call_count.fetch_add(1, Ordering::Relaxed) % CONNECTION_COUNT;
+        call.query_async(&mut self.connections[turn].clone()).await.unwrap()
+    }
+
+    async fn reserve_waiting(self: Arc<Self>, mut queue: mpsc::Receiver<Waiting>, response_bytes: usize) {
+        let mut waiting = Vec::new();
+        while queue.recv_many(&mut waiting, CALL_ATTEMPTS_MAX).await > 0 {
+            let mut call = self.new_call(waiting.len());
+            for (request, _) in &waiting {
+                add_attempt(
+                    &mut call,
+                    &request.buyer,
+                    &request.idempotency_key,
+                    &request.hold_id,
+                    request.quantity,
+                );
+            }
+
+            let db_results = self.run(&call).await;
+            for ((request, reply), db_result) in waiting.drain(..).zip(db_results.split(' ')) {
+                _ = reply.send(request.build_response(db_result, response_bytes));
+            }
+        }
+    }
+
     async fn reserve_batch(&self, body: &[u8], response_bytes: usize) -> Response {
         let Ok(BatchRequestBody { attempts }) = serde_json::from_slice(body) else {
             return StatusCode::BAD_REQUEST.into_response();
         };
-        let mut pipeline = redis::pipe();
-        for BatchedReservation { product_id, buyer_id, idempotency_key, quantity } in &attempts {
-            let hold_id = Uuid::now_v7().to_string();
-            pipeline.add_command(self.reserve_command(
-                product_id,
-                buyer_id,
-                idempotency_key,
-                *quantity,
-                &hold_id,
-            ));
+
+        let mut call = self.new_call(attempts.len());
+        let mut buffer = Uuid::encode_buffer();
+        for attempt in &attempts {
+            let hold_id = frontend::new_hold_id().hyphenated().encode_lower(&mut buffer);
+            add_attempt(&mut call, &attempt.buyer_id, &attempt.idempotency_key, hold_id, attempt.quantity);
         }
-        let db_results: Vec<String> = pipeline.query_async(&mut self.connection.clone()).await.unwrap();
+        let db_results = self.run(&call).await;
+
         let mut body = String::with_capacity(response_bytes);
         body.push_str(r#"{"results":["#);
-        for (index, (attempt, db_result)) in attempts.iter().zip(&db_results).enumerate() {
+        for (index, (attempt, db_result)) in attempts.iter().zip(db_results.split(' ')).enumerate() {
             if index > 0 {
                 body.push(',');
             }

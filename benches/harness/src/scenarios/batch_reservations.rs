@@ -1,10 +1,9 @@
 //! Measures the batch reservation endpoint, compared with the non-batch ("single") endpoint and with
-//! pipelined Redis.
+//! Redis.
 //!
 //! A few clients act as a merchant's backend. They send batches of reservation requests, each request for a
 //! new buyer, and check the status of every result. The Redis baseline is an HTTP server with the same
-//! endpoint. For each batch, it sends Redis one pipeline that runs a script once per reservation request. The
-//! baseline's response has the same shape and length as flashsale's.
+//! endpoint. It calls a script once per batch. Its response has the same shape and length as flashsale's.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -101,7 +100,7 @@ fn compare_holds(options: &Options, binary: &Path) -> ScenarioReport {
             NON_BATCH_TARGET_NAME,
         ),
         comparison.ratio_row(
-            "Batched holds per second ÷ axum + pipelined Redis",
+            "Batched holds per second ÷ axum + Redis",
             Metric::RequestsPerSecond,
             redis_name,
         ),
