@@ -91,6 +91,8 @@ impl Node {
     ) -> Result<Node, Error> {
         #[cfg(feature = "injected-bugs")]
         inject_bug_from_env();
+        #[cfg(feature = "injected-bugs")]
+        let config = limit_rules_from_env(config);
         let NodeEnvironment {
             disk,
             write_mode,
@@ -353,4 +355,13 @@ fn inject_bug_from_env() {
             Bug::from_name(&name).unwrap_or_else(|| panic!("unknown bug in FLASHSALE_INJECTED_BUG: {name}")),
         );
     }
+}
+
+/// Makes the node support only the rules version in `FLASHSALE_INJECTED_RULES`, for tests of an upgrade.
+#[cfg(feature = "injected-bugs")]
+fn limit_rules_from_env(mut config: Config) -> Config {
+    if let Ok(version) = std::env::var("FLASHSALE_INJECTED_RULES") {
+        config.max_state_machine_version = version.parse().expect("FLASHSALE_INJECTED_RULES is a number");
+    }
+    config
 }
