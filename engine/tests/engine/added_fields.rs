@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 const RELEASED_MARKERS: [&str; 2] = ["OmittedIfDefault", "AlsoOmitted"];
-const RELEASED_FIELD_COUNT: usize = 86;
+const RELEASED_FIELD_COUNT: usize = 85;
 /// These start with a variable-length integer of up to 64 bits, as do enums and validated strings.
 const INTEGER_FIRST: [&str; 10] =
     ["bool", "u16", "u32", "u64", "usize", "Option", "Vec", "String", "BTreeMap", "Metadata"];
