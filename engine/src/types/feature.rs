@@ -94,7 +94,7 @@ features! {
     }
     4 => {
         ArticleLimits,
-        /// The entries of a cancelled sale say so.
+        /// Waiting buyers get a mail when their sale is cancelled.
         CancelledEntries,
         /// A confirmation can bring charges, and can replace an expired hold.
         ConfirmOptions,
