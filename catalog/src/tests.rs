@@ -2,6 +2,7 @@
 //! importing it.
 
 mod file_parsing;
+mod frozen_guesses;
 mod import_planning;
 mod locations_and_variants;
 mod shop_columns;
@@ -12,7 +13,7 @@ use std::num::NonZeroU16;
 use api_model::ProductJson;
 use serde_json::{Value, json};
 
-use crate::{Catalog, ChargeLimits, ClusterState, Error, ParseOptions};
+use crate::{Catalog, ChargeLimits, ClusterState, Error, ImportPlan, ParseOptions};
 
 const SHOPIFY_CSV: &str = include_str!("../../examples/shopify-products.csv");
 
@@ -31,16 +32,20 @@ fn try_plan_import(
     options: ParseOptions,
     products: &[ProductJson],
 ) -> Result<Value, Error> {
+    try_plan(file.as_ref(), options, products).map(|plan| json!(plan))
+}
+
+fn try_plan(file: &[u8], options: ParseOptions, products: &[ProductJson]) -> Result<ImportPlan, Error> {
     let charge_limits =
         |currency: &str| (currency != "kpw").then_some(ChargeLimits { min: 50, max: 99_999_999, step: 1 });
     let has_carts = options.group.as_deref() == Some("with-carts");
-    let catalog = Catalog::parse(file.as_ref(), options, "2030-06-15T12:00:00Z".parse().expect("a time"))?;
-    Ok(json!(catalog.plan(ClusterState {
+    let catalog = Catalog::parse(file, options, "2030-06-15T12:00:00Z".parse().expect("a time"))?;
+    Ok(catalog.plan(ClusterState {
         products,
         shard_count: NonZeroU16::MIN,
         has_carts,
-        charge_limits: Some(charge_limits)
-    })))
+        charge_limits: Some(charge_limits),
+    }))
 }
 
 fn plan_import(file: impl AsRef<[u8]>) -> Value {
