@@ -36,7 +36,7 @@ async fn start_cluster(settings: ClusterSettings) -> Cluster {
     cluster
 }
 
-pub(super) async fn wait_for_mail(cluster: &Cluster, parts: &[&str]) -> String {
+pub(crate) async fn wait_for_mail(cluster: &Cluster, parts: &[&str]) -> String {
     wait_until_some(&format!("a mail has {parts:?}"), TIMEOUT, async || {
         let files = fs::read_dir(cluster.file_path("outbox")).ok()?.flatten().map(|entry| entry.path());
         let texts = files.filter(|path| path.extension().is_some_and(|extension| extension == "txt"));
