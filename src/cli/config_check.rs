@@ -115,7 +115,7 @@ async fn run_checks(config: &Config, mail_to: Option<&str>) -> Vec<Check> {
         );
     }
     for sink in &config.event_sinks {
-        checks.push(check(format!("sink.{}", sink.name), try_sink(&sink.kind)).await);
+        checks.push(check(format!("sink.{}", sink.name), try_sink(&sink.name, &sink.kind)).await);
     }
     checks
 }
@@ -178,12 +178,15 @@ fn try_backup_location(location: &Location) -> Result<String, String> {
     }
 }
 
-async fn try_sink(kind: &SinkKind) -> Result<String, String> {
+async fn try_sink(name: &str, kind: &SinkKind) -> Result<String, String> {
     match kind {
         SinkKind::Postgres(options) => {
             let sink = sinks::postgres::Sink::new(options).map_err(|error| error.to_string())?;
-            sink.check().await.map_err(|error| error.to_string())?;
-            Ok("connected, and the tables exist or can be created".to_owned())
+            let warnings = sink.check(name).await.map_err(|error| error.to_string())?;
+            if warnings.is_empty() {
+                return Ok("connected, and the tables exist or can be created".to_owned());
+            }
+            Ok(format!("connected; warning: {}", warnings.join("; warning: ")))
         }
         #[cfg(feature = "kafka")]
         SinkKind::Kafka(options) => {

@@ -15,6 +15,7 @@ use tracing::{debug, info};
 
 use super::connection::{Database, Statement, Transaction};
 use super::cursor::{ShardCursor, WriterIdentity};
+use super::schema::{self, Omitted};
 use super::tables::TableRow;
 use super::{Error, rows};
 
@@ -39,9 +40,14 @@ pub(super) async fn run(
     database: &Database,
     writer: &WriterIdentity,
     shard: ShardId,
+    omitted: &Omitted,
     replica: &impl ReplicaReader,
 ) -> Result<u64, Error> {
     let transaction = database.begin().await?;
+    // Another shard may have completed the schema while this one waited for its turn.
+    if !omitted.is_empty() && schema::lock_and_migrate(&transaction, false).await?.omitted != *omitted {
+        return Err(Error::CursorMoved);
+    }
     let stored_cursor = ShardCursor::lock(&transaction, writer, shard).await?.ok_or(Error::CursorMoved)?;
     stored_cursor.check_not_ahead_of(replica.snapshot().await?.event_sequence())?;
     let backfill_id = transaction.execute(&Statement::new("SELECT txid_current()")).await?[0].get(0);
@@ -51,7 +57,7 @@ pub(super) async fn run(
     transaction.commit().await?;
     debug!(sink = writer.sink_name, %shard, "backfilling PostgreSQL");
 
-    let backfill = Backfill { database, writer, shard, id: backfill_id };
+    let backfill = Backfill { database, writer, shard, omitted, id: backfill_id };
     let snapshot = backfill.copy_archive(replica).await?;
     let sequence = snapshot.event_sequence();
     let erasures = snapshot.erased_buyers();
@@ -74,6 +80,7 @@ struct Backfill<'a> {
     database: &'a Database,
     writer: &'a WriterIdentity,
     shard: ShardId,
+    omitted: &'a Omitted,
     id: i64,
 }
 
@@ -121,15 +128,23 @@ impl Backfill<'_> {
                 };
                 let cluster_name = self.writer.cluster_name.clone();
                 let shard = self.shard;
+                let omitted = self.omitted.clone();
                 let statements = spawn_blocking(move || {
                     let refunds = orders.iter().flat_map(ArchivedOrder::refund_views);
                     let orders = upsert_statements(
                         &cluster_name,
                         shard,
+                        &omitted,
                         sequence,
                         orders.iter().map(ArchivedOrder::view),
                     );
-                    Vec::from_iter(orders.chain(upsert_statements(&cluster_name, shard, sequence, refunds)))
+                    Vec::from_iter(orders.chain(upsert_statements(
+                        &cluster_name,
+                        shard,
+                        &omitted,
+                        sequence,
+                        refunds,
+                    )))
                 });
                 self.write(sequence, &statements.await.map_err(interrupted_error)?).await?;
                 copied_file_numbers.insert(number);
@@ -141,6 +156,7 @@ impl Backfill<'_> {
     async fn copy_in_memory_state(&self, snapshot: StateSnapshot) -> Result<(), Error> {
         let cluster_name = self.writer.cluster_name.clone();
         let shard = self.shard;
+        let omitted = self.omitted.clone();
         let sequence = snapshot.event_sequence();
         let (sender, mut receiver) = mpsc::channel(1);
         // The thread ends early if the receiver is dropped.
@@ -150,10 +166,16 @@ impl Backfill<'_> {
             // shard writes the product's row.
             let products =
                 snapshot.product_views().filter_map(|view| engine::lanes::merge_lane_views([&view]));
-            upsert_statements(&cluster_name, shard, sequence, products)
-                .chain(upsert_statements(&cluster_name, shard, sequence, snapshot.order_views()))
-                .chain(upsert_statements(&cluster_name, shard, sequence, snapshot.refund_views()))
-                .chain(upsert_statements(&cluster_name, shard, sequence, snapshot.reservation_views()))
+            upsert_statements(&cluster_name, shard, &omitted, sequence, products)
+                .chain(upsert_statements(&cluster_name, shard, &omitted, sequence, snapshot.order_views()))
+                .chain(upsert_statements(&cluster_name, shard, &omitted, sequence, snapshot.refund_views()))
+                .chain(upsert_statements(
+                    &cluster_name,
+                    shard,
+                    &omitted,
+                    sequence,
+                    snapshot.reservation_views(),
+                ))
                 .all(|statement| sender.blocking_send(statement).is_ok());
         });
         while let Some(statement) = receiver.recv().await {
@@ -237,12 +259,13 @@ impl Backfill<'_> {
 fn upsert_statements<R: TableRow>(
     cluster_name: &str,
     shard: ShardId,
+    omitted: &Omitted,
     sequence: u64,
     mut views: impl Iterator<Item = R>,
 ) -> impl Iterator<Item = Statement> {
     std::iter::from_fn(move || {
         let chunk: Vec<R> = views.by_ref().take(ROWS_PER_TRANSACTION).collect();
-        rows::upsert_statement(cluster_name, shard, chunk.iter().map(|view| (sequence, view)))
+        rows::upsert_statement(cluster_name, shard, omitted, chunk.iter().map(|view| (sequence, view)))
     })
 }
 

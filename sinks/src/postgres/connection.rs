@@ -8,6 +8,7 @@ use std::time::Duration;
 use deadpool_postgres::{Manager, Object, Pool, PoolError};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_postgres::Row;
+use tokio_postgres::error::DbError;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
@@ -129,6 +130,25 @@ impl Transaction<'_> {
 
     pub(super) async fn execute_script(&self, sql: &str) -> Result<(), Error> {
         self.with_deadline(self.client().batch_execute(sql)).await
+    }
+
+    /// Runs `sql`. If the schema's objects, privileges or triggers do not allow it, undoes it and returns the refusal,
+    /// and the transaction can continue. Other failures may pass, so they are errors for the caller to retry.
+    pub(super) async fn attempt(&self, sql: &str) -> Result<Result<(), DbError>, Error> {
+        let script = format!("SAVEPOINT attempt; {sql}; RELEASE attempt");
+        self.with_deadline(async {
+            let Err(error) = self.client().batch_execute(&script).await else { return Ok(Ok(())) };
+            match error.as_db_error() {
+                Some(refusal)
+                    if matches!(refusal.code().code().get(..2), Some("0A" | "2B" | "42" | "P0")) =>
+                {
+                    self.client().batch_execute("ROLLBACK TO attempt; RELEASE attempt").await?;
+                    Ok(Err(refusal.clone()))
+                }
+                _ => Err(error),
+            }
+        })
+        .await
     }
 
     pub(super) async fn commit(mut self) -> Result<(), Error> {

@@ -12,8 +12,11 @@ mod error;
 mod options;
 mod rows;
 mod schema;
+mod steps;
 mod tables;
 mod tls;
+
+use std::collections::BTreeMap;
 
 pub use backfill::ReplicaReader;
 use connection::Database;
@@ -23,7 +26,9 @@ use engine::{Event, ShardId};
 pub use error::Error;
 pub(crate) use options::percent_decode;
 pub use options::{ConnectionOptions, InvalidConnectionString};
-use tokio::sync::Semaphore;
+use schema::Omitted;
+use tokio::sync::{Mutex, Semaphore};
+use tracing::warn;
 
 /// Maximum events per transaction. Larger batches are hardly faster, and hold more memory.
 pub const BATCH_EVENTS_MAX: usize = 2_000;
@@ -45,6 +50,8 @@ pub struct EventPosition {
 pub struct Sink {
     database: Database,
     backfill_permits: Semaphore,
+    /// As of each shard's last `resume`. Whoever completes the schema clears the cursors, so that all resume again.
+    omitted: Mutex<BTreeMap<ShardId, Omitted>>,
 }
 
 impl Sink {
@@ -53,12 +60,13 @@ impl Sink {
         Ok(Sink {
             database: Database::new(options)?,
             backfill_permits: Semaphore::new(CONCURRENT_BACKFILLS_MAX),
+            omitted: Mutex::default(),
         })
     }
 
-    /// Connects and tries the migrations, without committing them.
-    pub async fn check(&self) -> Result<(), Error> {
-        schema::lock_and_migrate(&self.database.begin().await?, false).await.map(drop)
+    /// Connects and tries the migrations, without committing them. Returns the warnings.
+    pub async fn check(&self, sink_name: &str) -> Result<Vec<String>, Error> {
+        Ok(schema::lock_and_migrate(&self.database.begin().await?, false).await?.warnings(sink_name))
     }
 
     /// Prepares to write a shard's events, and returns the sequence number after which to continue. Migrates
@@ -73,7 +81,7 @@ impl Sink {
         let EventPosition { shard, sequence, replay_count } = acknowledged_position;
         let transaction = self.database.begin().await?;
         let is_full_replay = sequence == 0 && replay_count > 0;
-        schema::lock_and_migrate(&transaction, is_full_replay).await?;
+        let schema = schema::lock_and_migrate(&transaction, is_full_replay).await?;
         writer.claim_schema(&transaction).await?;
         let stored_cursor = ShardCursor::lock(&transaction, writer, shard).await?.unwrap_or_default();
         stored_cursor.check_not_ahead_of(replica.snapshot().await?.event_sequence())?;
@@ -86,11 +94,16 @@ impl Sink {
         let cursor = ShardCursor { last_written_sequence: resume_after, replay_count, ..stored_cursor };
         cursor.store(&transaction, writer, shard).await?;
         transaction.commit().await?;
+
+        for warning in schema.warnings(&writer.sink_name) {
+            warn!(sink = writer.sink_name, %shard, "{warning}");
+        }
+        self.omitted.lock().await.insert(shard, schema.omitted.clone());
         match resume_after {
             Some(sequence) => Ok(sequence),
             None => {
                 let _permit = self.backfill_permits.acquire().await;
-                backfill::run(&self.database, writer, shard, replica).await
+                backfill::run(&self.database, writer, shard, &schema.omitted, replica).await
             }
         }
     }
@@ -111,7 +124,7 @@ impl Sink {
             // A table is missing. If the whole schema was dropped, re-create it, and return `CursorMoved` so
             // that the caller starts again with `resume`. Otherwise return the error that names the table.
             let transaction = self.database.begin().await?;
-            if schema::lock_and_migrate(&transaction, false).await? {
+            if schema::lock_and_migrate(&transaction, false).await?.has_migrated {
                 transaction.commit().await?;
                 return Err(Error::CursorMoved);
             }
@@ -138,7 +151,10 @@ impl Sink {
         start_position: EventPosition,
         events: &[Event],
     ) -> Result<(), Error> {
-        let statements = rows::statements_for_events(&writer.cluster_name, start_position.shard, events);
+        let omitted =
+            self.omitted.lock().await.get(&start_position.shard).cloned().ok_or(Error::CursorMoved)?;
+        let statements =
+            rows::statements_for_events(&writer.cluster_name, start_position.shard, &omitted, events);
         let transaction = self.database.begin().await?;
         let stored_cursor =
             ShardCursor::lock(&transaction, writer, start_position.shard).await?.unwrap_or_default();

@@ -3,6 +3,8 @@
 //!
 //! PostgreSQL cannot store NUL in text. This module need not check for it, because the `engine` crate's text
 //! and metadata types reject NUL, even during decoding.
+//!
+//! A migration may be waiting, so a statement must consult [`Omitted`] for anything that the first one does not create.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -11,6 +13,7 @@ use engine::{BuyerId, Event, EventPayload, ShardId, UnixMillis};
 use tokio_postgres::types::Type;
 
 use super::connection::{Statement, to_bigint};
+use super::schema::Omitted;
 use super::tables::{Column, TableRow};
 
 /// The tables whose rows contain a buyer's id and metadata.
@@ -20,7 +23,12 @@ pub(super) const TABLES_WITH_BUYER_DATA: [&str; 2] = ["reservations", "orders"];
 const TIME_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
 
 /// Returns the statements that apply `events`, in order.
-pub(super) fn statements_for_events(cluster_name: &str, shard: ShardId, events: &[Event]) -> Vec<Statement> {
+pub(super) fn statements_for_events(
+    cluster_name: &str,
+    shard: ShardId,
+    omitted: &Omitted,
+    events: &[Event],
+) -> Vec<Statement> {
     // An event carries the whole state of its object, so only the last event for each row is written.
     let mut products = BTreeMap::new();
     let mut reservations = BTreeMap::new();
@@ -59,11 +67,11 @@ pub(super) fn statements_for_events(cluster_name: &str, shard: ShardId, events: 
         missing_sku_statement("id = ANY($1::uuid[])", orders_without_sku),
     ];
     let write_statements = [
-        upsert_statement(cluster_name, shard, products.into_values()),
+        upsert_statement(cluster_name, shard, omitted, products.into_values()),
         total_stock_statement(&stock_totals),
-        upsert_statement(cluster_name, shard, reservations.into_values()),
-        upsert_statement(cluster_name, shard, orders.into_values()),
-        upsert_statement(cluster_name, shard, refunds.into_values()),
+        upsert_statement(cluster_name, shard, omitted, reservations.into_values()),
+        upsert_statement(cluster_name, shard, omitted, orders.into_values()),
+        upsert_statement(cluster_name, shard, omitted, refunds.into_values()),
     ];
     let erasure_statements =
         TABLES_WITH_BUYER_DATA.map(|table| erasure_statement(table, cluster_name, shard, &erasures));
@@ -110,18 +118,23 @@ pub(super) fn replaced_sku_query(cluster_name: &str, events: &[Event]) -> Option
 pub(super) fn upsert_statement<'a, R: TableRow>(
     cluster_name: &str,
     shard: ShardId,
+    omitted: &Omitted,
     rows: impl Iterator<Item = (u64, &'a R)>,
 ) -> Option<Statement> {
     let (sequences, views): (Vec<i64>, Vec<&R>) =
         rows.map(|(sequence, view)| (to_bigint(sequence), view)).unzip();
-    if views.is_empty() {
+    if views.is_empty() || omitted.contains(R::TABLE_NAME) {
         return None;
     }
-    let mut statement = Statement::new(upsert_sql::<R>())
+
+    let is_written =
+        |column: &&Column<R>| !omitted.contains(&*format!("{}.{}", R::TABLE_NAME, column.name()));
+    let columns = Vec::from_iter(R::COLUMNS.iter().filter(is_written));
+    let mut statement = Statement::new(upsert_sql(&columns))
         .bind_text(cluster_name)
         .bind_number(shard.0)
         .bind(sequences, Type::INT8_ARRAY);
-    for column in R::COLUMNS {
+    for column in columns {
         let views = views.iter().copied();
         statement = match column {
             Column::Text(_, value) => statement
@@ -139,14 +152,15 @@ pub(super) fn upsert_statement<'a, R: TableRow>(
     Some(statement)
 }
 
-fn upsert_sql<R: TableRow>() -> String {
+fn upsert_sql<R: TableRow>(columns: &[&Column<R>]) -> String {
     let mut names = String::new();
     let mut values = String::new();
     let mut updates = String::new();
-    for (parameter, column) in (4..).zip(R::COLUMNS) {
-        let (name, cast) = match *column {
-            Column::Cast(name, sql_type, _) => (name, format!("::{sql_type}")),
-            Column::Text(name, _) | Column::Number(name, _) | Column::Time(name, _) => (name, String::new()),
+    for (parameter, column) in (4..).zip(columns) {
+        let name = column.name();
+        let cast = match column {
+            Column::Cast(_, sql_type, _) => format!("::{sql_type}"),
+            _ => String::new(),
         };
         names += &format!(", {name}");
         values += &format!(", unnest(${parameter}){cast}");

@@ -19,6 +19,13 @@ pub(super) enum Column<V> {
     Time(&'static str, fn(&V) -> Option<UnixMillis>),
 }
 
+impl<V> Column<V> {
+    pub(super) fn name(&self) -> &'static str {
+        let (Text(name, _) | Cast(name, ..) | Number(name, _) | Time(name, _)) = self;
+        name
+    }
+}
+
 /// A record that is stored as one row. The row's primary key is the column `id`.
 pub(super) trait TableRow: Sized + 'static {
     const TABLE_NAME: &str;

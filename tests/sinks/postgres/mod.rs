@@ -3,6 +3,7 @@
 mod backfill;
 mod delivery;
 mod failures;
+mod migrations;
 pub(crate) mod server;
 mod test_shard;
 mod tls;

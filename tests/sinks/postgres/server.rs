@@ -93,6 +93,11 @@ impl PostgresServer {
         self.try_connect("admin", "shop").await.expect("the server is running")
     }
 
+    /// Connects with the sink's role, so that ownership does not protect what the test creates.
+    pub(crate) async fn connect_as_shop(&self) -> Client {
+        self.try_connect("shop", "shop").await.expect("the server is running")
+    }
+
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }

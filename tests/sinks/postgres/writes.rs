@@ -15,6 +15,10 @@ use super::server::{PostgresServer, query_as_text};
 use super::test_shard::parse;
 use super::{WAIT_TIMEOUT, new_sink, start_shard_and_sink};
 
+const UNDO_MIGRATION_3: &str = "DELETE FROM flashsale.migrations WHERE version = 3;
+    ALTER TABLE flashsale.orders DROP included_tax_amount, DROP tax_rate, DROP code_set, DROP sale_cancelled CASCADE;
+    ALTER TABLE flashsale.refunds DROP lines";
+
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn events_of_every_type_update_their_rows() {
@@ -125,7 +129,9 @@ async fn lines_cover_carts_and_the_rows_of_schema_1() {
     shard.buy("shoe", "ann");
     shard.deliver(&sink).await.expect("written");
     let downgrade = "DROP VIEW flashsale.order_lines CASCADE; DELETE FROM flashsale.migrations WHERE version > 1;
-        ALTER TABLE flashsale.orders DROP lines CASCADE; ALTER TABLE flashsale.reservations DROP lines CASCADE";
+        ALTER TABLE flashsale.orders DROP lines CASCADE; ALTER TABLE flashsale.reservations DROP lines CASCADE;
+        ALTER TABLE flashsale.products DROP article, DROP requires_code";
+    admin.batch_execute(UNDO_MIGRATION_3).await.expect("the schema is that of 0.3.0");
     admin.batch_execute(downgrade).await.expect("the schema is that of 0.2.0");
     shard.resume_delivery(&sink).await.expect("the sink migrates");
 
@@ -189,8 +195,7 @@ async fn packing_list_omits_refunded_orders_and_cancelled_sales_also_in_rows_of_
         WHERE capture <> 'pending' AND dispute_status IS NULL";
     assert_eq!(query_as_text(&admin, packing_sql).await, "shoe|2");
 
-    let downgrade = "ALTER TABLE flashsale.orders DROP sale_cancelled CASCADE; DELETE FROM flashsale.migrations WHERE version = 3";
-    admin.batch_execute(downgrade).await.expect("the schema is that of 0.3.0");
+    admin.batch_execute(UNDO_MIGRATION_3).await.expect("the schema is that of 0.3.0");
     shard.resume_delivery(&sink).await.expect("the sink migrates");
     assert_eq!(query_as_text(&admin, packing_sql).await, "shoe|2");
 }
@@ -262,6 +267,7 @@ async fn only_one_of_two_leaders_applies_a_batch_even_if_one_freezes() {
             AS 'BEGIN INSERT INTO writes VALUES (NEW.id); RETURN NEW; END';
         CREATE TRIGGER record AFTER INSERT OR UPDATE ON flashsale.orders FOR EACH ROW EXECUTE FUNCTION record()";
     query_as_text(&admin, record_writes_sql).await;
+    shard.resume_delivery(&new_leader_sink).await.expect("the sink resumes");
     for round in 0..10 {
         shard.buy("shoe", &format!("buyer-{round}"));
         let write = |sink| {

@@ -1,4 +1,4 @@
--- Every migration must be repeatable, because all of them run again to re-create a dropped table.
+-- ../steps.rs says which statements a migration may have.
 -- There are no foreign keys: a backfill writes the tables one after another.
 
 CREATE TABLE IF NOT EXISTS flashsale.writer (

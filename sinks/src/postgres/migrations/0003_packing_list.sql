@@ -5,8 +5,7 @@ ALTER TABLE flashsale.orders
     ADD COLUMN IF NOT EXISTS sale_cancelled boolean NOT NULL DEFAULT false;
 ALTER TABLE flashsale.refunds ADD COLUMN IF NOT EXISTS lines jsonb NOT NULL DEFAULT '[]';
 
--- The rule is that of `quantity_to_ship` in exports. `order_lines` cannot get a column, because the second migration
--- must be able to replace it again.
+-- The rule is that of `quantity_to_ship` in exports.
 CREATE OR REPLACE VIEW flashsale.packing_list AS
 SELECT order_id, line, item.product_id, item.sku, item.quantity - removed AS quantity_to_ship, capture, dispute_status
 FROM flashsale.order_lines AS item JOIN flashsale.orders ON orders.id = order_id,
