@@ -48,7 +48,14 @@ struct MailSection {
     #[serde(deserialize_with = "number::<_, _, 1, 32>")]
     connections: usize,
     disabled: Vec<String>,
+    also_send: Vec<String>,
     timezone: String,
+}
+
+impl MailConfig {
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.templates.warnings().iter().map(|warning| format!("`mail.templates`: {warning}"))
+    }
 }
 
 impl Config {
@@ -76,7 +83,14 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Mai
     let mailbox = |key, text: &str| parse_mailbox(text).ok_or_else(|| invalid(key));
     let kind =
         |name: &String| Kind::ALL.into_iter().find(|kind| *kind != Kind::SignIn && kind.name() == name);
-    let templates = Templates::with_overrides(settings.read_dir("mail.templates")?);
+    let kinds = |key, names: &[String]| {
+        names.iter().map(kind).collect::<Option<Vec<_>>>().ok_or_else(|| invalid(key))
+    };
+    let also_send = kinds("mail.also_send", &section.also_send)?;
+    let disabled = Kind::all_disabled(&kinds("mail.disabled", &section.disabled)?, &also_send);
+    let languages = Vec::from_iter(config.shop.messages.keys().map(|language| &**language));
+    let templates = Templates::with_overrides(&settings.read_dir("mail.templates")?, &disabled, &languages);
+
     let from = mailbox("mail.from", &section.from)?;
     let reply_to = section.reply_to.map(|text| mailbox("mail.reply_to", &text)).transpose()?;
     let notify = section.notify.map(|text| mailbox("mail.notify", &text)).transpose()?;
@@ -86,12 +100,7 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Mai
         sender: Sender { from, reply_to },
         rate: section.rate.parse().map_err(|_| invalid("mail.rate"))?,
         connections: section.connections,
-        disabled: section
-            .disabled
-            .iter()
-            .map(kind)
-            .collect::<Option<_>>()
-            .ok_or_else(|| invalid("mail.disabled"))?,
+        disabled,
         templates: templates
             .map_err(|cause| settings.error_at("mail.templates", format!("`mail.templates`: {cause}")))?,
         timezone: catalog::time::parse_zone(&section.timezone).map_err(|_| invalid("mail.timezone"))?,

@@ -6,6 +6,7 @@ use sinks::kafka::SaslMechanism;
 
 use super::auth::BuyerAuthConfig;
 use super::event_sink::{SinkConfig, SinkKind};
+use super::mail::MailConfig;
 use super::nodes::NodeSection;
 use super::tls::TlsConfig;
 use super::validate::{TOKEN_LENGTH_MIN, api_tokens, short_tokens};
@@ -46,6 +47,7 @@ pub(super) fn collect_warnings(config: &Config, nodes: &[&NodeSection]) -> Vec<S
         .chain(nodes.iter().filter_map(|node| shared_origin_warning(config, node)))
         .chain(config.payment.iter().flat_map(|payment| key_mode_warnings(&payment.accounts)))
         .chain(config.event_sinks.iter().filter_map(plain_password_warning))
+        .chain(config.mail.iter().flat_map(MailConfig::warnings))
         .chain(replica_warning(config))
         .chain(single_node_warnings(config))
         // Last, where the reader's eye is.

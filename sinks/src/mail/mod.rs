@@ -1,10 +1,12 @@
 //! Renders mail to buyers, and hands it to an SMTP server or to a local outbox.
 
+mod kind;
 mod outbox;
 mod server;
 mod smtp;
 mod templates;
 
+pub use kind::Kind;
 pub use lettre::Address;
 pub use lettre::message::Mailbox;
 use lettre::message::header::{HeaderName, HeaderValue};
@@ -12,7 +14,7 @@ use lettre::message::{Message, MultiPart};
 pub use outbox::Outbox;
 pub use server::Server;
 pub use smtp::{Pool, REPLY_TIMEOUT, SLOW_REPLIES_MAX, SendError};
-pub use templates::{Content, Kind, Row, Templates};
+pub use templates::{Content, Row, Templates};
 
 /// A mail that is ready to send.
 #[derive(Clone)]

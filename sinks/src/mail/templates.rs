@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use minijinja::machinery::{Token, tokenize};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
-use minijinja::{Environment, ErrorKind, UndefinedBehavior};
+use minijinja::{Environment, Template, UndefinedBehavior};
 use serde::Serialize;
+
+use super::Kind;
 
 const LAYOUTS: [(&str, &str); 2] =
     [("layout.txt", include_str!("layout.txt")), ("layout.html", include_str!("layout.html"))];
@@ -19,62 +21,10 @@ const TAG_TOKENS_MAX: usize = 5_000;
 /// Enough for those limits, and for the deepest recursion and values that `FUEL` allows. Only the used part takes
 /// memory.
 const STACK_BYTES: usize = 256 << 20;
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Kind {
-    #[default]
-    SignIn,
-    Confirmation,
-    Expired,
-    Turn,
-    Offer,
-    DrawWin,
-    DrawLoss,
-    Refund,
-    Withdrawal,
-    SaleCancellation,
-    WaitCancellation,
-    OrderCancellation,
-    /// To the seller.
-    WithdrawalNotice,
-}
-
-impl Kind {
-    pub const ALL: [Kind; 13] = [
-        Kind::SignIn,
-        Kind::Confirmation,
-        Kind::Expired,
-        Kind::Turn,
-        Kind::Offer,
-        Kind::DrawWin,
-        Kind::DrawLoss,
-        Kind::Refund,
-        Kind::Withdrawal,
-        Kind::SaleCancellation,
-        Kind::WaitCancellation,
-        Kind::OrderCancellation,
-        Kind::WithdrawalNotice,
-    ];
-
-    pub fn name(self) -> &'static str {
-        match self {
-            Kind::SignIn => "sign_in",
-            Kind::Confirmation => "confirmation",
-            Kind::Expired => "expired",
-            Kind::Turn => "turn",
-            Kind::Offer => "offer",
-            Kind::DrawWin => "draw_win",
-            Kind::DrawLoss => "draw_loss",
-            Kind::Refund => "refund",
-            Kind::Withdrawal => "withdrawal",
-            Kind::SaleCancellation => "sale_cancellation",
-            Kind::WaitCancellation => "wait_cancellation",
-            Kind::WithdrawalNotice => "withdrawal_notice",
-            Kind::OrderCancellation => "order_cancellation",
-        }
-    }
-}
+/// Stand-ins that reveal whether a template shows a variable. Escaping does not change them.
+const SAMPLE_CODE: &str = "48151623";
+const SAMPLE_LINK: &str = "link-to-the-sale";
+const SAMPLE_TEXT: &str = "27182818";
 
 /// A template's variables, as `docs/sell/mail.md` lists them. Text that does not apply is empty.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -116,6 +66,7 @@ pub struct Row {
 pub struct Templates {
     environment: Environment<'static>,
     has_overrides: bool,
+    warnings: Vec<String>,
 }
 
 impl Default for Templates {
@@ -126,113 +77,211 @@ impl Default for Templates {
         for (name, source) in LAYOUTS {
             environment.add_template(name, source).expect("the built-in layouts are valid");
         }
-        Templates { environment, has_overrides: false }
+        Templates { environment, has_overrides: false, warnings: Vec::new() }
     }
 }
 
 impl Templates {
-    /// Adds the merchant's templates, given by file name.
+    /// Adds the merchant's templates, given by file name, and tries them in each of the `languages`.
     ///
     /// # Errors
-    /// Names the file that has an unknown name, is malformed or uses an unknown variable.
-    pub fn with_overrides(files: BTreeMap<String, String>) -> Result<Templates, String> {
+    /// Names the file that has an unknown name, is malformed or uses an unknown variable. What a release has accepted,
+    /// or concerns only a `disabled` kind, is at most one of the [`Templates::warnings`].
+    pub fn with_overrides(
+        files: &BTreeMap<String, String>,
+        disabled: &[Kind],
+        languages: &[&str],
+    ) -> Result<Templates, String> {
         if files.is_empty() {
             return Ok(Templates::default());
         }
-        on_large_stack(|| Templates::load(&files)).map_err(|error| error.to_string())?
+        on_large_stack(|| Templates::load(files, disabled, languages))
     }
 
-    fn load(files: &BTreeMap<String, String>) -> Result<Templates, String> {
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    fn load(
+        files: &BTreeMap<String, String>,
+        disabled: &[Kind],
+        languages: &[&str],
+    ) -> Result<Templates, String> {
         let mut templates = Templates { has_overrides: true, ..Templates::default() };
-        for (name, source) in files.clone() {
-            let stem = name.strip_suffix(".txt").or_else(|| name.strip_suffix(".html"));
-            let kinds = Kind::ALL.map(Kind::name);
-            if !stem.is_some_and(|stem| stem == "layout" || kinds.contains(&stem)) {
-                return Err(format!(
-                    "{name:?} is not a template; name it layout, {}, with .txt or .html",
-                    kinds.join(", ")
-                ));
-            }
-            check_depth(&name, &source)?;
-            templates.environment.add_template_owned(name, source).map_err(|error| error.to_string())?;
-        }
-        let known = serde_json::to_value(Content::default()).unwrap_or_default();
-        for name in files.keys() {
-            let used = templates
-                .environment
-                .get_template(name)
-                .map_err(|error| error.to_string())?
-                .undeclared_variables(false);
-            let is_global = |variable: &str| {
-                variable == "super" || templates.environment.globals().any(|(name, _)| name == variable)
-            };
-            if let Some(variable) =
-                used.iter().filter(|used| known.get(used).is_none() && !is_global(used)).min()
-            {
-                let known: Vec<_> =
-                    known.as_object().into_iter().flatten().map(|(name, _)| &**name).collect();
-                return Err(format!(
-                    "{name} uses the unknown variable `{variable}`; use one of {}",
-                    known.join(", ")
-                ));
+        for (name, source) in files {
+            let is_disabled = kind_of_file(name)?.is_some_and(|kind| disabled.contains(&kind));
+            if let Err(cause) = check_depth(name, source) {
+                templates.ignore(name, &cause);
+            } else if let Err(cause) = templates.add(name, source) {
+                if !is_disabled {
+                    return Err(cause);
+                }
+                templates.ignore(name, &cause);
             }
         }
-        for kind in Kind::ALL {
-            let rows = || vec![Row { label: "a".to_owned(), value: "b".to_owned() }];
-            let code = "48151623".to_owned();
-            let link = "link-to-the-sale".to_owned();
-            let sample = Content {
-                kind,
-                code,
-                link,
-                lines: rows(),
-                facts: rows(),
-                policies: rows(),
-                ..Content::default()
-            };
-            let (text, html) = templates.try_render(&sample).map_err(|error| error.to_string())?;
-            // Without the link, a buyer could miss their offer, or be locked out by a stranger's wrong guesses.
-            let required = match kind {
-                Kind::SignIn => &[("code", &sample.code), ("link", &sample.link)][..],
-                Kind::Turn | Kind::Offer | Kind::DrawWin => &[("link", &sample.link)],
-                _ => &[],
-            };
-            for (extension, part) in [("txt", text), ("html", html)] {
-                let name = kind.name();
-                if let Some((variable, _)) = required.iter().find(|(_, value)| !part.contains(*value)) {
-                    return Err(format!(
-                        "{name}.{extension} or layout.{extension} must show {{{{ {variable} }}}}"
-                    ));
+
+        // A template may fail only because it includes an ignored file.
+        let has_all_files = templates.warnings.is_empty();
+        for kind in Kind::ALL.into_iter().filter(|kind| !disabled.contains(kind)) {
+            for extension in ["txt", "html"] {
+                let may_predate_kind =
+                    kind.nearest_older().is_some() && templates.own(kind, extension).is_none();
+                if has_all_files && !may_predate_kind {
+                    templates.render_checked(&sample(kind, "", ""), extension)?;
                 }
-                if part.trim().is_empty() {
-                    return Err(format!(
-                        "{name}.{extension} is empty; remove it, or list the kind in `mail.disabled`"
-                    ));
-                }
+                let warning = languages.iter().find_map(|language| {
+                    let cause = templates.render_checked(&sample(kind, language, "a"), extension).err()?;
+                    let name = kind.name();
+                    Some(format!(
+                        "{name} uses the built-in layout.{extension} (tried in {language:?}): {cause}"
+                    ))
+                });
+                templates.warnings.extend(warning);
             }
         }
         Ok(templates)
     }
 
-    /// Returns the text and the HTML. If a template fails on this content, the built-in layout is used.
-    pub(super) fn render(&self, content: &Content) -> (String, String) {
-        let rendered = match self.has_overrides {
-            true => on_large_stack(|| self.try_render(content)).and_then(|rendered| rendered),
-            false => self.try_render(content),
-        };
-        rendered.unwrap_or_else(|error| {
-            tracing::warn!(template = error.name(), line = error.line(), kind = %error.kind(), "a mail template failed; using the built-in layout");
-            Templates::default().try_render(content).unwrap_or_default()
-        })
+    fn ignore(&mut self, name: &str, cause: &str) {
+        self.warnings.push(format!("{name} is ignored: {cause}"));
     }
 
-    fn try_render(&self, content: &Content) -> Result<(String, String), minijinja::Error> {
-        let render = |extension| {
-            let own = self.environment.get_template(&format!("{}.{extension}", content.kind.name()));
-            own.or_else(|_| self.environment.get_template(&format!("layout.{extension}")))?
-                .render(Serde(content))
+    fn add(&mut self, name: &str, source: &str) -> Result<(), String> {
+        let parser = Environment::new();
+        let template = parser.template_from_named_str(name, source).map_err(|error| error.to_string())?;
+        let used = template.undeclared_variables(false);
+        let known = serde_json::to_value(Content::default()).unwrap_or_default();
+        let is_global = |variable: &str| {
+            variable == "super" || self.environment.globals().any(|(name, _)| name == variable)
         };
-        Ok((render("txt")?, render("html")?))
+        if let Some(variable) = used.iter().filter(|used| known.get(used).is_none() && !is_global(used)).min()
+        {
+            let known: Vec<_> = known.as_object().into_iter().flatten().map(|(name, _)| &**name).collect();
+            return Err(format!(
+                "{name} uses the unknown variable `{variable}`; use one of {}",
+                known.join(", ")
+            ));
+        }
+
+        self.environment
+            .add_template_owned(name.to_owned(), source.to_owned())
+            .map_err(|error| error.to_string())
+    }
+
+    /// Returns the text and the HTML. The built-in layout replaces a template that is of no use for this content.
+    pub(super) fn render(&self, content: &Content) -> (String, String) {
+        let render = |extension| {
+            if !self.has_overrides {
+                return self.render_part(content, extension).unwrap_or_default();
+            }
+            on_large_stack(|| self.render_checked(content, extension)).unwrap_or_else(|cause| {
+                // What the node logged at its start would otherwise be repeated for a whole crowd.
+                if !self.warnings.iter().any(|warning| warning.ends_with(&cause)) {
+                    tracing::warn!(
+                        kind = content.kind.name(),
+                        cause,
+                        "a mail template failed; using the built-in layout"
+                    );
+                }
+                Templates::default().render_part(content, extension).unwrap_or_default()
+            })
+        };
+        (render("txt"), render("html"))
+    }
+
+    /// Renders one part of a mail, unless it would lack what its reader needs.
+    fn render_checked(&self, content: &Content, extension: &str) -> Result<String, String> {
+        let kind = content.kind;
+        let file = format!("{}.{extension}", kind.name());
+        let part = self.render_part(content, extension).map_err(|error| {
+            // The details of an error can quote a buyer's data, which a sample does not have.
+            let cause = if content.link == SAMPLE_LINK {
+                error.to_string()
+            } else {
+                format!(
+                    "{} (in {}:{})",
+                    error.kind(),
+                    error.name().unwrap_or(&file),
+                    error.line().unwrap_or(1)
+                )
+            };
+            format!("{cause}; correct the template")
+        })?;
+
+        let omits = |variable: fn(&mut Content) -> &mut String, stand_in: &str| {
+            let mut probe = content.clone();
+            stand_in.clone_into(variable(&mut probe));
+            self.render_part(&probe, extension).is_ok_and(|part| !part.contains(stand_in))
+        };
+        if kind == Kind::SignIn && omits(|probe| &mut probe.code, SAMPLE_CODE) {
+            return Err(format!("{file} or layout.{extension} must show {{{{ code }}}}"));
+        }
+        // Without the link, a buyer could miss their offer, or be locked out by a stranger's wrong guesses.
+        let needs_link = matches!(kind, Kind::SignIn | Kind::Turn | Kind::Offer | Kind::DrawWin);
+        if needs_link && omits(|probe| &mut probe.link, SAMPLE_LINK) {
+            return Err(format!("{file} or layout.{extension} must show {{{{ link }}}}"));
+        }
+        if self.overlooks(kind, extension) && omits(|probe| &mut probe.text, SAMPLE_TEXT) {
+            return Err(format!("your layout has no text for this kind; add {file}, or show {{{{ text }}}}"));
+        }
+        if part.trim().is_empty() {
+            return Err(format!("{file} is empty; give it a text, or list the kind in `mail.disabled`"));
+        }
+        Ok(part)
+    }
+
+    /// Returns whether the templates have words of their own for older kinds, but none for `kind`. Unless the layout
+    /// shows `text`, the mail would then be a bare frame, or have another kind's words.
+    fn overlooks(&self, kind: Kind, extension: &str) -> bool {
+        let Some(older) = kind.nearest_older() else { return false };
+        let Ok(layout) = self.layout(extension) else { return false };
+        let knows_kind = self.own(kind, extension).is_some() || layout.source().contains(kind.name());
+        let mut older_kinds = std::iter::successors(Some(older), |kind| kind.nearest_older());
+        let has_older_file = older_kinds.any(|older| self.own(older, extension).is_some());
+        // The layout can also leave the branching to another file.
+        let may_branch = ["kind", "include", "extends"].iter().any(|word| layout.source().contains(word));
+        !knows_kind && (has_older_file || may_branch)
+    }
+
+    fn render_part(&self, content: &Content, extension: &str) -> Result<String, minijinja::Error> {
+        self.own(content.kind, extension).map_or_else(|| self.layout(extension), Ok)?.render(Serde(content))
+    }
+
+    fn own(&self, kind: Kind, extension: &str) -> Option<Template<'_, '_>> {
+        self.environment.get_template(&format!("{}.{extension}", kind.name())).ok()
+    }
+
+    fn layout(&self, extension: &str) -> Result<Template<'_, '_>, minijinja::Error> {
+        self.environment.get_template(&format!("layout.{extension}"))
+    }
+}
+
+/// Returns `None` for a layout.
+fn kind_of_file(name: &str) -> Result<Option<Kind>, String> {
+    let stem = name.strip_suffix(".txt").or_else(|| name.strip_suffix(".html"));
+    let kind = Kind::ALL.into_iter().find(|kind| stem == Some(kind.name()));
+    if kind.is_none() && stem != Some("layout") {
+        let kinds = Kind::ALL.map(Kind::name).join(", ");
+        return Err(format!("{name:?} is not a template; name it layout, {kinds}, with .txt or .html"));
+    }
+    Ok(kind)
+}
+
+/// Only the sample without a language and words may refuse a template, because every release has tried that one.
+fn sample(kind: Kind, language: &str, words: &str) -> Content {
+    let rows = || vec![Row { label: "a".to_owned(), value: "b".to_owned() }];
+    Content {
+        kind,
+        language: language.to_owned(),
+        subject: words.to_owned(),
+        heading: words.to_owned(),
+        text: words.to_owned(),
+        code: SAMPLE_CODE.to_owned(),
+        link: SAMPLE_LINK.to_owned(),
+        lines: rows(),
+        facts: rows(),
+        policies: rows(),
+        ..Content::default()
     }
 }
 
@@ -261,14 +310,13 @@ fn check_depth(name: &str, source: &str) -> Result<(), String> {
 }
 
 /// Runs a merchant's template on a thread of its own, because a stack overflow would abort the node.
-fn on_large_stack<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, minijinja::Error> {
-    let failed = |cause: String| minijinja::Error::new(ErrorKind::InvalidOperation, cause);
+fn on_large_stack<T: Send>(work: impl FnOnce() -> Result<T, String> + Send) -> Result<T, String> {
     std::thread::scope(|scope| {
         let builder = std::thread::Builder::new().name("mail-template".to_owned()).stack_size(STACK_BYTES);
-        let thread = builder.spawn_scoped(scope, work).map_err(|error| {
-            failed(format!("cannot start a thread ({error}); raise the process's limits"))
-        })?;
-        thread.join().map_err(|_| failed("a template crashed the renderer; simplify it".to_owned()))
+        let thread = builder
+            .spawn_scoped(scope, work)
+            .map_err(|error| format!("cannot start a thread ({error}); raise the process's limits"))?;
+        thread.join().map_err(|_| "a template crashed the renderer; simplify it".to_owned())?
     })
 }
 
@@ -277,7 +325,83 @@ mod tests {
     use super::*;
 
     fn load(name: &str, source: &str) -> Result<Templates, String> {
-        Templates::with_overrides(BTreeMap::from([(name.to_owned(), source.to_owned())]))
+        Templates::with_overrides(&[(name.to_owned(), source.to_owned())].into(), &[], &["en", "de"])
+    }
+
+    #[test]
+    fn templates_for_the_first_ten_kinds_leave_newer_kinds_to_the_built_in_layout() {
+        let (first, newer) = Kind::ALL.split_at(10);
+        let names = Vec::from_iter(first.iter().map(|kind| kind.name()));
+        let own = "own {{ code }} {{ link }}";
+        let branches = format!("{{% if kind in {names:?} %}}{own}{{% endif %}}");
+        let table = BTreeMap::from_iter(names.iter().map(|name| (name, 1)));
+        for (layout, has_ten_files) in [
+            (branches.clone(), false),
+            (format!("<h1 class={{{{ kind }}}}>{{{{ heading }}}}</h1>{branches}"), false),
+            (format!("{{% if kind == 'refund' %}}own{{% else %}}{own}{{% endif %}}"), false),
+            (format!("{own} {{{{ {table:?}[kind] }}}}"), false),
+            (format!("{branches}{{% if language != 'de' %}}{{{{ text }}}}{{% endif %}}"), false),
+            ("{% block body %}{% endblock %}".to_owned(), true),
+            ("Hello {% block body %}{% endblock %}".to_owned(), true),
+        ] {
+            let mut files = BTreeMap::new();
+            for extension in ["txt", "html"] {
+                files.insert(format!("layout.{extension}"), layout.clone());
+                let child =
+                    format!("{{% extends 'layout.{extension}' %}}{{% block body %}}{own}{{% endblock %}}");
+                for name in names.iter().filter(|_| has_ten_files) {
+                    files.insert(format!("{name}.{extension}"), child.clone());
+                }
+            }
+
+            let templates = Templates::with_overrides(&files, &[], &["en", "de"]).expect(&layout);
+            assert_eq!(templates.warnings.len(), 2 * newer.len(), "{layout}");
+            for kind in Kind::ALL {
+                let content = sample(kind, "de", "Worte");
+                let (text, html) = templates.render(&content);
+                if newer.contains(&kind) {
+                    assert_eq!((text, html), Templates::default().render(&content), "{layout}");
+                } else {
+                    assert!(text.contains("own") && html.contains("own"), "{layout}");
+                }
+            }
+            assert!(Templates::with_overrides(&files, newer, &["de"]).expect(&layout).warnings.is_empty());
+        }
+    }
+
+    #[test]
+    fn template_that_serves_a_newer_kind_is_used() {
+        for (name, source) in [
+            ("layout.txt", "own {{ kind }} {{ text | upper }}"),
+            ("layout.txt", "own {{ heading }}"),
+            ("layout.txt", "{% if kind == 'wait_cancellation' %}own{% endif %}"),
+            ("wait_cancellation.txt", "own"),
+        ] {
+            let templates = load(name, &format!("{source} {{{{ code }}}} {{{{ link }}}}")).expect(source);
+            assert!(
+                templates.render(&sample(Kind::WaitCancellation, "en", "a")).0.starts_with("own"),
+                "{source}"
+            );
+        }
+    }
+
+    #[test]
+    fn template_that_fails_in_one_language_or_is_disabled_falls_back() {
+        for (kind, source, disabled, warning_count) in [
+            (Kind::Refund, "{% if language != 'de' %}own{% endif %}", None, 1),
+            (Kind::Offer, "own {% if language != 'de' %}{{ link }}{% endif %}", None, 1),
+            // An operator can still resend a confirmation.
+            (Kind::Confirmation, "", Some(Kind::Confirmation), 0),
+            (Kind::Refund, "{% if %}", Some(Kind::Refund), 1),
+            (Kind::Refund, "{{ prodcut }}", Some(Kind::Refund), 1),
+        ] {
+            let files = [(format!("{}.html", kind.name()), source.to_owned())].into();
+            let templates =
+                Templates::with_overrides(&files, disabled.as_slice(), &["en", "de"]).expect(source);
+            assert_eq!(templates.warnings.len(), warning_count, "{source}");
+            let content = sample(kind, "de", "Worte");
+            assert_eq!(templates.render(&content), Templates::default().render(&content), "{source}");
+        }
     }
 
     #[test]
@@ -293,9 +417,10 @@ mod tests {
     }
 
     #[test]
-    fn long_chains_work_up_to_a_limit_and_are_refused_beyond_it() {
+    fn long_chains_work_up_to_a_limit_and_are_ignored_beyond_it() {
         for (start, link, end, count) in [
             ("{% if code %}", "{% elif code %}", "{% endif %}", ELIFS_MAX),
+            ("{% set a = 1", "(", " %}", 0),
             ("{{ ", "not ", "code }}", 4_900),
             ("{{ ", "- ", "1 }}", 4_900),
             ("{{ 1", " + 1", " }}", 2_400),
@@ -304,9 +429,12 @@ mod tests {
             ("{{ ", "1 if code else ", "1 }}", 1_200),
         ] {
             let source = |count| format!("text{start}{}{end}", link.repeat(count));
-            load("refund.txt", &source(count)).expect(link);
-            let error = load("refund.txt", &source(100_000)).expect_err(link);
-            assert!(error.starts_with("refund.txt:1: ") && error.contains("more than"), "{error}");
+            assert!(load("refund.txt", &source(count)).expect(link).warnings.is_empty());
+            let warning = load("refund.txt", &source(100_000)).expect(link).warnings.concat();
+            assert!(
+                warning.contains("ignored: refund.txt:1: ") && warning.contains("more than"),
+                "{warning}"
+            );
         }
     }
 
@@ -331,7 +459,6 @@ mod tests {
     fn invalid_templates_are_refused_with_their_cause() {
         for (name, source, cause) in [
             ("confirm.html", "", "not a template"),
-            ("offer.txt", &*format!("{{% set {}", "(".repeat(100_000)), "more than 5000"),
             ("offer.txt", "a\n{% if %}", "offer.txt:2"),
             ("offer.txt", "{% if code == 'x' %}{{ prodcut }}{% endif %}", "`prodcut`"),
             ("offer.txt", "{{ product | shout }}", "shout"),

@@ -86,6 +86,11 @@ impl LocalCluster {
             output::print_note(format_args!("warning: the sale page is off: {sale_page_error}"));
             Ok::<_, Error>(config)
         })?;
+        // Templates are previewed here, and the nodes log only to their files.
+        for warning in config.mail.iter().flat_map(config::MailConfig::warnings) {
+            output::print_note(format_args!("warning: {warning}"));
+        }
+
         let has_sale_page = config.sale_page.is_some();
         if let Some(limitations) = platform::current().limitations() {
             tracing::warn!("{limitations}");

@@ -188,6 +188,31 @@ async fn confirmation_goes_to_an_international_domain_and_again_to_a_corrected_a
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn layout_that_predates_a_kind_causes_a_warning_and_the_built_in_mail() {
+    let mut shop = Shop::start().await;
+    let path = shop.cluster.config_path();
+    let layout = "{% if kind == 'confirmation' %}Our own words{% endif %} {{ code }} {{ link }}";
+    let templates = path.with_file_name("templates");
+    fs::create_dir(&templates).expect("a directory");
+    for (name, source) in [("layout.txt", layout), ("layout.html", layout), ("refund.txt", "")] {
+        fs::write(templates.join(name), source).expect("file is written");
+    }
+    let settings = "[mail]\ntemplates = \"templates\"\ndisabled = [\"refund\"]";
+    let config = fs::read_to_string(&path).expect("a file").replace("[mail]", settings);
+    fs::write(&path, config).expect("file is written");
+    shop.restart().await;
+
+    let warning = "order_cancellation uses the built-in layout.txt";
+    shop.cluster.nodes[0].wait_for_log(warning).await;
+    assert!(shop.cluster.run_cli(&[], "config check --config cluster.toml").await.stdout.contains(warning));
+
+    let order = shop.order("ann@example.org").await;
+    shop.smtp.wait_for_mail("ann@", "Our own words").await;
+    shop.cluster.run_cli(&[1], &format!("order refund {order}")).await.assert_success();
+    shop.smtp.wait_for_mail("ann@", "Your order of").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_sale_tells_each_waiting_buyer_once() {
     let shop = Shop::start().await;
     for id in ["gig.a", "gig.b"] {
