@@ -59,6 +59,9 @@ pub(crate) const ACCESS_CODES: ListKind = ListKind {
     parse: parse_code,
 };
 
+/// Codes whose header, if they have one, is a known one.
+pub(crate) const CODES_WITHOUT_GUESS: ListKind = ListKind { guess_header: |_| None, ..ACCESS_CODES };
+
 /// Why a file was rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {

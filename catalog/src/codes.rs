@@ -38,8 +38,23 @@ pub struct CodeList {
 
 /// Reads one code per line, or one column of a CSV file.
 pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<CodeList, Error> {
-    let list = buyers::read_list(bytes, &buyers::ACCESS_CODES, column_name)?;
+    let read = |kind| buyers::read_list(bytes, kind, column_name);
     let mut notes = Vec::new();
+    // A guess must not refuse a list: `GIFTVOUCHER` can be a code.
+    let list = match read(&buyers::ACCESS_CODES) {
+        Ok(list) => list,
+        Err(error) => {
+            let list = read(&buyers::CODES_WITHOUT_GUESS).map_err(|_| error)?;
+            let doubtful =
+                list.items.iter().map(String::as_str).filter(|code| has_noun(&normalize_header(code)));
+            notes.push(format!(
+                "read as a code: {}; if that is a header, revoke that code and remove the row",
+                text::list(doubtful)
+            ));
+            list
+        }
+    };
+
     if !list.skipped_cells.is_empty() {
         notes.push(format!(
             "skipped as a header: {}; if that is a code, pass it as an argument",
@@ -176,7 +191,10 @@ mod tests {
             assert_eq!(list.notes.concat().contains(first), has_note, "{list:?}");
         }
         assert!(parse("code,uses\nFAN1,2\nTotal,2").notes[0].contains("TOTAL"));
-        assert!(matches!(parse_file(b"FAN1\nPromo Codes\nFAN2", None), Err(Error::InvalidRow(1, _))));
+
+        let list = parse("FRIENDS\nGIFTVOUCHER\nVIP");
+        assert_eq!(list.codes, ["FRIENDS", "GIFTVOUCHER", "VIP"]);
+        assert!(list.notes[0].contains("GIFTVOUCHER"), "{list:?}");
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::column_layout::{
     self as layout, is_among, metadata_key, names_header, normalize_header, split_suffix,
 };
+use crate::earlier_reading::Reading;
 use crate::location_columns::Location;
 use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};
@@ -37,6 +38,9 @@ pub(crate) struct ColumnMap<'a> {
     pub(crate) optional: OptionalColumns,
     /// The warnings about whole columns.
     pub(crate) warnings: Vec<Message>,
+    pub(crate) reading: Reading,
+    /// Whether a column is read that [`Reading::Earlier`] leaves out.
+    pub(crate) has_earlier_reading: bool,
 }
 
 /// A header that the user has neither mapped nor ignored.
@@ -52,11 +56,12 @@ impl<'a> ColumnMap<'a> {
     pub(crate) fn new(
         sheet: &'a Sheet,
         options: &'a ParseOptions,
+        reading: Reading,
         report: &mut ImportReport,
     ) -> Result<ColumnMap<'a>, Error> {
         report.layout =
             layout::detect_layout(&sheet.header, options).ok_or_else(|| Error::no_header(&sheet.header))?;
-        let mut columns = ColumnMap::default();
+        let mut columns = ColumnMap { reading, ..ColumnMap::default() };
         let problems = match columns.assign(sheet, options, report.layout) {
             Ok(problems) if columns.is_plain_sheet(report.layout) => columns.relax(sheet, options, problems),
             Ok(problems) => problems,
@@ -136,7 +141,13 @@ impl<'a> ColumnMap<'a> {
         if let Some(cell) = self.location_header("price") {
             self.headers.entry("price").or_insert(cell);
         }
-        self.assign_parents(sheet, layout, &mut candidates);
+        if self.reading == Reading::Current || self.mapped_fields.contains("parent") {
+            self.assign_parents(sheet, layout, &mut candidates);
+        }
+        if self.reading == Reading::Earlier && !self.mapped_fields.contains("position") {
+            self.headers.remove("position");
+        }
+        self.has_earlier_reading |= !self.parent_rows.is_empty() || self.headers.contains_key("position");
         let price_changes = candidates.iter().filter(|it| is_among(&it.names[1], layout::PRICE_CHANGES));
         self.price_changes = price_changes.map(|it| it.cell.column).collect();
         problems.extend(candidates.iter().filter_map(|candidate| {

@@ -6,11 +6,15 @@
 //! If an item has variants, such as the sizes of a shoe, each variant is imported as a separate product.
 //!
 //! [`buyers`] and [`codes`] read lists with the same text and CSV decoding as catalogs.
+//!
+//! **The guesses are frozen.** A file keeps its result from release to release, so a new guess is a warning that
+//! names a flag. See `catalog/guesses/README.md`.
 
 pub mod buyers;
 pub mod codes;
 mod column_layout;
 mod column_mapping;
+mod earlier_reading;
 pub mod email;
 mod html;
 pub mod image;
@@ -39,6 +43,8 @@ pub mod time;
 mod variant_names;
 
 pub use column_layout::ColumnLayout;
+use column_mapping::ColumnMap;
+use earlier_reading::Reading;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 pub use message::Message;
@@ -115,6 +121,8 @@ pub struct ParseOptions {
     pub group: Option<String>,
     /// Whether a variant without a `group` cell gets its id from its SKU alone, instead of its article and its SKU.
     pub sku_ids: bool,
+    /// Whether the caller imports the valid rows although others are invalid.
+    pub skips_invalid: bool,
     pub limits: SizeLimits,
 }
 
@@ -134,6 +142,8 @@ pub struct Catalog {
     report: ImportReport,
     options: ParseOptions,
     now: Timestamp,
+    /// The file's [earlier reading](earlier_reading), if it can differ and has no invalid row.
+    earlier: Option<Box<Catalog>>,
 }
 
 impl Catalog {
@@ -158,7 +168,25 @@ impl Catalog {
             .map_err(|it| Error::InvalidOption(it.into()))?;
         let mut report = ImportReport::default();
         let sheet = sheet::read_sheet(bytes, &options, &mut report)?;
-        let parsed_products = product_rows::read_products(&sheet, &options, &mut report)?;
-        Ok(Catalog { parsed_products, report, options, now })
+        Catalog::read(&sheet, options, Reading::Current, report, now)
+    }
+
+    fn read(
+        sheet: &row::Sheet,
+        options: ParseOptions,
+        reading: Reading,
+        mut report: ImportReport,
+        now: Timestamp,
+    ) -> Result<Catalog, Error> {
+        let columns = ColumnMap::new(sheet, &options, reading, &mut report)?;
+        let parsed_products = product_rows::read_products(sheet, &columns, &options, &mut report)?;
+
+        let mut earlier = None;
+        if reading == Reading::Current && columns.has_earlier_reading {
+            let report = ImportReport { encoding: report.encoding, ..ImportReport::default() };
+            let catalog = Catalog::read(sheet, options.clone(), Reading::Earlier, report, now);
+            earlier = catalog.ok().filter(|it| it.report.invalid.is_empty()).map(Box::new);
+        }
+        Ok(Catalog { parsed_products, report, options, now, earlier })
     }
 }

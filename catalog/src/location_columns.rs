@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::column_layout::{self as layout, is_among, names_header, normalize_header, split_suffix};
 use crate::column_mapping::{Candidate, ColumnMap, Problem, values};
+use crate::earlier_reading::Reading;
 use crate::parsed_product::parse_bool;
 use crate::report::FieldError;
 use crate::row::{Cell, Row, Sheet};
@@ -45,6 +46,10 @@ impl<'a> Location<'a> {
         row.cell(self.headers.get(field)?.column).filter(|cell| !cell.text.is_empty())
     }
 
+    fn has_column(&self, header: &Cell) -> bool {
+        self.headers.values().any(|own| own.column == header.column)
+    }
+
     fn sells(&self, row: &'a Row) -> bool {
         self.cell(row, "published").is_none_or(|cell| parse_bool(&cell.text) != Ok(false))
     }
@@ -67,7 +72,11 @@ impl<'a> ColumnMap<'a> {
             || candidates.iter().any(|it| layout::plain_field(&it.cell.text) == Some("location"));
         let found = find_locations(candidates.iter().map(|it| it.cell).chain(self.headers.values().copied()));
         if options.locations.is_empty() || has_location_rows {
-            self.locations = Vec::from_iter(self.default_location(sheet, options, &found, candidates)?);
+            if self.reading == Reading::Earlier {
+                return Ok(());
+            }
+            self.locations = Vec::from_iter(self.default_location(sheet, &found, candidates)?);
+            self.has_earlier_reading |= !self.locations.is_empty();
         } else {
             let mut seen = BTreeSet::new();
             for name in &options.locations {
@@ -98,14 +107,13 @@ impl<'a> ColumnMap<'a> {
     fn default_location(
         &mut self,
         sheet: &Sheet,
-        options: &ParseOptions,
         found: &[Location<'a>],
         candidates: &[Candidate<'a>],
     ) -> Result<Option<Location<'a>>, Problem> {
         let certain = || found.iter().filter(|it| it.is_certain);
         let of_mapped = |field| {
             let mapped = self.headers.get(field)?;
-            certain().find(|it| it.headers.values().any(|header| header.column == mapped.column)).cloned()
+            certain().find(|it| it.has_column(mapped)).cloned()
         };
         if let Some(field) = ["stock", "on_hand"].into_iter().find(|it| self.headers.contains_key(it)) {
             return Ok(of_mapped(field));
@@ -135,9 +143,13 @@ impl<'a> ColumnMap<'a> {
                 let names = text::list(choices.iter().map(|it| it.name));
                 let doubt =
                     message::LOCATION.after(format!("the file has columns for each location: {names}"));
-                // An update of names and common prices needs no location.
-                let sets_stock = options.default_stock.is_some() || options.stock_meaning.is_some();
-                if sets_stock || !candidates.iter().any(|it| it.names[0] == "price") {
+                // `Price [Depot]` must not pass for the common price.
+                let (local, common): (Vec<_>, Vec<_>) = candidates
+                    .iter()
+                    .map(|it| it.cell)
+                    .filter(|cell| layout::plain_field(&cell.text) == Some("price"))
+                    .partition(|cell| choices.iter().any(|it| it.has_column(cell)));
+                if !local.is_empty() && common.is_empty() && !self.headers.contains_key("price") {
                     return Err((None, doubt));
                 }
                 Some(doubt)

@@ -109,6 +109,15 @@ remedies! {
     PARENT_ROW = "parent_row",
         "to sell it too, pass --ignore \"{}\"",
         "to sell it too, skip the column with the `ignore` option";
+    LIVE_PARENT = "parent_row",
+        "archive it if it is not for sale, and pass --map \"HEADER=parent\" to let them inherit",
+        "archive it if it is not for sale, and map the column to `parent` to let them inherit";
+    READ_STRICTLY = "mapping_needed",
+        "correct the row, or name those columns with --location or --map to get the error",
+        "correct the row, or name those columns with the `location` or `map` option to get the error";
+    TEXT_KEPT = "text_kept",
+        "to change it, edit the cell or use `product update --{}`",
+        "to change it, edit the cell or the product";
     CHOOSE_GROUP = "group_needed",
         "choose the sale with --group, or use a sheet with an id column",
         "choose the sale with the `group` option, or use a sheet with an id column";

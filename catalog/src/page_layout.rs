@@ -68,21 +68,29 @@ fn title_articles(group: &str, rows: &mut [Row<'_>], stored: &[&ProductJson]) {
     }
     let stored_titles =
         BTreeMap::from_iter(stored.iter().filter_map(|it| Some((&*it.id, it.article.as_deref()?))));
-    let stored_set = BTreeSet::from_iter(stored_titles.values().copied());
+    let mut stored_counts = HashMap::<&str, usize>::new();
+    for &title in stored_titles.values() {
+        *stored_counts.entry(title).or_default() += 1;
+    }
     let mut titles = Vec::new();
     for (cell, variants) in &rows_by_cell {
         // The article may exist under a title, with these variants or with others.
         let id_prefix = format!("{}_", move_to_group(cell, group));
         let sibling = stored_titles.range(&*id_prefix..).next().filter(|(id, _)| id.starts_with(&id_prefix));
         let kept = variants.iter().find_map(|(parsed, _)| stored_titles.get(&*parsed.id));
-        let kept = kept.or(stored_set.get(&**cell)).or(sibling.map(|(_, title)| title));
+        let kept = kept.or(stored_counts.get_key_value(&**cell).map(|(title, _)| title));
+        let kept = kept.or(sibling.map(|(_, title)| title));
         let names =
             Vec::from_iter(variants.iter().filter_map(|(parsed, _)| parsed.api_fields["name"].as_str()));
+        let is_used_by_others = |title: &str| {
+            let own = variants.iter().filter_map(|(_, existing)| (*existing)?.article.as_deref());
+            stored_counts.get(title).is_some_and(|&count| count > own.filter(|&it| it == title).count())
+        };
         titles.push(match kept {
             _ if !is_handle(cell) => cell.clone(),
             Some(&title) => title.to_owned(),
             None => Some(new_title(&names, cell))
-                .filter(|title| !stored_set.contains(&**title))
+                .filter(|title| !is_used_by_others(title))
                 .unwrap_or(cell.clone()),
         });
     }

@@ -16,7 +16,8 @@ use crate::record::ProductRecord;
 use crate::report::FieldError;
 use crate::row::CellKind;
 use crate::{
-    ColumnLayout, Message, column_mapping, html, money, number, product_id, stock, text, time, variant_names,
+    ColumnLayout, Message, column_mapping, html, message, money, number, product_id, stock, text, time,
+    variant_names,
 };
 
 /// One product as parsed from a file.
@@ -31,6 +32,8 @@ pub(crate) struct ParsedProduct {
     pub(crate) sku: Option<String>,
     /// A JSON object with the fields that are sent to the API unchanged.
     pub(crate) api_fields: Value,
+    /// Fields, and other texts that earlier versions made of the same cells.
+    pub(crate) earlier_texts: Vec<(&'static str, String)>,
     pub(crate) price_text: Option<PriceText>,
     pub(crate) discount: Option<Discount>,
     pub(crate) currency: Option<String>,
@@ -141,6 +144,7 @@ impl ParsedProduct {
                 .into_iter()
                 .filter(|(field, value)| !value.is_null() || is_cleared(field))
                 .collect(),
+            earlier_texts: earlier_texts(record, name.as_deref(), description.as_deref()),
             price_text: PriceText::read(record, "price"),
             discount: record.or_warn(Discount::read(record), &mut warnings)?,
             currency: record.parse("currency", money::parse_currency)?,
@@ -153,6 +157,42 @@ impl ParsedProduct {
             warnings,
         })
     }
+
+    /// Keeps each text of the `stored` product that an earlier version made of the same cells.
+    pub(crate) fn keep_earlier_texts(&mut self, stored: &Value) {
+        for &(field, ref text) in &self.earlier_texts {
+            if stored[field] != *text || self.api_fields[field] == *text {
+                continue;
+            }
+            self.api_fields[field] = text.as_str().into();
+
+            let outdated = Message::from(if field == "name" { variant_names::EXTENDED } else { CONVERTED });
+            self.warnings.retain(|warning| *warning != outdated);
+            let cause =
+                format!("the {field} matches the file and is kept, although a new product would get another");
+            self.warnings.push(message::TEXT_KEPT.about(field, cause));
+        }
+    }
+}
+
+const CONVERTED: &str = "the description is converted from HTML to plain text";
+
+/// Returns the name without options and the description with its HTML, as version 0.2.0 could store them.
+fn earlier_texts(
+    record: &ProductRecord<'_>,
+    name: Option<&str>,
+    description: Option<&str>,
+) -> Vec<(&'static str, String)> {
+    if matches!(record.layout, ColumnLayout::Shopify | ColumnLayout::Vendure) {
+        return Vec::new();
+    }
+    let bare_name = record.text("name").map(text::to_single_line).filter(|it| Some(&**it) != name);
+    let source = record.text("description").filter(|&it| Some(it) != description);
+    let source = source.and_then(|it| validate_as::<engine::LongText>(it).ok());
+    [("name", bare_name), ("description", source)]
+        .into_iter()
+        .filter_map(|(field, it)| Some((field, it?)))
+        .collect()
 }
 
 /// Returns the product's id and article. If the import names a group, the article replaces the file's own group.
@@ -279,7 +319,7 @@ fn read_description(
         // JSON can be the API's own output, whose text must come back unchanged.
         ColumnLayout::Plain if record.is_json || !html::has_blocks(source) => source.to_owned(),
         ColumnLayout::Plain => {
-            warnings.push("the description is converted from HTML to plain text".into());
+            warnings.push(CONVERTED.into());
             html::to_plain_text(source)
         }
         // WooCommerce writes a line break as a backslash and an `n`.

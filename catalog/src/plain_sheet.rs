@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 use crate::column_layout::{
     self as layout, BASIC_STOCK_HEADERS, is_among, is_basic_header, normalize_header, split_suffix,
 };
-use crate::column_mapping::{ColumnMap, Problem, values};
+use crate::column_mapping::{ColumnMap, Problem, has_effect, values};
+use crate::earlier_reading::Reading;
 use crate::number::DecimalSeparator;
 use crate::parsed_product::parse_bool;
 use crate::report::FieldError;
@@ -71,10 +72,9 @@ impl<'a> ColumnMap<'a> {
             || self.mapped_fields.contains("stock")
             || self.mapped_fields.contains("on_hand");
         let basic_stock = self.basic_stock_column(sheet).filter(|_| !is_stock_chosen);
-        let conflict = match basic_stock {
-            Some(basic) => self.settle_stock(sheet, basic, self.decimal_separator(sheet, options)).err(),
-            None => None,
-        };
+        if let Some(basic) = basic_stock {
+            self.settle_stock(sheet, basic, self.decimal_separator(sheet, options));
+        }
         if basic_stock.is_none() && !is_stock_chosen {
             self.leave_out_stock_without_counts(sheet);
         }
@@ -87,7 +87,7 @@ impl<'a> ColumnMap<'a> {
             !self.leave_out_doubtful(header, message, basic_stock.is_some())
         });
         self.choose_optional_columns(basic_stock);
-        conflict.into_iter().chain(problems).collect()
+        problems
     }
 
     /// Returns the first of the basic stock headers, unless the sheet repeats it.
@@ -111,22 +111,24 @@ impl<'a> ColumnMap<'a> {
     }
 
     /// Decides between the `basic` stock column and the one that the aliases prefer. Version 0.2.0 sold the former and
-    /// 0.3.0 the latter, so it fails if both are plausible and nothing explains their difference.
-    fn settle_stock(
-        &mut self,
-        sheet: &Sheet,
-        basic: &'a Cell,
-        separator: DecimalSeparator,
-    ) -> Result<(), Problem> {
+    /// 0.3.0 the latter, so it warns if both are plausible and nothing explains their difference.
+    fn settle_stock(&mut self, sheet: &Sheet, basic: &'a Cell, separator: DecimalSeparator) {
         let basic_name = text::abbreviate(&basic.text);
         let Some((field, preferred)) = self.stock_column() else {
+            // Version 0.3.0 skipped such a column if it had only zeros and dashes.
+            if !values(sheet, basic).any(has_effect) {
+                self.has_earlier_reading = true;
+                if self.reading == Reading::Earlier {
+                    return;
+                }
+            }
             self.headers.insert("stock", basic);
             let cause = format!("the column {basic_name:?} is sold as the stock, but may be something else");
             self.warnings.push(message::MAP_OR_IGNORE.about(&basic_name, cause));
-            return Ok(());
+            return;
         };
         if preferred.column == basic.column {
-            return Ok(());
+            return;
         }
         let name = text::abbreviate(&preferred.text);
         let is_on_hand = self.headers.get("on_hand").is_some_and(|cell| cell.column == basic.column);
@@ -152,32 +154,23 @@ impl<'a> ColumnMap<'a> {
             let cause =
                 format!("the stock is read from the column {basic_name:?}, although {name:?} differs");
             self.warnings.push(message::CHOOSE_STOCK.after(cause));
-            return Ok(());
+            return;
         }
         let deduction = |row: &Row| -> u64 {
             let headers =
                 ["committed", "unavailable"].into_iter().filter_map(|field| self.headers.get(field));
             headers.filter_map(|header| count(row, header)).sum()
         };
-        let difference = sheet.rows.iter().find_map(|row| {
-            let units = count(row, basic)?;
-            let other = count(row, preferred)?;
+        let is_unexplained = |row: &Row| {
+            let Some((units, other)) = count(row, basic).zip(count(row, preferred)) else { return false };
             // A row with more units than are on hand gets its own warning.
-            let is_settled =
-                units == other || units == other + deduction(row) || (is_on_hand && units < other);
-            (!is_settled).then_some((row.number, units, other))
-        });
-        let Some((row, units, other)) = difference else { return Ok(()) };
-        if says_available {
+            !(units == other || units == other + deduction(row) || (is_on_hand && units < other))
+        };
+        if sheet.rows.iter().any(is_unexplained) {
             let cause =
                 format!("the stock is read from the column {name:?}, although {basic_name:?} differs");
             self.warnings.push(message::CHOOSE_STOCK.after(cause));
-            return Ok(());
         }
-        let cause = format!(
-            "the columns {basic_name:?} and {name:?} could both be the stock, and row {row} has {units} and {other}"
-        );
-        Err((Some(preferred.column), message::CHOOSE_STOCK.after(cause)))
     }
 
     fn stock_column(&self) -> Option<(&'static str, &'a Cell)> {

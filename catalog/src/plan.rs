@@ -16,7 +16,7 @@ use crate::product::{self, FieldChange};
 use crate::report::FieldError;
 use crate::{
     Catalog, ImportAction, ImportPlan, ImportReport, Message, ParseOptions, PlannedProduct, StockMeaning,
-    message, money, page_layout, product_id, text,
+    earlier_reading, message, money, page_layout, product_id, text,
 };
 
 /// The state that an import is planned against.
@@ -45,7 +45,7 @@ pub struct ChargeLimits {
 impl Catalog {
     /// Computes the API requests that make the products in `cluster` match this catalog.
     pub fn plan(self, cluster: ClusterState<'_>) -> ImportPlan {
-        let Catalog { mut parsed_products, mut report, options, now } = self;
+        let Catalog { mut parsed_products, mut report, options, now, earlier } = self;
         let mut planner = Planner::new(cluster, &options, now, &report);
         let matches: Vec<_> = parsed_products.iter().map(|parsed| planner.find_existing(parsed)).collect();
         let mut rows_per_id: HashMap<String, usize> = HashMap::new();
@@ -92,7 +92,12 @@ impl Catalog {
             }
         }
         report.invalid.sort_by_key(|issue| issue.row);
-        ImportPlan { report, products: planned_products }
+
+        let plan = ImportPlan { report, products: planned_products };
+        match earlier {
+            Some(earlier) => earlier_reading::reconcile(plan, earlier.plan(cluster), options.skips_invalid),
+            None => plan,
+        }
     }
 }
 
@@ -229,6 +234,7 @@ impl<'a> Planner<'a> {
                 Some(ProductJson { id, sku: None, name, .. })
                     if !parsed.id_is_explicit
                         && parsed.sku.is_some()
+                        && !parsed.earlier_texts.contains(&("name", name.clone()))
                         && parsed.api_fields.get("name").is_some_and(|new_name| new_name != name) =>
                 {
                     Err(("sku", message::ID_TAKEN.about(id, format!("its id {id} belongs to {name:?}"))))
@@ -320,6 +326,7 @@ impl<'a> Planner<'a> {
         product: &ProductJson,
     ) -> Result<ImportAction, FieldError> {
         let old_product_json = json!(product);
+        parsed.keep_earlier_texts(&old_product_json);
         let mut body = self.build_body(parsed, Some(product))?;
         if body.get("lanes").is_some_and(|lanes| *lanes != product.lanes) {
             let message =

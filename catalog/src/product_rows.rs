@@ -17,10 +17,10 @@ use crate::{
 /// Returns the valid products, and records the invalid rows in `report`.
 pub(crate) fn read_products(
     sheet: &Sheet,
+    columns: &ColumnMap<'_>,
     options: &ParseOptions,
     report: &mut ImportReport,
 ) -> Result<Vec<ParsedProduct>, Error> {
-    let columns = &ColumnMap::new(sheet, options, report)?;
     let layout = report.layout;
     let is_json = sheet.is_json;
     let derives_ids_from_skus = matches!(layout, ColumnLayout::Plain | ColumnLayout::Magento);

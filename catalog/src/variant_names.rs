@@ -14,6 +14,8 @@ const OPTION_HEADERS: &str = "size color colour material style length variant va
     variantoptiononevalue variantoptiontwovalue variantoptionthreevalue große grosse farbe taille couleur talla";
 const OPTION_COLUMNS_MAX: usize = 12;
 
+pub(crate) const EXTENDED: &str = "several variants have this name, so their options or SKUs are added to it";
+
 /// Extends the names that several variants share by the options in which they differ, or else by their SKUs.
 pub(crate) fn make_distinct(
     products: &mut [ParsedProduct],
@@ -46,9 +48,10 @@ pub(crate) fn make_distinct(
             let parts = Vec::from_iter([&*name, &label, key].into_iter().filter(|part| !part.is_empty()));
             let warning = match validate_as::<engine::ProductName>(&text::to_single_line(&parts.join(" - ")))
             {
-                Ok(name) => {
-                    product.api_fields["name"] = name.into();
-                    "several variants have this name, so their options or SKUs are added to it"
+                Ok(extended) => {
+                    product.api_fields["name"] = extended.into();
+                    product.earlier_texts.push(("name", name.clone()));
+                    EXTENDED
                 }
                 Err(_) => "several variants have this name, and it has no room for their options; shorten it",
             };

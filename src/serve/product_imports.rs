@@ -73,6 +73,7 @@ fn parse_options(options: ImportOptions) -> Result<ParseOptions, String> {
         locations: options.locations,
         group: options.group,
         sku_ids: options.sku_ids,
+        skips_invalid: false,
         limits: IMPORT_LIMITS,
     })
 }

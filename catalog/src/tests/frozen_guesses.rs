@@ -130,7 +130,7 @@ impl<'a> Case<'a> {
                 ("payment", mode) => options.default_payment_mode = Some(mode.to_owned()),
                 ("saved-as", format) => case.file = save_as(&file, format),
                 ("sheet", name) => options.sheet = Some(name.to_owned()),
-                ("skip-invalid", "") => {}
+                ("skip-invalid", "") => options.skips_invalid = true,
                 ("sku-ids", "") => options.sku_ids = true,
                 ("stock", units) => options.default_stock = Some(units.parse().expect(text)),
                 ("stock-is", "on-hand") => options.stock_meaning = Some(StockMeaning::OnHand),

@@ -43,7 +43,8 @@ fn chosen_locations_decide_stock_price_and_publication() {
 
 #[test]
 fn undecided_stock_names_the_flag_to_use() {
-    assert_stops(SQUARE, with_default_stock(), r#""Depot", "Main St"; pass --location"#);
+    let plan = try_plan_import(SQUARE, with_default_stock(), &[]).expect("a plan");
+    assert_warns(&plan, r#"Depot", "Main St"; pass --location"#);
     assert_stops(SQUARE, at_locations(&["Attic"]), "the locations are \"Depot\"");
     assert_stops(LOYVERSE, euro_parse_options(), "pass --location");
     assert_first_invalid_row(&plan_import(SQUARE), 2, "stock", "pass --location");

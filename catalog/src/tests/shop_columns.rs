@@ -331,7 +331,7 @@ fn plain_sheet_keeps_its_valid_cells_and_its_errors() {
 }
 
 #[test]
-fn two_plausible_stock_columns_stop_a_plain_sheet() {
+fn two_plausible_stock_columns_get_a_warning_in_a_plain_sheet() {
     let file = |headers: &str, cells: &str| format!("sku,name,price,{headers}\na,A,5,{cells}");
     for (first, second, units) in [
         ("Stock on hand", "Quantity", 3),
@@ -341,11 +341,8 @@ fn two_plausible_stock_columns_stop_a_plain_sheet() {
         ("Stock (Berlin)", "Quantity on hand", 3),
     ] {
         let file = file(&format!("{first},{second}"), &format!("50,{units}"));
-        assert_stops(
-            &file,
-            euro_parse_options(),
-            &format!("{first:?} and {second:?} could both be the stock"),
-        );
+        assert_warns(&plan_import(&file), first);
+        assert_eq!(created(&file, euro_parse_options(), "/stock"), json!([units]));
         assert_eq!(created(&file, with_columns(&[], &[second]), "/stock"), json!([50]));
         assert_eq!(created(&file, with_columns(&[], &[first]), "/stock"), json!([units]));
     }

@@ -95,6 +95,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         locations: args.location,
         group: args.group.clone(),
         sku_ids: args.sku_ids,
+        skips_invalid: args.skip_invalid,
         limits: SizeLimits::default(),
     };
     let file = args.file;
