@@ -1,9 +1,11 @@
 //! Records API calls and repeats them later. A later response may add fields, but must not change or remove
 //! any.
 
-use cluster::{Api, ApiRequest, ApiResponse};
+use cluster::{Api, ApiRequest, ApiResponse, wait_until_empty};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+
+use super::TIMEOUT;
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct RecordedCall {
@@ -29,6 +31,16 @@ impl RecordedCall {
     /// Repeats the request and returns how the response differs from the recorded one. If the request has an
     /// idempotency key, the server must mark the response as a replay.
     pub(crate) async fn replay_and_compare(&self, api: &Api, node: u64) -> Vec<String> {
+        if !self.path.starts_with("/v1/events") {
+            return self.compare_once(api, node).await;
+        }
+
+        // A node searches for events for half a second at most, so a busy machine can cut a page short.
+        wait_until_empty("the page has the recorded events", TIMEOUT, || self.compare_once(api, node)).await;
+        Vec::new()
+    }
+
+    async fn compare_once(&self, api: &Api, node: u64) -> Vec<String> {
         let RecordedCall { method, path, buyer, idempotency_key, body, status, response } = self.clone();
         let location = format!("node {node}: {method} {path} ");
         let request = ApiRequest {
