@@ -4,7 +4,7 @@
 //! Tests that repeat a fault or run for a set time are shortened unless `FLASHSALE_FULL=1` is set.
 
 mod carts;
-mod fair_access;
+pub(crate) mod fair_access;
 mod faults;
 mod growth;
 mod kills;

@@ -2,6 +2,7 @@
 
 mod cli_runner;
 mod declared_names;
+mod features;
 mod openapi;
 mod public_names;
 mod recorded_call;
@@ -10,6 +11,7 @@ mod released_data;
 // Not a compatibility test. It is here to reuse the CLI runner.
 mod order_command;
 mod sample_sale;
+mod state_hashes;
 mod upgrade;
 
 use std::time::Duration;

@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::recorded_call::{json_array, json_str, record_get};
 use super::release::{RELEASES, Release};
-use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3};
+use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3, rules_4};
 use super::{cli_runner, declared_names, openapi};
 
 #[tokio::test]
@@ -77,6 +77,9 @@ async fn collect_public_names(release: Release, source: &Path) -> (PublicNames, 
     }
     if release.rules >= 3 {
         names.add_rules_3_output(&cluster).await;
+    }
+    if release.rules >= 4 {
+        names.add_rules_4_output(&cluster).await;
     }
     names.add_exit_codes(&cluster).await;
     for node in NODE_IDS {
@@ -202,7 +205,9 @@ impl PublicNames {
         let api = &cluster.api;
         let events = self.add_event_fields(cluster, rules_2::OPT_IN_EVENTS).await;
         let field = |kind: &str, name: &str| {
-            let is_cart = |event: &Value| event["data"]["product_id"] == "sale-gig.child";
+            let is_cart = |event: &Value| {
+                matches!(event["data"]["product_id"].as_str(), Some("sale-gig.child" | "sale-stream.vip"))
+            };
             let event = events.iter().find(|event| event["type"] == kind && !is_cart(event));
             json_str(&event.expect("an event")["data"][name])
         };
@@ -292,6 +297,37 @@ impl PublicNames {
             ("draw export", "sale-entering"),
         ] {
             self.add_csv_columns(cluster, command, args).await;
+        }
+    }
+
+    /// Adds the output of the commands that 0.4.0 introduced.
+    async fn add_rules_4_output(&mut self, cluster: &Cluster) {
+        let order = rules_4::find_order(&cluster.api, "sale", "fan").await;
+        let order_with_email = rules_4::find_order(&cluster.api, "sale", "collector").await;
+        let [png, ..] = rules_4::images();
+        std::fs::write(cluster.file_path("photo.png"), png).expect("writable");
+
+        for (command, args) in [
+            ("gate set", "blog --origins https://blog.example --max-active 5"),
+            ("gate pause", "blog"),
+            ("gate resume", "blog"),
+            ("gate delete", "blog"),
+            ("gate show", "sale-site"),
+            ("gate list", ""),
+            ("photo add", "sale-merch.item photo.png"),
+            ("photo set", "sale-merch.item photo.png"),
+            ("photo clear", "sale-merch.item"),
+            ("photo list", ""),
+            ("brand", "--logo photo.png"),
+            ("token create", "Desk --role viewer"),
+            ("group show", "sale-stream"),
+            ("order note", &format!("{order} Called")),
+            ("order refund --line", &format!("sale-stream.live=1 {order}")),
+            ("order show", &order),
+            ("order resend", &order_with_email),
+            ("product pause --cancel-holds", "sale-gig.adult"),
+        ] {
+            self.add_command_output(cluster, command, args).await;
         }
     }
 

@@ -8,6 +8,8 @@ use draw::LocalRandomnessBeacon;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::chaos::fair_access::gate::accept_every_captcha;
+
 #[derive(Clone, Copy)]
 pub(crate) struct Release {
     pub(crate) commit: &'static str,
@@ -18,8 +20,9 @@ pub(crate) struct Release {
 pub(crate) const V0_1: Release = Release { commit: "6b473bf", rules: 1 };
 pub(crate) const V0_2: Release = Release { commit: "abec8ad1", rules: 2 };
 pub(crate) const V0_3: Release = Release { commit: "06e13bc5", rules: 3 };
+pub(crate) const V0_4: Release = Release { commit: "0e699cee", rules: 4 };
 /// Oldest first.
-pub(crate) const RELEASES: [Release; 3] = [V0_1, V0_2, V0_3];
+pub(crate) const RELEASES: [Release; 4] = [V0_1, V0_2, V0_3, V0_4];
 
 /// The recorded draws name this beacon's chain, so its arguments must not change.
 pub(crate) fn beacon() -> LocalRandomnessBeacon {
@@ -34,13 +37,16 @@ impl Release {
 
     /// Prepares a cluster with a configuration that this release accepts.
     pub(crate) fn prepare_cluster(self, settings: ClusterSettings) -> Cluster {
-        let cluster = Cluster::prepare(ClusterSettings { supports_released_binary: true, ..settings });
+        let mut cluster = Cluster::prepare(ClusterSettings { supports_released_binary: true, ..settings });
         if self.rules >= 2 {
             // Without a relay, a draw waits until the test submits its round, whatever the date.
             let config = fs::read_to_string(cluster.config_path()).expect("readable")
                 + "\n[draw]\nchain_file = \"beacon.json\"\nbeacon_urls = []\n";
             fs::write(cluster.config_path(), config).expect("writable");
             fs::write(cluster.file_path("beacon.json"), beacon().to_info_json()).expect("writable");
+        }
+        if self.rules >= 4 {
+            accept_every_captcha(&mut cluster);
         }
         cluster
     }

@@ -12,7 +12,8 @@ use futures_util::future::join_all;
 use serde_json::Value;
 
 use super::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
-use super::release::{Release, V0_1, V0_2, V0_3};
+use super::release::{Release, V0_1, V0_2, V0_3, V0_4};
+use super::sample_sale::rules_4::{self, Credentials};
 use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3};
 use super::upgrade::{take_snapshots, wait_for_state_machine_upgrade};
 use super::{TIMEOUT, cli_runner};
@@ -46,6 +47,11 @@ async fn data_directories_of_0_3_open_without_loss() {
 }
 
 #[tokio::test]
+async fn data_directories_of_0_4_open_without_loss() {
+    verify_data_directories(V0_4).await;
+}
+
+#[tokio::test]
 async fn backup_of_0_1_restores_without_loss() {
     verify_backup(V0_1).await;
 }
@@ -61,19 +67,33 @@ async fn backup_of_0_3_restores_without_loss() {
 }
 
 #[tokio::test]
+async fn backup_of_0_4_restores_without_loss() {
+    verify_backup(V0_4).await;
+}
+
+#[tokio::test]
 async fn scheduled_backup_of_0_3_restores_without_loss() {
+    verify_scheduled_backup(V0_3).await;
+}
+
+#[tokio::test]
+async fn scheduled_backup_of_0_4_restores_without_loss() {
+    verify_scheduled_backup(V0_4).await;
+}
+
+async fn verify_scheduled_backup(release: Release) {
     let receiver = WebhookReceiver::start().await;
-    let mut cluster = prepare_cluster(V0_3, "restored", &receiver);
-    V0_3.unpack_directory(&cluster.file_path(""), "scheduled");
+    let mut cluster = prepare_cluster(release, "restored", &receiver);
+    release.unpack_directory(&cluster.file_path(""), "scheduled");
     cli_runner::run_cli(&cluster, "backup verify --from scheduled").await;
-    verify_restore_of_whole_sale(V0_3, &mut cluster, "scheduled", &receiver).await;
+    verify_restore_of_whole_sale(release, &mut cluster, "scheduled", &receiver).await;
 }
 
 /// Node 2 has snapshots and a log. Node 3 must replay its log.
 #[tokio::test]
 #[ignore = "run by .ci/slow-tests"]
 async fn backup_from_data_of_each_release_restores_without_loss() {
-    for (release, node) in [(V0_1, 2), (V0_2, 3), (V0_3, 3)] {
+    for (release, node) in [(V0_1, 2), (V0_2, 3), (V0_3, 3), (V0_4, 3)] {
         let receiver = WebhookReceiver::start().await;
         let mut cluster = prepare_cluster(release, "restored", &receiver);
         release.unpack_directory(&cluster.file_path(""), "nodes");
@@ -107,6 +127,9 @@ async fn verify_restore_of_whole_sale(
     if release.rules >= 3 {
         rules_3::verify_credentials(release, cluster).await;
     }
+    if release.rules >= 4 {
+        Credentials::read(release).renew_passes(&cluster.api).await.verify(cluster).await;
+    }
 }
 
 async fn verify_data_directories(release: Release) {
@@ -132,6 +155,9 @@ async fn verify_data_directories(release: Release) {
     cluster.kill(&NODE_IDS);
     start_at_recorded_time(release, &mut cluster, Duration::from_secs(600)).await;
     verify_recorded_responses(release, &cluster, "nodes-responses.jsonl").await;
+    if release.rules >= 4 {
+        Credentials::read(release).verify(&cluster).await;
+    }
     verify_sale_continues(release, &cluster).await;
 
     cluster.kill(&NODE_IDS);
@@ -156,6 +182,9 @@ async fn verify_backup(release: Release) {
     std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
     start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
     verify_recorded_responses(release, &cluster, "backup-responses.jsonl").await;
+    if release.rules >= 4 {
+        Credentials::read(release).renew_passes(&cluster.api).await.verify(&cluster).await;
+    }
     verify_sale_continues(release, &cluster).await;
 }
 
@@ -186,6 +215,9 @@ async fn verify_recorded_responses(release: Release, cluster: &Cluster, response
 
 async fn verify_sale_continues(release: Release, cluster: &Cluster) {
     verify_buyer_limits(cluster).await;
+    if release.rules >= 4 {
+        rules_4::verify_sale_continues(&cluster.api, "snapshot").await;
+    }
     if release.rules >= 3 {
         rules_3::verify_credentials(release, cluster).await;
         rules_3::verify_sale_continues(&cluster.api, "snapshot").await;
@@ -225,6 +257,9 @@ async fn record() {
     }
     if release.rules >= 3 {
         rules_3::record_credentials(release, &cluster).await;
+    }
+    if release.rules >= 4 {
+        rules_4::record_credentials_and_mail(release, &cluster.api).await;
     }
     let api = cluster.api.clone();
     let mut cursor = sample_sale::await_subscription(&cluster, &receiver).await;
@@ -312,6 +347,9 @@ async fn record_all_reads(release: Release, api: &Api, sale_names: &[&str]) -> V
     }
     if release.rules >= 3 {
         reads.extend(rules_3::record_reads(api, sale_names).await);
+    }
+    if release.rules >= 4 {
+        reads.extend(rules_4::record_reads(api, sale_names).await);
     }
     reads
 }

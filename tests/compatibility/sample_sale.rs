@@ -3,6 +3,7 @@
 
 pub(crate) mod rules_2;
 pub(crate) mod rules_3;
+pub(crate) mod rules_4;
 
 use std::future::{IntoFuture, ready};
 use std::sync::{Arc, Mutex};
@@ -36,6 +37,9 @@ pub(crate) async fn run(release: Release, api: &Api, node: u64, sale_name: &str)
     }
     if release.rules >= 3 {
         sale.run_rules_3().await;
+    }
+    if release.rules >= 4 {
+        Box::pin(sale.run_rules_4()).await;
     }
     sale.run_external_payments(&external_group).await;
     sale.run_provider_payments(&provider_group).await;
@@ -126,8 +130,12 @@ impl SaleRecorder<'_> {
     async fn buy_by_card(&mut self, product: &str, buyer: &str, payment_method: &str) -> String {
         let purchase = json!({"quantity": 1, "payment_method": payment_method});
         let paying = self.post(format!("{product}/purchases"), Some(buyer), Some(purchase)).await;
-        let reservation = format!("/v1/reservations/{}", json_str(&paying["id"]));
-        let paid = self.wait_for_field(&reservation, "/status", "paid").await;
+        self.await_capture(&format!("/v1/reservations/{}", json_str(&paying["id"]))).await
+    }
+
+    /// Returns the path of a reservation's order once its payment is captured.
+    async fn await_capture(&self, reservation: &str) -> String {
+        let paid = self.wait_for_field(reservation, "/status", "paid").await;
         let order = format!("/v1/orders/{}", json_str(&paid["order_id"]));
         self.wait_for_field(&order, "/capture", "captured").await;
         order

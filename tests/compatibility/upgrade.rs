@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use cluster::invariants::{check_cluster_state, check_idempotent_replays, replica_hashes};
 use cluster::{
-    Api, ApiRequest, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS,
+    Api, ApiRequest, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, GATE_PATH, LoadProfile, NODE_IDS,
     PaymentProviderSimulator, Product, ReservationAttempt, StopSignal, wait_until, wait_until_empty,
 };
 use reqwest::Method;
@@ -18,7 +18,9 @@ use serde_json::{Value, json};
 use super::TIMEOUT;
 use super::recorded_call::{RecordedCall, breaking_differences, json_str, record_get, send_as_admin};
 use super::release::Release;
+use super::sample_sale::rules_4::{self, Credentials};
 use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events};
+use crate::e2e::sign_in::wait_for_status;
 
 const SHARD_IDS: [u16; 3] = [0, 1, 2];
 
@@ -54,15 +56,16 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
     }
     api.put_product(&Product::new("plain", 10)).await;
     let mut writes = sample_sale::run(release, &api, 1, "released").await;
+    let credentials = if release.rules >= 4 { Some(Credentials::create(&api).await) } else { None };
 
     restart_with_build(&mut cluster, 1, Build::Current).await;
-    verify_mixed_versions(release, &cluster, "one-upgraded", &mut writes).await;
+    verify_mixed_versions(release, &cluster, "one-upgraded", credentials.as_ref(), &mut writes).await;
     restart_with_build(&mut cluster, 2, Build::Current).await;
     install_snapshots_on_released_node(&mut cluster).await;
-    verify_mixed_versions(release, &cluster, "two-upgraded", &mut writes).await;
+    verify_mixed_versions(release, &cluster, "two-upgraded", credentials.as_ref(), &mut writes).await;
     // The released build must read the snapshots and the log that the current build wrote.
     restart_with_build(&mut cluster, 2, Build::Released).await;
-    verify_mixed_versions(release, &cluster, "rolled-back", &mut writes).await;
+    verify_mixed_versions(release, &cluster, "rolled-back", credentials.as_ref(), &mut writes).await;
     restart_with_build(&mut cluster, 2, Build::Current).await;
     restart_with_build(&mut cluster, 3, Build::Current).await;
     wait_for_state_machine_upgrade(&cluster).await;
@@ -80,8 +83,15 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
             "{response:?}"
         );
     }
+    verify_rules_4_works(&cluster).await;
+    if let Some(credentials) = credentials {
+        credentials.verify(&cluster).await;
+    }
     verify_idempotent_replays(&api, &writes).await;
     assert!(honours_key_of_join(&api, "upgraded").await);
+    if release.rules >= 4 {
+        rules_4::verify_sale_continues(&api, "released").await;
+    }
 
     cluster.stop(3).await;
     select_build(&mut cluster, 3, Build::Released);
@@ -183,11 +193,49 @@ async fn verify_rules_2_is_refused(cluster: &Cluster) {
     cluster.run_cli(&[1], "cluster rebalance").await.assert_fails(1, "upgrade every node");
 }
 
-/// Checks a cluster in which node 1 runs the current build and node 3 the released one.
+/// Returns requests that create a gate, a staff token and a note.
+async fn requests_that_need_rules_4(api: &Api) -> [ApiRequest; 3] {
+    let gate = json!({"origins": ["https://shop.example"], "max_active": 1});
+    let orders = RecordedCall::record(api, 1, ApiRequest::get("/v1/orders").buyer("keeps")).await.response;
+    let note_path = format!("/v1/orders/{}/note", json_str(&orders["data"][0]["id"]));
+    [
+        ApiRequest::new(Method::PUT, GATE_PATH).idempotency_key("gate").body(gate),
+        ApiRequest::post("/v1/tokens").body(json!({"name": "Desk", "role": "viewer"})),
+        ApiRequest::new(Method::PUT, note_path).body(json!({"note": "Called"})),
+    ]
+}
+
+async fn verify_rules_4_is_refused(api: &Api) {
+    for request in requests_that_need_rules_4(api).await.map(ApiRequest::with_admin_token) {
+        for (node, statuses) in [(1, &[503][..]), (3, &[404, 405])] {
+            let response = api.client.send(node, &request).await.expect("a response");
+            assert!(statuses.contains(&response.status), "{request:?}: {response:?}");
+        }
+    }
+}
+
+async fn verify_rules_4_works(cluster: &Cluster) {
+    let api = &cluster.api;
+    let [gate, token, note] = requests_that_need_rules_4(api).await;
+
+    assert_eq!(send_as_admin(api, 3, ApiRequest::get(GATE_PATH)).await.status, 404);
+    RecordedCall::record(api, 1, gate).await;
+    assert_eq!(record_get(api, 3, GATE_PATH).await.response["max_active"], 1);
+
+    let created = RecordedCall::record(api, 1, token).await.response;
+    wait_for_status(cluster, json_str(&created["token"]).to_owned().leak(), 200).await;
+
+    let note = RecordedCall::record(api, 1, note).await;
+    assert_eq!(record_get(api, 3, &note.path).await.response["note"], "Called");
+}
+
+/// Checks a cluster in which node 1 runs the current build and node 3 the released one. A release before rules 4
+/// has no `credentials`.
 async fn verify_mixed_versions(
     release: Release,
     cluster: &Cluster,
     phase_name: &str,
+    credentials: Option<&Credentials>,
     writes: &mut Vec<RecordedCall>,
 ) {
     let api = &cluster.api;
@@ -197,6 +245,11 @@ async fn verify_mixed_versions(
         // Rules 2 would count the key against the operators' limit, so it must not reach the log.
         assert_eq!(honours_key_of_join(api, phase_name).await, release.rules >= 3);
     }
+    match credentials {
+        Some(credentials) => credentials.verify(cluster).await,
+        None => verify_rules_4_is_refused(api).await,
+    }
+
     writes.extend(sample_sale::run(release, api, 1, &format!("{phase_name}-current")).await);
     let released_node_writes = sample_sale::run(release, api, 3, &format!("{phase_name}-released")).await;
     verify_idempotent_replays(api, &released_node_writes).await;

@@ -132,18 +132,25 @@ async fn active_pass_outlasts_its_idle_time_and_an_outage() {
     }
 }
 
-/// Uses a CAPTCHA that accepts everyone, because the crowd's proofs of work would take many minutes.
 async fn start_cluster() -> Cluster {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let mut cluster = Cluster::prepare(ClusterSettings::with_exclusive_machine_use());
+    accept_every_captcha(&mut cluster);
+    cluster.start_all().await;
+    cluster
+}
+
+/// Configures a CAPTCHA that accepts everyone, because a crowd's proofs of work would take many minutes.
+pub(crate) fn accept_every_captcha(cluster: &mut Cluster) {
+    let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
+    socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
+    let listener = socket.listen(1_024).expect("it is bound");
     let url = format!("http://{}", listener.local_addr().expect("it is bound"));
     let verifier = axum::Router::new().fallback(async |_form: String| axum::Json(json!({ "success": true })));
     tokio::spawn(axum::serve(listener, verifier).into_future());
-    let mut cluster = Cluster::prepare(ClusterSettings::with_exclusive_machine_use());
+
     for (key, value) in [("URL", &*url), ("SITE_KEY", "key"), ("SECRET", "secret-of-a-captcha-service")] {
         cluster.set_env(&format!("FLASHSALE__LIMITS__VERIFIER__{key}"), value);
     }
-    cluster.start_all().await;
-    cluster
 }
 
 async fn put(api: &Api, mut settings: Value) {

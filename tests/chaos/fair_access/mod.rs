@@ -3,7 +3,7 @@
 //! `FLASHSALE_SALES` sets the number of sales.
 
 mod draw;
-mod gate;
+pub(crate) mod gate;
 mod queue;
 mod service_order;
 mod waitlist;

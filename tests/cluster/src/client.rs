@@ -155,6 +155,11 @@ impl ClusterClient {
         }
     }
 
+    /// Returns the address at which `node` takes plain HTTP. With TLS, that is a proxy.
+    pub fn address(&self, node: u64) -> SocketAddr {
+        self.node_addresses.iter().find(|(id, _)| *id == node).expect("node is in the cluster").1
+    }
+
     pub fn members(&self) -> Vec<u64> {
         self.member_ids.lock().expect("lock is not poisoned").clone()
     }
@@ -232,8 +237,7 @@ impl ClusterClient {
     }
 
     fn build_request(&self, node: u64, request: &ApiRequest) -> reqwest::RequestBuilder {
-        let (_, address) =
-            self.node_addresses.iter().find(|(id, _)| *id == node).expect("node is in the cluster");
+        let address = self.address(node);
         let mut builder =
             self.http.request(request.method.clone(), format!("http://{address}{}", request.path));
         if let Some(buyer) = &request.buyer {

@@ -12,7 +12,7 @@ use super::super::TIMEOUT;
 use super::super::cli_runner::run_cli;
 use super::super::recorded_call::{RecordedCall, json_str, record_get, send_as_admin};
 use super::super::release::{Release, beacon};
-use super::{SaleRecorder, await_field};
+use super::{SaleRecorder, await_field, rules_4};
 
 pub(crate) const OPT_IN_EVENTS: &str = "&types=dispute,return,admission,offer,draw_win,draw_loss";
 /// The buyers in every queue, waitlist and draw, in order of arrival.
@@ -161,7 +161,7 @@ async fn finish_draw(api: &Api, node: u64, group: &str) {
 }
 
 /// Starts a new cluster, and leaves two refunded orders in its archive. The buyer of one is erased. Rules 3
-/// add a cart.
+/// and 4 add orders with their own fields.
 pub(crate) async fn start_with_archive(release: Release, cluster: &mut Cluster) {
     cluster.set_env("FLASHSALE__HISTORY__ARCHIVE_AFTER", "0s");
     // An order stays in memory for at least a day.
@@ -176,6 +176,11 @@ pub(crate) async fn start_with_archive(release: Release, cluster: &mut Cluster) 
         sale.post(format!("{order}/refunds"), None, Some(json!({"amount": 500}))).await;
     }
     sale.post(format!("{product}/archive"), None, None).await;
+    if release.rules >= 4 {
+        for product in Box::pin(sale.run_orders_to_archive()).await {
+            sale.post(format!("{product}/archive"), None, None).await;
+        }
+    }
     if release.rules >= 3 {
         sale.run_past_cart().await;
         sale.send(ApiRequest::post("/v1/buyers/forgotten/erase?force=true")).await;
@@ -189,7 +194,11 @@ pub(crate) async fn start_with_archive(release: Release, cluster: &mut Cluster) 
 }
 
 async fn await_archive(release: Release, api: &Api) {
-    let order_count = if release.rules >= 3 { 3 } else { 2 };
+    let order_count = match release.rules {
+        2 => 2,
+        3 => 3,
+        _ => 3 + rules_4::ARCHIVED_ORDER_COUNT,
+    };
     for node in NODE_IDS {
         wait_until("the past orders are in the archive", TIMEOUT, || async {
             api.metric_sum(node, "flashsale_archive_orders", "").await == Some(order_count)

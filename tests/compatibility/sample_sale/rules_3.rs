@@ -143,18 +143,18 @@ impl SaleRecorder<'_> {
         self.wait_for_field(&cancellation, "/status", "finished").await;
     }
 
-    async fn patch_group(&self, group: &str, settings: Value) -> String {
+    pub(super) async fn patch_group(&self, group: &str, settings: Value) -> String {
         let path = format!("/v1/groups/{group}");
         self.send(ApiRequest::new(Method::PATCH, &path).body(settings)).await;
         path
     }
 
-    async fn put(&mut self, path: String, body: Value) {
+    pub(super) async fn put(&mut self, path: String, body: Value) {
         self.send_with_key(ApiRequest::new(Method::PUT, path).body(body)).await;
     }
 }
 
-fn attempt(product: &str, buyer: &str) -> ApiRequest {
+pub(super) fn attempt(product: &str, buyer: &str) -> ApiRequest {
     ReservationRequest::new(product, buyer, "another").to_api_request()
 }
 
