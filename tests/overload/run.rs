@@ -236,6 +236,8 @@ struct PollStats {
 
 /// Polls the cluster status on the nodes in turn, as an operator would.
 async fn poll_status(api: Api, stop: StopSignal) -> PollStats {
+    // The default timeout would end a slow request before it reaches the limit.
+    let api = api.with_timeout(2 * time_limit(STATUS_LATENCY_MAX));
     let mut stats = PollStats::default();
     for node in NODE_IDS.into_iter().cycle() {
         if stop.is_set() {

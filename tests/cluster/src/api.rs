@@ -121,7 +121,7 @@ pub fn pay_request(reservation: &str, buyer: &str, idempotency_key: &str, card: 
 }
 
 impl Api {
-    pub(crate) fn with_timeout(&self, timeout: Duration) -> Api {
+    pub fn with_timeout(&self, timeout: Duration) -> Api {
         Api { client: self.client.with_timeout(timeout) }
     }
 

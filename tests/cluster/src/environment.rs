@@ -8,6 +8,9 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+/// How much longer a test build may take beside other tests. The demo's limit in `.ci/run` has the same factor.
+const SHARED_MACHINE_FACTOR: u32 = 3;
+
 /// Returns whether `FLASHSALE_FULL=1` is set, which runs repeated and timed tests at full length.
 pub fn is_full_test_run() -> bool {
     std::env::var_os("FLASHSALE_FULL").is_some_and(|value| value == "1")
@@ -19,11 +22,12 @@ pub fn if_short_run_else<T>(short: T, full: T) -> T {
 }
 
 /// Returns `limit` if `FLASHSALE_TIMED=1` is set, as in the long campaigns, which have the machine to
-/// themselves. Elsewhere a busy machine can exceed any short limit, so it returns one that only a hang reaches.
-/// The simulation checks recovery and expiry times in virtual time.
+/// themselves. Elsewhere it returns a multiple. The simulation checks recovery and expiry in virtual time.
+///
+/// Whatever waits for the measured event needs a timeout above the result, or the limit can never be reached.
 pub fn time_limit(limit: Duration) -> Duration {
     let is_timed = std::env::var_os("FLASHSALE_TIMED").is_some_and(|value| value == "1");
-    if is_timed { limit } else { limit.max(Duration::from_secs(25)) }
+    if is_timed { limit } else { limit * SHARED_MACHINE_FACTOR }
 }
 
 /// Parses a numeric environment variable, if it is set.

@@ -13,21 +13,20 @@ const STOCK: u64 = 400;
 const CLIENT_COUNT: u64 = 12;
 /// Maximum allowed time from a request's first 503 or 504 to its final response.
 const RETRY_LATENCY_MAX: Duration = Duration::from_secs(2);
-/// Time for which clients keep retrying, to distinguish a late response from none.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time for which clients keep retrying beyond that limit, to distinguish a late response from none.
+const RETRY_MARGIN: Duration = Duration::from_secs(20);
 
 /// Makes reservations until `stop` is set, and returns the result of each. Each request goes to this client's
 /// preferred node first and fails over to the others.
 async fn run_client(api: Api, product: String, client_index: u64, stop: StopSignal) -> Vec<RetryResult> {
+    let timeout = time_limit(RETRY_LATENCY_MAX) + RETRY_MARGIN;
     let mut results = Vec::new();
     while !stop.is_set() {
         let buyer = format!("client-{client_index}-{}", results.len());
         let reservation_request = ReservationRequest::new(&product, &buyer, format!("of-{buyer}"));
         let first_node = NODE_IDS[usize::try_from(client_index).expect("value is in range") % NODE_IDS.len()];
         results.push(
-            api.client
-                .send_with_retry(first_node, &reservation_request.to_api_request(), RETRY_TIMEOUT)
-                .await,
+            api.client.send_with_retry(first_node, &reservation_request.to_api_request(), timeout).await,
         );
         // Paces the load; this does not wait for any condition.
         tokio::time::sleep(Duration::from_millis(5)).await;
