@@ -20,6 +20,7 @@ from processes import TIMEOUT_SECONDS, Server, reserve_port
 
 BINARY = Path(os.environ["FLASHSALE"]).resolve()
 OLD_BINARY = Path(os.environ.get("FLASHSALE_OLD", BINARY)).resolve()
+OLD_IMAGES = ["flashsale:0.3.0", "flashsale:0.4.0"]
 
 
 class Pods:
@@ -44,7 +45,7 @@ class Pods:
         [container] = pod["spec"]["containers"]
         root = Path(mkdtemp(prefix=name, dir=self.directory))
         self.roots[name] = root
-        (root / "flashsale").symlink_to(OLD_BINARY if container["image"].endswith(":0.3.0") else BINARY)
+        (root / "flashsale").symlink_to(OLD_BINARY if container["image"] in OLD_IMAGES else BINARY)
         volumes = {volume["name"]: volume for volume in pod["spec"]["volumes"]}
         for mount in container["volumeMounts"]:
             self.mount(volumes[mount["name"]], root, root / mount["mountPath"].lstrip("/"))

@@ -10,12 +10,13 @@ from pathlib import Path
 from typing import Any
 
 from control_plane import ControlPlane
-from pods import BINARY, OLD_BINARY, Pods
+from pods import BINARY, OLD_BINARY, OLD_IMAGES, Pods
 from processes import CommandError, run
 
 DEPLOY = Path(__file__).parents[2]
 CHART = DEPLOY / "helm/flashsale"
-RELEASE_0_3 = "06e13bc5"
+RELEASE_BEFORE_CHART = "06e13bc5"
+LATEST_RELEASE = "0e699cee"
 STORAGE = ["flashsale-1", "flashsale-2", "flashsale-3"]
 GATEWAY = "flashsale-gateway-1"
 
@@ -117,13 +118,27 @@ class ClusterTest(unittest.TestCase):
 
     def test_upgrade_manifests(self) -> None:
         self.kubernetes.enter_namespace("manifests")
-        before = self.start_release_0_3()
+        before = self.start_manifests(RELEASE_BEFORE_CHART)
         self.kubernetes.kubectl("apply", "--kustomize", DEPLOY / "kubernetes")
+        self.finish_upgrade(before)
+
+    def test_upgrade_latest_manifests(self) -> None:
+        self.kubernetes.enter_namespace("latest-manifests")
+        before = self.start_manifests(LATEST_RELEASE)
+        self.kubernetes.kubectl("apply", "--kustomize", DEPLOY / "kubernetes")
+        self.finish_upgrade(before)
+
+    def test_upgrade_latest_chart(self) -> None:
+        self.kubernetes.enter_namespace("latest-chart")
+        chart = self.extract(f"{LATEST_RELEASE}:deploy") / "helm/flashsale"
+        self.follow(self.kubernetes.helm("install", "flashsale", chart))
+        before = self.sell_before_upgrade()
+        self.helm("upgrade")
         self.finish_upgrade(before)
 
     def test_upgrade_to_helm(self) -> None:
         self.kubernetes.enter_namespace("adoption")
-        before = self.start_release_0_3()
+        before = self.start_manifests(RELEASE_BEFORE_CHART)
         self.helm("install", "--take-ownership", "--server-side=false")
         self.helm("upgrade", "--set=config.cluster.bootstrap=false,storage.resources.limits.memory=4Gi")
         self.kubernetes.helm("rollback", "flashsale")
@@ -184,16 +199,23 @@ class ClusterTest(unittest.TestCase):
         dashboard = self.kubernetes.get("configmap", "flashsale-dashboard")["data"]["flashsale.json"]
         self.assertEqual(json.loads(dashboard), json.loads((DEPLOY / "grafana/flashsale.json").read_text()))
 
-    def start_release_0_3(self) -> dict[str, str]:
+    def extract(self, tree: str) -> Path:
         directory = self.pods.directory
-        run("git", "archive", "--output", directory / "old.tar", f"{RELEASE_0_3}:deploy/kubernetes", cwd=DEPLOY.parent)
+        run("git", "archive", "--output", directory / "old.tar", tree, cwd=DEPLOY.parent)
         run("tar", "--extract", "--file=old.tar", cwd=directory)
+        return directory
+
+    def start_manifests(self, release: str) -> dict[str, str]:
+        directory = self.extract(f"{release}:deploy/kubernetes")
         run(OLD_BINARY, "certs", "--config=cluster.toml", "--out=tls", cwd=directory)
         files = [f"--from-file={file}" for file in [self.pods.ca, *directory.glob("tls/node-*")]]
         self.kubernetes.kubectl("create", "secret", "generic", "flashsale-tls", *files)
         tokens = [f"--from-literal={role}={role}-0123456789abcdef" for role in ["admin", "service"]]
         self.kubernetes.kubectl("create", "secret", "generic", "flashsale-tokens", *tokens)
         self.kubernetes.kubectl("apply", "--kustomize", directory)
+        return self.sell_before_upgrade()
+
+    def sell_before_upgrade(self) -> dict[str, str]:
         self.open_shop(*STORAGE)
         self.sell("flashsale-1", "https")
         return self.identities("pods,pvc,statefulsets")
@@ -206,7 +228,7 @@ class ClusterTest(unittest.TestCase):
         claims = self.identities("pvc")
         for pod in STORAGE:
             self.pods.recreate(pod)
-            self.assertNotEqual(self.pods.specs[pod]["containers"][0]["image"], "flashsale:0.3.0")
+            self.assertNotIn(self.pods.specs[pod]["containers"][0]["image"], OLD_IMAGES)
             self.sell(pod, "https")
         self.assertEqual(self.identities("pvc"), claims)
 
