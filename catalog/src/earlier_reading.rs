@@ -3,10 +3,13 @@
 //! Those versions did not look for a location's columns, a row's parent or its page position. A sheet that has any
 //! of these is also planned without them. If that plan is valid, a script may rely on it.
 
-use std::collections::HashSet;
-use std::mem;
+use std::collections::{HashMap, HashSet};
 
-use crate::{ImportAction, ImportPlan, Message, message};
+use crate::row::Sheet;
+use crate::{Catalog, ClusterState, ImportAction, ImportPlan, ImportReport, Message, message};
+
+/// A plan names one invalid cell of a row. This covers a location's four columns, the parent and the position.
+const DROPPED_CELLS_MAX: usize = 6;
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Reading {
@@ -17,7 +20,14 @@ pub(crate) enum Reading {
 }
 
 /// Uses `earlier` where `plan` would refuse the sheet, or change products although the sheet has not changed.
-pub(crate) fn reconcile(mut plan: ImportPlan, earlier: ImportPlan, skips_invalid: bool) -> ImportPlan {
+pub(crate) fn reconcile(
+    mut plan: ImportPlan,
+    (earlier, mut sheet): (Catalog, Sheet),
+    cluster: ClusterState<'_>,
+) -> ImportPlan {
+    let options = earlier.options.clone();
+    let now = earlier.now;
+    let earlier = earlier.plan(cluster);
     if !earlier.report.invalid.is_empty() {
         return plan;
     }
@@ -32,10 +42,59 @@ pub(crate) fn reconcile(mut plan: ImportPlan, earlier: ImportPlan, skips_invalid
         return keep_variants(plan, earlier);
     }
 
-    if !skips_invalid || plan.products.is_empty() {
-        replace_invalid_rows(&mut plan, earlier);
+    if options.skips_invalid && !plan.products.is_empty() {
+        return plan;
     }
+
+    // A row keeps its valid cells if it can: a count of -2 must not bring back the common price.
+    for _ in 0..DROPPED_CELLS_MAX {
+        if !drop_invalid_cells(&mut sheet, &mut plan.report, &earlier.report) {
+            break;
+        }
+        let read = Catalog::read(&sheet, options.clone(), Reading::Current, ImportReport::default(), now);
+        let Ok((catalog, _)) = read else { break };
+        replace_invalid_rows(&mut plan, catalog.plan(cluster));
+    }
+
+    for error in plan.report.invalid.clone() {
+        let column = error.column.unwrap_or_default();
+        let cause = format!(
+            "imported without its location's columns, its parent and its page position, because {column:?} would be invalid"
+        );
+        plan.report.warn(error.row, message::READ_STRICTLY.after(cause));
+    }
+    replace_invalid_rows(&mut plan, earlier);
     plan
+}
+
+/// Removes the invalid cells that the earlier reading ignores, with a warning. Returns whether there were any.
+fn drop_invalid_cells(sheet: &mut Sheet, report: &mut ImportReport, earlier: &ImportReport) -> bool {
+    // An error names its field, or the field's main column, even if the cell is a location's.
+    let mut headers = HashMap::<_, Vec<_>>::new();
+    for (column, _) in report.columns.iter().zip(&earlier.columns).filter(|(_, old)| old.field.is_none()) {
+        let Some(field) = &column.field else { continue };
+        let Some(header) = sheet.header.cells.iter().find(|it| *it.text == column.header) else { continue };
+        // A recount is read in place of the stock, whose column it follows.
+        let field = if field == "on_hand_new" { "stock" } else { field };
+        headers.entry(report.headers.get(field).map_or(field, String::as_str)).or_default().push(header);
+    }
+    let errors = report.invalid.iter();
+    let invalid: HashMap<_, _> = errors
+        .filter_map(|error| Some((error.row, headers.get(error.column.as_deref()?)?.clone())))
+        .collect();
+
+    let mut has_dropped = false;
+    for row in &mut sheet.rows {
+        if let Some(headers) = invalid.get(&row.number)
+            && let Some(header) = headers.iter().rfind(|it| row.cell(it.column).is_some())
+        {
+            row.cells.retain(|cell| cell.column != header.column);
+            let cause = format!("imported without its invalid {:?}", header.text);
+            report.warn(row.number, message::READ_STRICTLY.after(cause));
+            has_dropped = true;
+        }
+    }
+    has_dropped
 }
 
 fn is_about_parent(warning: &Message) -> bool {
@@ -56,18 +115,13 @@ fn keep_variants(plan: ImportPlan, mut earlier: ImportPlan) -> ImportPlan {
     earlier
 }
 
-fn replace_invalid_rows(plan: &mut ImportPlan, earlier: ImportPlan) {
-    let mut rows = HashSet::new();
-    for error in mem::take(&mut plan.report.invalid) {
-        let column = error.column.unwrap_or_default();
-        let cause = format!(
-            "imported without its location's columns, its parent and its page position, because {column:?} would be invalid"
-        );
-        plan.report.warn(error.row, message::READ_STRICTLY.after(cause));
-        rows.insert(error.row);
-    }
+/// Gives the invalid rows of `plan` their results in `other`.
+fn replace_invalid_rows(plan: &mut ImportPlan, other: ImportPlan) {
+    let rows: HashSet<usize> = plan.report.invalid.iter().map(|error| error.row).collect();
+    plan.report.invalid = other.report.invalid;
+    plan.report.invalid.retain(|error| rows.contains(&error.row));
 
-    for (warning, warned_rows) in earlier.report.warnings {
+    for (warning, warned_rows) in other.report.warnings {
         let added = Vec::from_iter(warned_rows.into_iter().filter(|row| rows.contains(row)));
         if !added.is_empty() {
             let all = plan.report.warnings.entry(warning).or_default();
@@ -77,6 +131,6 @@ fn replace_invalid_rows(plan: &mut ImportPlan, earlier: ImportPlan) {
         }
     }
 
-    plan.products.extend(earlier.products.into_iter().filter(|product| rows.contains(&product.row)));
+    plan.products.extend(other.products.into_iter().filter(|product| rows.contains(&product.row)));
     plan.products.sort_by_key(|product| product.row);
 }

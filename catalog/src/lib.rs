@@ -142,8 +142,8 @@ pub struct Catalog {
     report: ImportReport,
     options: ParseOptions,
     now: Timestamp,
-    /// The file's [earlier reading](earlier_reading), if it can differ and has no invalid row.
-    earlier: Option<Box<Catalog>>,
+    /// The file's [earlier reading](earlier_reading), if it can differ and has no invalid row, with its cells.
+    earlier: Option<Box<(Catalog, row::Sheet)>>,
 }
 
 impl Catalog {
@@ -168,25 +168,29 @@ impl Catalog {
             .map_err(|it| Error::InvalidOption(it.into()))?;
         let mut report = ImportReport::default();
         let sheet = sheet::read_sheet(bytes, &options, &mut report)?;
-        Catalog::read(&sheet, options, Reading::Current, report, now)
+        let (mut catalog, has_earlier_reading) =
+            Catalog::read(&sheet, options, Reading::Current, report, now)?;
+
+        if has_earlier_reading {
+            let report = ImportReport { encoding: catalog.report.encoding, ..ImportReport::default() };
+            let earlier = Catalog::read(&sheet, catalog.options.clone(), Reading::Earlier, report, now);
+            let valid = earlier.ok().filter(|(it, _)| it.report.invalid.is_empty());
+            catalog.earlier = valid.map(|(it, _)| Box::new((it, sheet)));
+        }
+        Ok(catalog)
     }
 
+    /// Also returns whether the earlier reading can differ.
     fn read(
         sheet: &row::Sheet,
         options: ParseOptions,
         reading: Reading,
         mut report: ImportReport,
         now: Timestamp,
-    ) -> Result<Catalog, Error> {
+    ) -> Result<(Catalog, bool), Error> {
         let columns = ColumnMap::new(sheet, &options, reading, &mut report)?;
         let parsed_products = product_rows::read_products(sheet, &columns, &options, &mut report)?;
-
-        let mut earlier = None;
-        if reading == Reading::Current && columns.has_earlier_reading {
-            let report = ImportReport { encoding: report.encoding, ..ImportReport::default() };
-            let catalog = Catalog::read(sheet, options.clone(), Reading::Earlier, report, now);
-            earlier = catalog.ok().filter(|it| it.report.invalid.is_empty()).map(Box::new);
-        }
-        Ok(Catalog { parsed_products, report, options, now, earlier })
+        let has_earlier_reading = columns.has_earlier_reading;
+        Ok((Catalog { parsed_products, report, options, now, earlier: None }, has_earlier_reading))
     }
 }

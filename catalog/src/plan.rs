@@ -95,7 +95,7 @@ impl Catalog {
 
         let plan = ImportPlan { report, products: planned_products };
         match earlier {
-            Some(earlier) => earlier_reading::reconcile(plan, earlier.plan(cluster), options.skips_invalid),
+            Some(earlier) => earlier_reading::reconcile(plan, *earlier, cluster),
             None => plan,
         }
     }

@@ -30,6 +30,16 @@ fn only_location_is_read_without_options() {
 }
 
 #[test]
+fn invalid_cell_of_a_guessed_column_leaves_the_rest_of_its_row() {
+    let file = "sku,name,price,Current Quantity X,New Quantity X,Enabled X,Price X,Page position\n\
+        a,A,5,1,,N,9,top\nb,B,5,-2,,N,9,top\nc,C,5,2,,N,variable,1\nd,D,5,3,-1,N,9,2\ne,E,5,4,,maybe,9,3";
+    assert_eq!(created(file, with_default_stock(), "/stock"), json!([1, 7, 2, 3, 4]));
+    assert_eq!(created(file, with_default_stock(), "/price/amount"), json!([900, 900, 500, 900, 900]));
+    assert_eq!(created(file, with_default_stock(), "/paused"), json!([true, true, true, true, null]));
+    assert_warns(&try_plan_import(file, with_default_stock(), &[]).expect("a plan"), "Price X");
+}
+
+#[test]
 fn chosen_locations_decide_stock_price_and_publication() {
     assert_eq!(created(SQUARE, at_locations(&["depot", "Depot"]), "/stock"), json!([3, 4]));
     assert_eq!(created(SQUARE, at_locations(&["Depot"]), "/price/amount"), json!([500, 600]));
