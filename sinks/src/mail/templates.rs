@@ -124,17 +124,21 @@ impl Templates {
         let has_all_files = templates.warnings.is_empty();
         for kind in Kind::ALL.into_iter().filter(|kind| !disabled.contains(kind)) {
             for extension in ["txt", "html"] {
-                let may_predate_kind =
-                    kind.nearest_older().is_some() && templates.own(kind, extension).is_none();
-                if has_all_files && !may_predate_kind {
-                    templates.render_checked(&sample(kind, "", ""), extension)?;
+                let check =
+                    |language, words| templates.render_checked(&sample(kind, language, words), extension);
+                if has_all_files && kind.nearest_older().is_none() {
+                    check("", "").or_else(|_| check("", "a"))?;
                 }
-                let warning = languages.iter().find_map(|language| {
-                    let cause = templates.render_checked(&sample(kind, language, "a"), extension).err()?;
-                    let name = kind.name();
-                    Some(format!(
-                        "{name} uses the built-in layout.{extension} (tried in {language:?}): {cause}"
-                    ))
+
+                let failures =
+                    Vec::from_iter(languages.iter().filter_map(|it| Some((it, check(it, "a").err()?))));
+                let warning = failures.first().map(|(language, cause)| {
+                    let scope = if failures.len() < languages.len() {
+                        format!(" in {language:?}")
+                    } else {
+                        String::new()
+                    };
+                    format!("{} uses the built-in layout.{extension}{scope}: {cause}", kind.name())
                 });
                 templates.warnings.extend(warning);
             }
@@ -267,7 +271,7 @@ fn kind_of_file(name: &str) -> Result<Option<Kind>, String> {
     Ok(kind)
 }
 
-/// Only the sample without a language and words may refuse a template, because every release has tried that one.
+/// A template that passes without a language and words is never refused, because every release has tried that sample.
 fn sample(kind: Kind, language: &str, words: &str) -> Content {
     let rows = || vec![Row { label: "a".to_owned(), value: "b".to_owned() }];
     Content {
@@ -453,6 +457,14 @@ mod tests {
             let content = Content { kind: Kind::Refund, product: "Tee".to_owned(), ..Content::default() };
             assert_eq!(templates.render(&content).0.contains("own text"), is_rendered, "{body}");
         }
+    }
+
+    #[test]
+    fn following_a_warning_does_not_stop_the_node() {
+        for name in ["refund.txt", "wait_cancellation.txt"] {
+            assert!(load(name, "{{ text }}").expect(name).warnings.is_empty());
+        }
+        assert_eq!(load("wait_cancellation.txt", "").expect("a fallback").warnings.len(), 1);
     }
 
     #[test]
