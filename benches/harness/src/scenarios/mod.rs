@@ -30,7 +30,7 @@ pub(crate) enum Scenario {
     Attempts(refusal_cpu_time::Options),
     /// Compares the cost of granting reservations with axum servers that use Redis or PostgreSQL.
     Holds(granted_reservations::Options),
-    /// Compares the batch reservation endpoint with the non-batch endpoint and with pipelined Redis.
+    /// Compares the batch reservation endpoint with the non-batch endpoint and with Redis.
     Batch(batch_reservations::Options),
     /// Measures the cost of TLS, new JWTs, rate limits and a new connection per buyer, compared with axum.
     Production(production_overhead::Options),
