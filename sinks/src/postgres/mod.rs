@@ -50,7 +50,7 @@ pub struct EventPosition {
 pub struct Sink {
     database: Database,
     backfill_permits: Semaphore,
-    /// As of each shard's last `resume`. Whoever completes the schema clears the cursors, so that all resume again.
+    /// As of each shard's last `resume`. Completing the schema clears the cursors, so every shard resumes again.
     omitted: Mutex<BTreeMap<ShardId, Omitted>>,
 }
 

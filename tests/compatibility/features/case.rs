@@ -70,7 +70,7 @@ impl<'a> Case<'a> {
         response.body
     }
 
-    /// Asserts that a request succeeds after the activation, and is told to wait for the upgrade before it.
+    /// Asserts that a request succeeds after the activation, and gets a 503 that names the upgrade before it.
     pub(super) async fn needs_upgrade(&self, line: &str, body: Value) -> Value {
         if self.is_active {
             return self.ok(line, body).await;
