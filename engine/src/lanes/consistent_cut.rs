@@ -32,12 +32,14 @@ pub fn check_lane_consistency(lanes: &[LaneView]) -> Result<(), InconsistentLane
         return Err(InconsistentLanesError::NewerTerms { lane: newer.lane });
     }
     let Some(lane_zero) = lane_zero else { return Ok(()) };
+
     let view_of = |lane: u16| lanes.iter().find(|view| view.lane == lane);
     let views_by_lane: Vec<_> =
         (0..).zip(&lane_zero.transfer_states).map(|(lane, _)| (lane, view_of(lane))).collect();
     let transfer_state_with = |view: Option<&LaneView>, peer: u16| {
         view.and_then(|view| view.transfer_states.get(usize::from(peer))).copied().unwrap_or_default()
     };
+
     let mut counted_units = lanes.iter().map(|view| view.stock.total).fold(0, u64::saturating_add);
     for &(from, source) in &views_by_lane {
         for &(to, destination) in &views_by_lane {
@@ -53,6 +55,7 @@ pub fn check_lane_consistency(lanes: &[LaneView]) -> Result<(), InconsistentLane
             }
         }
     }
+
     let total = lane_zero.stock.total.saturating_add_signed(lane_zero.net_exported_units);
     if counted_units == total {
         Ok(())

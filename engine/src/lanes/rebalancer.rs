@@ -88,11 +88,13 @@ impl Rebalancer {
         let above_target =
             |(lane, granted): (&&LaneView, &u64)| lane.stock.available.saturating_sub(granted + even_share);
         let mut surplus: Vec<u64> = lanes.iter().zip(&units_for_demands).map(above_target).collect();
+
         let mut transfers = Vec::new();
         for (to, &granted) in lanes.iter().zip(&units_for_demands) {
             if to.stock.available.checked_sub(granted).is_some_and(|spare| !needs_refill(spare, even_share)) {
                 continue;
             }
+
             let mut missing_units = granted + even_share - to.stock.available;
             while missing_units > 0 {
                 // A pair of lanes has at most one transfer in flight in each direction.
@@ -107,12 +109,14 @@ impl Rebalancer {
                 let Some((from, number, surplus)) = sources.max_by_key(|(_, _, surplus)| **surplus) else {
                     break;
                 };
+
                 let units = missing_units.min(*surplus);
                 *surplus -= units;
                 missing_units -= units;
                 transfers.push(self.new_transfer(from, to.lane, number, units));
             }
         }
+
         transfers
     }
 

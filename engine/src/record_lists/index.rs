@@ -78,6 +78,7 @@ impl RecordIndex {
             }
             _ => (&self.by_product, self.products_with_records()),
         };
+
         let status = filter.status.map(T::status_code);
         let line_product =
             filter.product.as_ref().filter(|_| filter.buyer.is_none() && filter.reference.is_none());

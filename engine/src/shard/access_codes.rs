@@ -62,11 +62,13 @@ fn put_set(
     }
     shard.find_listed_products(group, &terms.unlocks)?;
     shard.check_feature_allowed(group, GroupFeature::Codes)?;
+
     let Shard { codes, digest, .. } = shard;
     if let Some(id) = codes.set_id(group, name) {
         codes.change_set(id, digest, |set| set.terms = terms.clone());
         return Ok(id);
     }
+
     let id = codes.next_set_id();
     let group = group.clone();
     let name = name.clone();

@@ -34,6 +34,7 @@ impl Shard {
         if self.recovery.awaits_init && !self.init_after_restore(batch) {
             return outcomes.extend(batch.proposals.iter().map(|_| ApplyOutcome::Refused(Refusal::NotReady)));
         }
+
         self.advance_time(batch.now, events.as_deref_mut());
         outcomes.reserve(batch.proposals.len());
         for proposals in batch.proposals.chunks(PREFETCH_LOOKUP_COUNT) {
@@ -47,11 +48,13 @@ impl Shard {
             };
             outcomes.extend(proposals.iter().zip(buyer_hashes).map(execute));
         }
+
         if !self.cancellations.records.is_empty() {
             let mut ctx = ApplyContext::new(self, events);
             ctx.run_cancellation_steps();
             ctx.shard.update_access_schedules();
         }
+
         self.reports.flush(&self.products, self.now, &mut self.digest);
         self.products.flush_digests(&mut self.digest);
         self.access.flush_digests(&mut self.digest);
@@ -67,17 +70,20 @@ impl Shard {
         if !self.is_ready_for(&proposal.command, batch_state_machine_version) {
             return ApplyOutcome::Refused(Refusal::NotReady);
         }
+
         let recorded_result =
             proposal.key_fingerprint.as_ref().and_then(|key| self.lookup_idempotency_key(key));
         if let Some(Ok(success)) = recorded_result {
             return ApplyOutcome::Replayed(success);
         }
+
         if proposal.not_after < self.now {
             return ApplyOutcome::Refused(Refusal::TooLate);
         }
         if self.is_paused() && recovery::waits_for_resume(proposal.command.unrecorded()) {
             return ApplyOutcome::Refused(Refusal::SalePaused);
         }
+
         let is_key_reused = recorded_result.is_some();
         let mut ctx = ApplyContext {
             idempotency_key: proposal.key_fingerprint,
@@ -92,6 +98,7 @@ impl Shard {
             }
             Err(refusal) => ApplyOutcome::Refused(refusal),
         };
+
         ctx.run_due_access_steps();
         outcome
     }

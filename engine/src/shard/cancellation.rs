@@ -196,6 +196,7 @@ impl Shard {
         {
             return OrderStep::Nothing;
         }
+
         let round = self.cancellation_of(order.product).map_or(0, |cancellation| cancellation.round);
         let is_capture_pending = order.capture_status() == CaptureStatus::Pending;
         let Some(history) = order.optional.history().filter(|history| history.is_cancellation_announced)
@@ -205,11 +206,13 @@ impl Shard {
                 order.can_be_withdrawn() && (!is_capture_pending || self.has(Feature::UnpaidCancellations));
             return if is_due { OrderStep::Announce } else { OrderStep::Nothing };
         };
+
         let refunds = self.refunds.iter_for_order(slot, None).map(|slot| self.refunds.at(slot));
         let pending = refunds.filter_map(|refund| refund.provider_refund.as_deref());
         let is_unsent =
             pending.filter(|it| it.status == RefundStatus::Pending).map(|it| it.id.is_none()).max();
         let is_disputed = order.disputes().iter().any(|dispute| dispute.is_open() || dispute.is_lost());
+
         match is_unsent {
             _ if !order.can_be_withdrawn() || is_capture_pending => OrderStep::Nothing,
             Some(true) => OrderStep::Send,
@@ -338,6 +341,7 @@ impl ApplyContext<'_> {
         let is_waived = self.shard.waives(order);
         let order = order.id;
         let round = cancellation.round;
+
         if self.shard.next_order_step(slot) == OrderStep::Announce {
             let activity = cancellation.activity.clone();
             self.shard.change_order(slot, |order| {
@@ -350,12 +354,14 @@ impl ApplyContext<'_> {
             });
             return self.emit(|shard| EventPayload::SaleCancellation(Box::new(shard.order_view(slot))));
         }
+
         self.shard.change_order(slot, |order| {
             order.optional.change_history(|history| {
                 history.refund_round = round;
                 history.is_waived.0 |= is_waived;
             })
         });
+
         // A cluster that is restored from a backup gets other ids, and the provider limits it to what is left.
         let seed = order.random_bits().wrapping_add(self.shard.restore_id());
         let mut ids =

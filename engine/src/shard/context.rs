@@ -203,6 +203,7 @@ impl<'a> ApplyContext<'a> {
         if buyer_slot != NO_SLOT && self.check_buyer_idempotency_key_limit(Some(buyer_slot)).is_err() {
             return;
         }
+
         let kind = result_kind(success);
         // A new hold is live, so it has no retention yet.
         if let IdempotencyTarget::Reservation(slot) = target
@@ -210,6 +211,7 @@ impl<'a> ApplyContext<'a> {
         {
             self.extend_retention(slot);
         }
+
         let subject = if kind == ResultKind::StoredInFull {
             self.shard.idempotency.store_result(success.clone())
         } else {

@@ -30,6 +30,7 @@ pub(super) fn amount_of(
     if units.is_empty() {
         return Err(Refusal::Invalid(InvalidField::RefundLine(0)));
     }
+
     let lines = order.lines();
     let line_amounts = order.line_amounts();
     let mut amount = 0;
@@ -37,16 +38,19 @@ pub(super) fn amount_of(
         let is_repeated = units[..index.into()].iter().any(|(earlier, _)| earlier == product);
         let line = lines.iter().position(|line| line.product == *product && !is_repeated);
         let line = line.ok_or(Refusal::Invalid(InvalidField::RefundLine(index)))?;
+
         let refunded = order.refunded_units_of(line);
         let refundable = lines[line].quantity.saturating_sub(refunded);
         if !(1..=refundable).contains(quantity) {
             return Err(Refusal::Invalid(InvalidField::RefundQuantity { index, refundable }));
         }
+
         // A difference of two sums, so that a line's refunds add up to its amount.
         let amount_of_first =
             |units: u32| nearest_share(line_amounts[line], units.into(), lines[line].quantity.into());
         amount += amount_of_first(refunded + quantity) - amount_of_first(refunded);
     }
+
     let step = *amount_step.max(&1);
     if remaining_units(order).iter().all(|line| units.contains(line)) {
         amount += order.price.amount.saturating_sub(line_amounts.iter().sum());
@@ -57,6 +61,7 @@ pub(super) fn amount_of(
             return Ok(None);
         }
     }
+
     Ok(Some((amount - amount % step).min(left)))
 }
 

@@ -33,6 +33,7 @@ impl Shard {
         else {
             return buyer_hashes;
         };
+
         let scoped_key_hashes = commands.clone().filter_map(|(_, key)| key);
         let commands = commands.take(PREFETCH_LOOKUP_COUNT).map(|(command, _)| command);
         for (hash, command) in buyer_hashes.iter_mut().zip(commands.clone()) {
@@ -40,6 +41,7 @@ impl Shard {
                 .reservation_attempt()
                 .map(|attempt| hashing::hash_text(hash_secret, &attempt.reserve.buyer));
         }
+
         // Each pass consists almost entirely of memory loads, so the CPU can overlap many cache misses.
         let present_buyer_hashes = buyer_hashes.iter().flatten().copied();
         self.buyers.prefetch(present_buyer_hashes.clone());
@@ -47,17 +49,20 @@ impl Shard {
         self.idempotency.prefetch(scoped_key_hashes);
         self.codes
             .prefetch(commands.clone().filter_map(|command| command.reservation_attempt()?.reserve.code()));
+
         let buyer_slots: StorageSlots =
             present_buyer_hashes.filter_map(|hash| self.buyers.prefetch_record(hash)).collect();
         let reservation_slots: StorageSlots = commands
             .filter_map(|command| self.reservations.prefetch_record(referenced_reservation_id(command)?))
             .collect();
+
         for &buyer in buyer_slots.iter() {
             self.buyers.prefetch_id_and_reservations(buyer);
         }
         for &slot in reservation_slots.iter() {
             self.prefetch_timer_and_buyer(slot);
         }
+
         buyer_hashes
     }
 

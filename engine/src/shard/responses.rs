@@ -19,6 +19,7 @@ impl Shard {
     pub fn response(&self, success: &CommandSuccess) -> ShardResponse {
         let response_with_status =
             |id: &ReservationId, status| self.reservation_response(*id, status, |_, _| None);
+
         match success {
             CommandSuccess::NoResponse => ShardResponse::Empty,
             CommandSuccess::Product { created, product } => ShardResponse::Product(product.clone(), *created),
@@ -120,6 +121,7 @@ impl Shard {
     /// does not exist or belongs to another buyer.
     pub fn query(&self, query: &Query) -> Result<ShardResponse, Refusal> {
         let hash_key = self.hash_key.as_ref().ok_or(Refusal::NotReady)?;
+
         let response = match query {
             Query::Product(id) => self
                 .products
@@ -208,6 +210,7 @@ impl Shard {
                 return erase_buyer::check_erasable(self, buyer).map(|()| ShardResponse::Empty);
             }
         };
+
         response.ok_or(Refusal::NotFound)
     }
 

@@ -82,6 +82,7 @@ impl Shard {
         if let Some(&SignIn { expires_at, .. }) = self.sign_ins.get(request.id) {
             return Ok(SignInOutcome::Started { expires_at });
         }
+
         let expiries: Vec<_> =
             self.pending_sign_ins_of(&request.buyer).map(|other| other.expires_at).collect();
         if let Some(&first) = expiries.iter().min().filter(|_| expiries.len() >= SIGN_INS_PER_ADDRESS) {
@@ -91,6 +92,7 @@ impl Shard {
         if pending >= pending_max.min(SIGN_INS_MAX) as usize || unmailed >= unmailed_max as usize {
             return Err(conflict(SignInConflict::TotalLimit));
         }
+
         // A sign-in in the millisecond of a revocation follows it, so it must not look revoked.
         let expires_at =
             self.now.after(SIGN_IN_LIFETIME).max(self.sign_ins_ended_until().after(DurationMillis(1)));
@@ -114,15 +116,18 @@ impl Shard {
         let mut sign_in = self.pending_sign_in(id).ok_or(Refusal::NotFound)?.clone();
         let buyer = sign_in.request.buyer.clone();
         let (code, link_secret) = self.sign_in_secrets(id);
+
         if let Some((used_by, at)) = sign_in.used_by {
             let is_retry = used_by == request && (*secret == code || *secret == link_secret);
             return if is_retry { Ok(SignInOutcome::Verified { buyer, at }) } else { Err(Refusal::NotFound) };
         }
+
         let address_guesses: u8 =
             self.pending_sign_ins_of(&buyer).map(|other| other.wrong_guesses).fold(0, u8::saturating_add);
         let guesses_left = GUESSES_PER_SIGN_IN
             .saturating_sub(sign_in.wrong_guesses)
             .min(GUESSES_PER_ADDRESS.saturating_sub(address_guesses));
+
         let outcome = if *secret == link_secret || (*secret == code && guesses_left > 0) {
             let at = self.now.max(self.sign_ins.revoked_until().after(DurationMillis(1)));
             sign_in.used_by = Some((request, at));
@@ -133,6 +138,7 @@ impl Shard {
             sign_in.wrong_guesses += 1;
             SignInOutcome::WrongCode { guesses_left }
         };
+
         self.sign_ins.put(sign_in, &mut self.digest);
         Ok(outcome)
     }

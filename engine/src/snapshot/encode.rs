@@ -33,6 +33,7 @@ impl StateSnapshot {
             refunds: self.refunds.ranks(),
             stored_results: self.stored_results.ranks(),
         });
+
         let stock_lanes =
             sparse_sections(&self.products, 8, &ranks, SnapshotSection::Lanes, RankMaps::lane_row);
         let provider_payments = sparse_sections(
@@ -49,6 +50,7 @@ impl StateSnapshot {
             SnapshotSection::ProviderRefunds,
             RankMaps::provider_refund_row,
         );
+
         let consumers = self.consumer_sections();
         let outbox = self.outbox_sections();
         let journal = self.event_journal_section();
@@ -61,6 +63,7 @@ impl StateSnapshot {
             SnapshotSection::ArchivedUnits,
             |ranks, _, units| Some(ranks.archived_units_row(units)),
         );
+
         let payment_event_cursors: Vec<_> = self.provider_event_cursors.clone().into_iter().collect();
         let sales: Vec<_> = self.sales.iter().cloned().collect();
         let mut cancellations: Vec<_> = self.cancellations.values().cloned().collect();
@@ -70,8 +73,10 @@ impl StateSnapshot {
         let code_sets = self.codes.sets.iter().map(|(&id, set)| (id, (**set).clone())).collect();
         let storefront = Arc::clone(self.storefront.view());
         let image_parts = Vec::from_iter(self.storefront.parts().cloned());
+
         let header = SnapshotSection::Header(self.header());
         let footer = SnapshotSection::Footer(self.footer());
+
         let stored_results =
             record_sections(self.stored_results, 8, &ranks, SnapshotSection::StoredResults, |_, result| {
                 CommandSuccess::clone(result)
@@ -83,6 +88,7 @@ impl StateSnapshot {
             SnapshotSection::IdempotencyRecords,
             RankMaps::idempotency_row,
         );
+
         iter::once(header)
             .chain((self.recovery != Recovery::default()).then_some(SnapshotSection::Recovery(self.recovery)))
             .chain(record_sections(self.products, 8, &ranks, SnapshotSection::Products, |_, product| {

@@ -55,6 +55,7 @@ impl SnapshotLoader {
             self.finish_bulk_inserts().map_err(|DuplicateKey| Error::DuplicateId)?;
             self.start_bulk_insert(&section);
         }
+
         match section {
             SnapshotSection::Header(header) => self.load_header(&header),
             SnapshotSection::Products(rows) => rows.into_iter().try_for_each(|row| self.restore_product(row)),

@@ -76,6 +76,7 @@ impl RankMaps {
             restocked,
             provider_payment: _,
         } = record;
+
         OrderRow {
             id,
             reservation,
@@ -175,6 +176,7 @@ pub(super) fn product_row(record: &Product) -> ProductRow {
         demand,
         tracking: _,
     } = record;
+
     ProductRow {
         id: id.clone(),
         terms: terms.clone(),

@@ -76,6 +76,7 @@ impl SnapshotLoader {
         check_in_range(row.product, self.shard.products.len())?;
         check_in_range(row.buyer, self.shard.buyers.len())?;
         self.check_products_exist(&row.details.more_lines)?;
+
         let reservation = Reservation {
             id: row.id,
             sequence_or_purge_time: row.sequence_or_purge_time,
@@ -90,6 +91,7 @@ impl SnapshotLoader {
             currency: row.price.currency,
             status: row.status,
         };
+
         let deadline = self.shard.deadline_of_reservation(&reservation);
         self.linked_saga_count += usize::from(self.shard.sagas.find(row.id).is_some());
         let slot = self.shard.add_reservation(reservation);
@@ -102,6 +104,7 @@ impl SnapshotLoader {
                     .add_buyer_units(row.buyer, &self.shard.held_lines(self.shard.reservations.at(slot)));
             }
         }
+
         Ok(())
     }
 

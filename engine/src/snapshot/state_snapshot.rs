@@ -165,6 +165,7 @@ impl StateSnapshot {
         for record in self.idempotency_records.iter() {
             digest.add(self.idempotency_digest(record));
         }
+
         for page in self.outbox.pages() {
             digest.add(page.digest());
         }
@@ -174,11 +175,13 @@ impl StateSnapshot {
         for (account, &cursor) in self.provider_event_cursors.iter() {
             digest.add(digest_of_cursor(account, cursor));
         }
+
         digest.add(self.outbox.journal_state().digest());
         digest.add(self.archive.digest());
         digest.add(self.access.digest());
         digest.add(state_hash::cas_value_digest(&self.cas_value));
         digest.add(state_hash::recovery_digest(&self.recovery));
+
         for sale in self.sales.iter() {
             digest.add(sale_settings::digest(sale));
         }
@@ -186,10 +189,12 @@ impl StateSnapshot {
             digest.add(quota.digest());
         }
         digest.add(self.codes.digest());
+
         for sign_in in self.sign_ins.iter() {
             digest.add(sign_in.digest());
         }
         digest.add(sign_ins::revocation_digest(self.sign_ins_revoked_until));
+
         for cancellation in self.cancellations.values() {
             digest.add(cancellation.digest());
         }
@@ -202,12 +207,14 @@ impl StateSnapshot {
         for report in self.reports.iter() {
             digest.add(report.digest());
         }
+
         for units in self.archived_units.iter() {
             digest.add(units.digest(self.product_id_hash(units.product), self.buyer_id_hash(units.buyer)));
         }
         for tombstone in self.erasure_tombstones.iter() {
             digest.add(tombstone.digest());
         }
+
         scalar_fields_digest(self.now, self.state_machine_version, self.hash_key, self.event_sequence)
             .wrapping_add(digest.sum())
     }

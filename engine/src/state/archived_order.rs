@@ -80,6 +80,7 @@ impl ArchivedOrder {
             restocked,
             ref provider_payment,
         } = order;
+
         let archived_refund = |refund: &&Refund| ArchivedRefund {
             id: refund.id,
             created_at: refund.created_at,
@@ -88,6 +89,7 @@ impl ArchivedOrder {
             wants_restock: refund.wants_restock,
             provider_refund: refund.provider_refund.clone(),
         };
+
         ArchivedOrder {
             id,
             reservation,

@@ -299,6 +299,7 @@ impl Order {
             restocked: _,
             ref provider_payment,
         } = self;
+
         // Under state machine version 1, report 0 returned units. Some replicas may then run an older release
         // without this field, and all replicas must encode identical events, which embed this view.
         let returned =
@@ -312,6 +313,7 @@ impl Order {
             replacement: _,
             code: _,
         } = optional.sale();
+
         OrderView {
             id,
             reservation,
@@ -364,6 +366,7 @@ impl Order {
             restocked,
             ref provider_payment,
         } = self;
+
         let [a, b, c] = *currency.as_bytes();
         let flags = (status as u32) << 1 | u32::from(restocked);
         let mixer = DigestMixer::new(DigestKind::Order)
@@ -379,6 +382,7 @@ impl Order {
         let mixer = optional.mix_into(mixer).mix_text(payment_reference.as_deref());
         let mixer = sku.as_deref().map_or(mixer, |sku| mixer.mix_text(Some(sku)));
         let mixer = self.changes_at_provider().map_or(mixer, |changes| mixer.mix_encoded(changes));
+
         match provider_payment {
             None => mixer.finish(),
             Some(payment) => mixer

@@ -170,6 +170,7 @@ impl Product {
             demand: _,
             tracking: _,
         } = self;
+
         ProductView {
             id: id.clone(),
             terms: terms.clone(),

@@ -76,6 +76,7 @@ impl Reservation {
             currency: _,
             status: _,
         } = self;
+
         let pay_by = payment.as_ref().map_or(self.confirm_by(), |payment| payment.pay_by);
         ReservationView {
             id,

@@ -169,6 +169,7 @@ impl Command {
             required_object: Some(RequiredObject::Reservation(reservation)),
             ..default_policy
         };
+
         match self {
             Command::Reserve(reserve) => CommandPolicy {
                 reservation_request: Some(ReservationAttempt::from(reserve)),
@@ -308,6 +309,7 @@ impl Command {
     pub(super) fn normalized_for_fingerprint(&self) -> Command {
         // This name is hashed into stored fingerprints, so it must never change.
         let placeholder_account = || AccountName::new("main").expect("valid account name");
+
         let mut command = self.unrecorded().clone();
         match &mut command {
             Command::Reserve(reserve) => reserve.normalize_for_fingerprint(),
@@ -387,6 +389,7 @@ impl Command {
             | Command::SetOrderNote(..)
             | Command::EraseBuyer(_) => {}
         }
+
         command
     }
 }

@@ -155,6 +155,7 @@ fn hash_any_request(hash_key: &[u8; 16], command: &Command) -> [u8; 16] {
 fn hash_plain_hold(hash_key: &[u8; 16], command: &Command) -> Option<[u8; 16]> {
     const RESERVE_TAG: u8 = 7;
     const NO_REFERENCE: u8 = 0;
+
     let Command::Reserve(reserve) = command else { return None };
     let Reserve {
         reservation: _,
@@ -170,6 +171,7 @@ fn hash_plain_hold(hash_key: &[u8; 16], command: &Command) -> Option<[u8; 16]> {
     if !metadata.is_empty() || reference.is_some() || extras.is_some() {
         return None;
     }
+
     let byte = |number: usize| u8::try_from(number).ok().filter(|&byte| byte < decode::U16_TAG);
     Some(hash_pieces(
         hash_key,

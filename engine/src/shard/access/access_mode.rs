@@ -29,6 +29,7 @@ pub(super) fn set_access_mode(
         AccessMode::Queue(settings) => validate_queue(settings)?,
         AccessMode::Draw(settings) => validate_draw(settings)?,
     }
+
     let product = shard.any_product_of_group(group)?;
     // `offer_duration`, the time that winners have to pay, cannot change while the draw is in progress.
     // Unpaid units pass to the next entrants, so an operator who knows the result could otherwise shorten the
@@ -40,6 +41,7 @@ pub(super) fn set_access_mode(
     {
         shard.check_no_draw_in_progress(product)?;
     }
+
     if let (AccessMode::Draw(new), Some((id, old_closing))) = (mode, shard.draw_postponed_by(product, mode)) {
         shard.access.change_draw(id, |draw| {
             draw.earlier_closing_times.0.push(old_closing);
@@ -49,6 +51,7 @@ pub(super) fn set_access_mode(
         check_access_mode_replaceable(shard, product, mode, force)?;
         replace_access_mode(shard, group, product, mode);
     }
+
     Ok(product)
 }
 
@@ -172,6 +175,7 @@ fn check_access_mode_replaceable(
     if matches!(mode, AccessMode::Draw(settings) if settings.closes_at <= shard.now) {
         return Err(Refusal::Invalid(InvalidField::Access(AccessField::DrawClosesAt)));
     }
+
     let is_queue_or_draw = *mode != AccessMode::Open;
     // A queue or draw cannot control stock that is split into lanes. An archived product is
     // exempt, because it never sells again.
@@ -188,6 +192,7 @@ fn check_access_mode_replaceable(
     {
         return Err(Refusal::Conflict(ConflictingStatus::DrawWith(feature)));
     }
+
     let waiting_count = |id| u64::from(shard.access.index(id).waiting.len());
     let mut discarded_entry_count = 0;
     if let Some((id, draw)) = shard.draw_of(product) {
@@ -208,6 +213,7 @@ fn check_access_mode_replaceable(
     if is_queue_or_draw {
         discarded_entry_count += shard.waitlisted_count(product);
     }
+
     if discarded_entry_count > 0 && !force {
         Err(conflict_refusal(AccessConflict::BuyersWaiting(discarded_entry_count)))
     } else {

@@ -30,6 +30,7 @@ pub(in crate::shard) fn run_command(ctx: &mut ApplyContext<'_>, command: &Access
 
 fn dispatch(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResult {
     ctx.check_idempotency_key_unused()?;
+
     let product = match command {
         AccessCommand::SetMode { group, mode, force } => {
             access_mode::set_access_mode(ctx.shard, group, mode, *force)?
@@ -57,6 +58,7 @@ fn dispatch(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResul
             draw::allocate_units(ctx, *draw, *start, entries)?
         }
     };
+
     ctx.run_due_access_steps();
     let view = ctx.shard.access_view(product).ok_or(Refusal::NotFound)?;
     Ok((CommandSuccess::Access(Box::new(view)), IdempotencyTarget::Admin))

@@ -20,6 +20,7 @@ impl Shard {
     ) -> Result<Vec<ListedEntry>, Refusal> {
         let Some(list) = self.find_named_list(name)? else { return Ok(Vec::new()) };
         let index = self.access.index(list);
+
         let first_waiting_key = match after {
             None => Some(0),
             Some(after) => after.sort_key.checked_add(1).filter(|_| after.section == 0),
@@ -36,6 +37,7 @@ impl Shard {
             &index.other_entries,
             after,
         ));
+
         let listed = entries.take(limit).map(|(cursor, slot)| {
             let entry = self.access.entry(slot);
             let view = EntryView { queue: None, ..self.entry_view(entry) };

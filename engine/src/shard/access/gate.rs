@@ -68,11 +68,13 @@ fn put(
     {
         return Err(INVALID);
     }
+
     let old = shard.find_gate(name).ok();
     let revision = old.map_or(0, |(.., gate)| gate.revision);
     if if_revision.is_some_and(|expected| expected != revision) {
         return Err(Refusal::RevisionMismatch { revision });
     }
+
     let id = match old {
         Some((id, old, _)) if queue::is_before_opening(shard, old) || queue.opens_at <= Some(shard.now) => {
             access_mode::set_queue_settings(shard, id, queue.clone());
@@ -88,6 +90,7 @@ fn put(
             create(shard, name, queue.clone(), GateRecord::default())
         }
     };
+
     shard.access.change_gate(id, |gate| {
         gate.stock.take_if(|_| gate.settings.group != settings.group);
         gate.settings = settings.clone();
@@ -170,6 +173,7 @@ fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Resul
     if report.visits.len() > VISITS_PER_REPORT {
         return Err(INVALID);
     }
+
     let (id, queue, _) = shard.find_gate(name)?;
     let idle = queue.settings.admission_duration;
     let now = shard.now;
@@ -179,6 +183,7 @@ fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Resul
         if entry.status != EntryStatus::Admitted || visit.number.is_some_and(|it| it != entry.number()) {
             continue;
         }
+
         let after_visit =
             |duration: DurationMillis| now.after(DurationMillis(duration.0.saturating_sub(visit.age.0)));
         shard.change_entry(slot, |entry| {
@@ -190,6 +195,7 @@ fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Resul
             entry.deadline = after_visit(idle).max(entry.deadline).min(*ends_at);
         });
     }
+
     shard.access.change_gate(id, |gate| {
         gate.failed_open_total = gate.failed_open_total.saturating_add(report.failed_open_count);
         let Some(stock) = report.stock.as_ref().filter(|it| gate.settings.group.as_ref() == Some(&it.group))
@@ -205,6 +211,7 @@ fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Resul
             gate.stock = Some((stock.clone(), now));
         }
     });
+
     Ok(())
 }
 
@@ -235,6 +242,7 @@ impl Shard {
         if visitor.is_erased() {
             return Err(Refusal::Invalid(InvalidField::Buyer));
         }
+
         let (list, queue, _) = self.find_gate(name)?;
         let (position, code) = match (entrance, self.entry_of(list, visitor).map(|entry| entry.status)) {
             (Entrance::Code(hash), None | Some(EntryStatus::Waiting)) => {
@@ -257,6 +265,7 @@ impl Shard {
             }
             (_, None) => (queue::last_position(self, list, queue)?, None),
         };
+
         self.check_entry_capacity(Some(list), 1)?;
         Ok(Some(NewEntry { list, position, code }))
     }

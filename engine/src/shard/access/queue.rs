@@ -122,9 +122,11 @@ pub(super) fn admit_by_operator(
     if expires_at.is_some_and(|time| time <= ctx.now() || time == UnixMillis::NEVER) {
         return Err(Refusal::Invalid(InvalidField::Access(AccessField::AdmissionExpiresAt)));
     }
+
     let product = ctx.shard.any_product_of_group(group)?;
     let (id, QueueRecord { settings, .. }) = ctx.shard.require_queue(product)?;
     ctx.shard.check_entry_capacity(Some(id), u32::try_from(buyers.len()).unwrap_or(u32::MAX))?;
+
     let starts_at = settings.opens_at.unwrap_or_default().max(ctx.now());
     let deadline = expires_at.unwrap_or(starts_at.after(settings.admission_duration));
     for buyer in buyers {
@@ -138,6 +140,7 @@ pub(super) fn admit_by_operator(
             }
             _ => (None, None),
         };
+
         let details = EntryDetails { kept_place: OmittedIfDefault(kept_place), ..EntryDetails::default() };
         let slot = shard.add_waiting_entry(
             id,
@@ -154,6 +157,7 @@ pub(super) fn admit_by_operator(
             ctx.emit_entry_event(slot);
         }
     }
+
     Ok(product)
 }
 
@@ -232,6 +236,7 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool
     let list = shard.access.list(id);
     let Some(queue) = list.queue() else { return false };
     let is_gate = queue.gate.is_some();
+
     let first_waiting_slot = shard.access.index(id).waiting.first().map(|waiter| waiter.entry_slot);
     let step = next_step(shard, list, queue).filter(|&(time, _)| time <= now).map(|(_, step)| step);
     match (step, first_waiting_slot) {
@@ -260,6 +265,7 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool
         }
         _ => return false,
     }
+
     true
 }
 

@@ -136,11 +136,13 @@ pub(super) fn plan_join(
         }
         return shard.plan_repeated_join(slot, product, quantity);
     }
+
     if !shard.products.at(product).details.has_waitlist {
         return Err(conflict_refusal(AccessConflict::WaitlistDisabled));
     }
     let position = waitlist_position(shard, product, buyer)?;
     shard.check_can_buy(product, buyer, quantity)?;
+
     // After a draw, the waitlist is the only way to get the remaining units.
     let can_reserve = shard.access_mode_of(product) != AccessModeKind::Draw
         && shard.now >= shard.products.at(product).terms.opens_at
@@ -149,6 +151,7 @@ pub(super) fn plan_join(
         reservation_checks::check_sale_open(shard, product)?;
         return Err(conflict_refusal(AccessConflict::UnitsAvailable));
     }
+
     Ok(JoinPlan::New { list, product, position })
 }
 
@@ -166,6 +169,7 @@ fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Re
             !PriorityTier::Early.contains_key(key)
                 && waitlist.is_some_and(|list| list.count_before(key) < list.len())
         };
+
         return match shard.entry_of(queue_id, buyer).map(|place| (place.status, place.sort_key)) {
             Some((EntryStatus::Admitted, key)) => Ok(EntryPosition::AtSortKey(key)),
             Some((EntryStatus::Waiting, key)) if is_sold_out || would_be_overtaken(key) => {
@@ -181,10 +185,12 @@ fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Re
             _ => Err(Refusal::NotAdmitted(AccessModeKind::Queue)),
         };
     }
+
     let Some((draw_list_id, _)) = shard.draw_of(product).filter(|(_, draw)| draw.is_current_access_mode)
     else {
         return at_end;
     };
+
     let has_won = shard.entry_of(draw_list_id, buyer).is_some_and(|entry| entry.status == EntryStatus::Won);
     let product_group = shard.purchase_limit_key(product).group;
     let has_units =

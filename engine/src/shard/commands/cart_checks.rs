@@ -102,6 +102,7 @@ pub(super) fn check_reservable(
 ) -> Result<Availability, Refusal> {
     let request = attempt.reserve;
     let lines = lines_of(shard, attempt.reserve, first);
+
     let terms_of = |slot| &shard.products.at(slot).terms;
     let is_hold = !attempt.has_payment_params && !request.order_immediately;
     let paying = lines[if is_hold { paying_line(shard, &lines) } else { 0 }].0;
@@ -115,14 +116,17 @@ pub(super) fn check_reservable(
     if let Some(index) = lines.iter().position(|&(slot, _)| !fits(slot)) {
         return Err(name_line(request, index, Refusal::Conflict(ConflictingStatus::MixedCart)));
     }
+
     let has_charges = checks::check_total(shard, attempt, paying, subtotal(shard, &lines))?;
     let code = check_access(shard, request, &lines)?;
+
     let mut claims = Claims::new();
     claims.extend(code.map(|(code, room)| LimitClaim { hash: index_hash(&code.hash), units: 1, room }));
     for (index, &line) in lines.iter().enumerate() {
         claim_line(shard, line, &lines, buyer, &mut claims).map_err(|it| name_line(request, index, it))?;
     }
     lines.iter().try_for_each(|&(slot, _)| checks::check_conflicts(shard, attempt, slot, has_charges))?;
+
     // The first line's claims go where a request without extras has them.
     let mut claim = UncommittedStockClaim::new(request.quantity, first, None, buyer.hash);
     let mut take =
@@ -141,6 +145,7 @@ pub(super) fn check_access(
 ) -> Result<Option<(CodeUse, u64)>, Refusal> {
     let code = request.code().map(|hash| shard.find_code(request.product.group(), hash));
     let is_hidden = |&(slot, _): &(StorageSlot, u32)| *shard.products.at(slot).details.requires_code;
+
     // A hidden product is not sold through the queue, which admits nobody once the others are sold out.
     let admission = lines
         .iter()
@@ -158,6 +163,7 @@ pub(super) fn check_access(
         }
         (Some(Err(refusal)), _) => return Err(refusal),
     };
+
     let Some((code, set)) = code.flatten().filter(|_| skips_queue || lines.iter().any(is_hidden)) else {
         return Ok(None);
     };
@@ -181,6 +187,7 @@ fn claim_line(
     checks::check_article_limit(shard, product, buyer.slot, lines)?;
     let total_units = lines.iter().map(|&(_, quantity)| quantity).sum();
     let group_allowance = checks::check_group_allowance(shard, total_units, product, buyer.slot)?;
+
     let mut room = checks::free_room(shard, product);
     let record = shard.products.at(product);
     for (claim, (_, quota)) in quota_claims(shard, product, units).zip(shard.quotas.of_product(product)) {
@@ -195,6 +202,7 @@ fn claim_line(
         room.unsold = room.unsold.min(quota.unsold.saturating_sub(earlier_units));
     }
     checks::check_room(room, units)?;
+
     let hashes = UncommittedStockClaim::new(units, product, Some(record.group_number), buyer.hash);
     claims.push(LimitClaim { hash: hashes.product_hash, units, room: record.stock.available });
     claims.push(LimitClaim { hash: hashes.product_buyer_hash, units, room: allowance });

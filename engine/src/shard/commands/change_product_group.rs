@@ -10,8 +10,10 @@ use crate::types::{CommandSuccess, InvalidField, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
+
     let GroupChange { paused, opens_at, closes_at } = command.change;
     let mut summary = GroupSummary::default();
+
     // Validate every product before changing any, so that a refused command changes nothing.
     let mut new_terms_by_slot = Vec::new();
     for slot in ctx.shard.products.group_slots(&command.group) {
@@ -25,6 +27,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerR
             summary.skipped_count += 1;
             continue;
         }
+
         let mut terms = product.terms.clone();
         terms.opens_at = opens_at.unwrap_or(terms.opens_at);
         terms.closes_at = closes_at.unwrap_or(terms.closes_at);
@@ -33,10 +36,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerR
         }
         new_terms_by_slot.push((slot, terms));
     }
+
     if summary.product_count == 0 {
         return Err(Refusal::NotFound);
     }
     ctx.check_idempotency_key_unused()?;
+
     let mut moved_by_old_opening = BTreeMap::new();
     for (slot, terms) in new_terms_by_slot {
         let old = ctx.shard.products.at(slot);
@@ -48,5 +53,6 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerR
     for (old_opening, slot) in moved_by_old_opening {
         ctx.shard.move_queue_with(slot, old_opening);
     }
+
     Ok((CommandSuccess::Group(summary), IdempotencyTarget::Admin))
 }

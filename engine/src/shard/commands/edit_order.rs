@@ -12,6 +12,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch
     ctx.check_operator_idempotency_key_limit()?;
     let slot = ctx.shard.orders.find(id).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(slot);
+
     let old = &order.optional;
     let has_consent = CONSENT_KEYS.iter().all(|key| old.metadata().get(key).is_some());
     let metadata = match patch {
@@ -23,10 +24,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch
         _ => patch.apply(&old.metadata()),
     };
     let metadata = metadata.map_err(|_| Refusal::Invalid(InvalidField::Metadata))?;
+
     ctx.check_idempotency_key_unused()?;
     if ctx.shard.buyers.id(order.buyer).is_erased() {
         return Err(Refusal::Conflict(ConflictingStatus::BuyerErased));
     }
+
     if metadata != old.metadata() {
         let mut details = old.details().cloned().unwrap_or_default();
         if ctx.shard.has(Feature::TrustedEmail)
@@ -39,6 +42,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, id: OrderId, patch: &MetadataPatch
         ctx.shard.change_order(slot, |order| order.optional = new);
         ctx.emit(|shard| EventPayload::OrderCorrection(Box::new(shard.order_view(slot))));
     }
+
     Ok((CommandSuccess::Order(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
 }
 

@@ -23,10 +23,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
         lookup_result.as_ref().ok().map(|&slot| ctx.shard.reservations.at(slot).buyer_slot),
     )?;
     validate(command)?;
+
     let hold_slot = lookup_result?;
     let hold = ctx.shard.reservations.at(hold_slot);
     let product = hold.product_slot;
     let buyer = hold.buyer_slot;
+
     let is_contact_only = command.is_contact_details && command.quantity.is_none();
     let can_edit = |&(slot, _): &(StorageSlot, u32)| ctx.shard.products.at(slot).details.buyer_can_edit;
     let is_shop_only_edit = command.expires_at.is_some()
@@ -35,6 +37,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     if command.is_from_buyer && is_shop_only_edit {
         return Err(Refusal::EditForbidden);
     }
+
     ctx.check_idempotency_key_unused()?;
     ctx.check_status(hold_slot, &[ReservationStatus::Held])?;
     // Once the shop has set charges, the buyer cannot edit the hold, because the charges were computed from
@@ -48,6 +51,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     if command.quantity.is_some() && !hold.optional.more_lines().is_empty() {
         return Err(Refusal::Conflict(ConflictingStatus::LinesFixed));
     }
+
     let edited = build_edited_hold(ctx.shard, hold, command)?;
     if edited.quantity > hold.quantity {
         ctx.shard.check_may_add_units(product, ctx.shard.buyers.id(buyer), hold.optional.sale().code)?;
@@ -58,6 +62,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
             edited.quantity - hold.quantity,
         )?;
     }
+
     if has_changes(hold, &edited) {
         let move_result = ctx
             .check_hold_invariants(hold_slot)
@@ -66,6 +71,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
         store_edited_hold(ctx.shard, hold_slot, edited);
         ctx.emit_reservation_event(hold_slot);
     }
+
     Ok(ctx.full_view_result(hold_slot))
 }
 
@@ -96,6 +102,7 @@ pub(super) fn build_edited_hold(
         [] => (original.amount / u64::from(original.quantity.max(1))).saturating_mul(u64::from(quantity)),
         _ => original.amount,
     };
+
     let old_metadata = hold.optional.metadata();
     let metadata =
         command.metadata.as_ref().map_or(Ok(old_metadata.clone()), |patch| patch.apply(&old_metadata));
@@ -105,12 +112,14 @@ pub(super) fn build_edited_hold(
         Some(Err(_)) if hold.status != ReservationStatus::Held => None,
         quote => quote.transpose()?,
     };
+
     let rate = quote.as_ref().map_or(0, |quote| quote.tax.rate);
     let (charges, tax) = match (command.charges.as_ref().map_or(shop_charges(hold), Option::as_deref), quote)
     {
         (None, Some(Quote { charges, tax })) => (Some(charges), Some(tax)),
         (charges, _) => (charges.map(<[_]>::to_vec), None),
     };
+
     let amount = total_amount(shard, hold, command, subtotal, charges.as_deref())?;
     let tax = match (tax, &charges) {
         (None, Some(charges)) => included_tax(shard, hold, command, charges, Tax::included_in(amount, rate)),
@@ -119,10 +128,12 @@ pub(super) fn build_edited_hold(
     if tax.is_some_and(|tax| tax.included_amount > amount) {
         return Err(Refusal::Invalid(InvalidField::IncludedTax { total: amount }));
     }
+
     let hold_ms = command
         .expires_at
         .map_or(Ok(hold.hold_ms), |expires_at| hold_duration_ms(shard, hold, expires_at))?;
     let metadata = metadata.map_err(|_| Refusal::Invalid(InvalidField::Metadata))?;
+
     let details = PurchaseDetails {
         sale: OmittedIfDefault(SaleRecord { tax, ..hold.optional.sale() }),
         charges,

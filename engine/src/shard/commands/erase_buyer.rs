@@ -24,11 +24,13 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, gives_up_limit: b
         Err(Refusal::Conflict(ConflictingStatus::BuyerCountsAgainstLimit)) if gives_up_limit => {}
         result => result?,
     }
+
     let shard = &mut *ctx.shard;
     let hash_key = shard.hash_key.ok_or(Refusal::NotReady)?;
     redact_stored_results(shard, buyer);
     shard.erase_entries(buyer);
     shard.erase_sign_ins(buyer);
+
     if let Some(buyer_slot) = shard.buyers.find(hashing::hash_text(&hash_key, buyer), buyer) {
         let placeholder_slot = shard.buyers.find_or_add(&hash_key, &BuyerId::erased());
         // Hold an extra reference to both buyers while the reservations, orders and idempotency records move.
@@ -41,10 +43,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, buyer: &BuyerId, gives_up_limit: b
             shard.buyers.remove_ref(slot);
         }
     }
+
     // Old orders are moved to archive files in the background, and a file that is being written now could
     // contain the buyer's data. Advance the archive's generation, so that the shard refuses files that were
     // started earlier.
     shard.archive_manifest.advance_generation(&mut shard.digest);
+
     ctx.emit(|_| EventPayload::Erasure(buyer.clone()));
     let tombstone = Tombstone {
         buyer_hash: buyer_erasures::buyer_hash(&hash_key, buyer),
@@ -132,6 +136,7 @@ fn move_records(shard: &mut Shard, buyer_slot: StorageSlot, placeholder_slot: St
     for usage in shard.buyers.all_usage(buyer_slot) {
         shard.set_archived_units(buyer_slot, usage.key.product, 0);
     }
+
     for slot in shard.orders.of_buyer(buyer_slot).collect::<Vec<_>>() {
         shard.change_order(slot, |order| {
             order.buyer = placeholder_slot;
@@ -141,6 +146,7 @@ fn move_records(shard: &mut Shard, buyer_slot: StorageSlot, placeholder_slot: St
         shard.buyers.add_ref(placeholder_slot);
         shard.buyers.remove_ref(buyer_slot);
     }
+
     for slot in shard.reservations.snapshot().slots_where(|reservation| reservation.buyer_slot == buyer_slot)
     {
         shard.change_reservation(slot, |hold| {
@@ -150,6 +156,7 @@ fn move_records(shard: &mut Shard, buyer_slot: StorageSlot, placeholder_slot: St
         shard.buyers.add_ref(placeholder_slot);
         shard.buyers.remove_ref(buyer_slot);
     }
+
     if shard.buyers.idempotency_key_count(buyer_slot) > 0 {
         for slot in shard.idempotency.slots_where(|record| record.owner == buyer_slot) {
             change_idempotency_record(shard, slot, |shard| {

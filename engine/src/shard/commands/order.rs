@@ -78,11 +78,13 @@ pub(in crate::shard) fn create(
             }
         });
     }
+
     if let Some(set) = optional.sale().code.and_then(|code| ctx.shard.codes.set(code.set))
         && ctx.shard.has(Feature::OrderCodeSets)
     {
         optional.change_history(|history| history.code_set.0 = Some(set.name.clone()));
     }
+
     let (payment_reference, provider_payment) = match payment {
         OrderPayment::Free => (None, None),
         OrderPayment::External(payment_reference) => (Some(payment_reference), None),
@@ -93,6 +95,7 @@ pub(in crate::shard) fn create(
             (None, Some(payment))
         }
     };
+
     let order = Order {
         id,
         reservation: reservation.id,
@@ -111,6 +114,7 @@ pub(in crate::shard) fn create(
         restocked: false,
         provider_payment,
     };
+
     let order = ctx.shard.add_order(order);
     ctx.shard.count_order(order);
     ctx.shard.reservations.at_mut(slot).order_slot = order;

@@ -48,6 +48,7 @@ pub(super) fn start_payment_attempt(
 ) -> (CommandSuccess, IdempotencyTarget) {
     let hold = ctx.shard.reservations.at(slot);
     let reservation_id = hold.id;
+
     let terms = ctx.shard.has(Feature::PaymentOptions).then(|| {
         let more_lines = if ctx.shard.has(Feature::PaymentLines) { hold.optional.more_lines() } else { &[] };
         let intent_options = IntentOptions {
@@ -67,6 +68,7 @@ pub(super) fn start_payment_attempt(
             intent_options: Some(Box::new(intent_options)),
         }
     });
+
     let attempt = ctx
         .shard
         .add_payment_attempt(slot, PaymentAttempt::new(order, params, terms.unwrap_or_default(), ctx.now()));

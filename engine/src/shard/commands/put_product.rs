@@ -111,6 +111,7 @@ fn check_lane_conflicts(
     let has_lanes = command.terms.lane_count > 1;
     let oldest_in_group = products.oldest_in_group(command.product.group());
     let group_has_lanes = oldest_in_group.is_some_and(|member| products.has_lanes_in_group_of(member));
+
     let has_group_limit =
         |product: &Product| !product.archived && product.terms.max_per_buyer_in_group.is_some();
     let conflicts_with_limit = if command.terms.max_per_buyer_in_group.is_some() {
@@ -124,6 +125,7 @@ fn check_lane_conflicts(
     if conflicts_with_limit {
         return Err(Refusal::Conflict(ConflictingStatus::LanesWithGroupLimit));
     }
+
     if !has_lanes {
         return Ok(());
     }

@@ -18,6 +18,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> Han
     let status = order.status;
     let product = order.product;
     let is_unrefundable = has_nothing_to_refund(order);
+
     ctx.check_buyer_idempotency_key_limit(Some(order.buyer))?;
     let refund = build_refund(ctx.shard, order_slot, command)?;
     ctx.check_idempotency_key_unused()?;
@@ -28,10 +29,12 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> Han
     if is_duplicate || is_unrefundable {
         return Err(Refusal::Conflict(ConflictingStatus::Order(status)));
     }
+
     if refund.provider_refund.is_some() {
         let slot = start_provider_refund(ctx, refund);
         return Ok((CommandSuccess::RefundStarted(command.id), IdempotencyTarget::Refund(slot)));
     }
+
     // A failed capture cancels the order, and could not undo a refund that is complete at once.
     if order.capture_status() == CaptureStatus::Pending {
         return Err(Refusal::Conflict(ConflictingStatus::CapturePending(status)));
@@ -40,6 +43,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> Han
         let restock_result = ctx.restock_remaining_units(order_slot);
         ctx.freeze_on_violation(product, restock_result)?;
     }
+
     let slot = record_complete_refund(ctx, refund);
     Ok((CommandSuccess::Refunded(command.id), IdempotencyTarget::Refund(slot)))
 }
@@ -68,6 +72,7 @@ fn build_refund(shard: &Shard, order_slot: StorageSlot, command: &Refund) -> Res
     if has_nothing_to_refund(order) {
         return Ok(refund);
     }
+
     let mut fixed_amount = command.amount;
     if let Some(lines) = &*command.lines {
         let share = line_refunds::amount_of(&shard.order_view(order_slot), lines, refundable)?;
@@ -75,17 +80,20 @@ fn build_refund(shard: &Shard, order_slot: StorageSlot, command: &Refund) -> Res
         refund.lines.clone_from(&lines.units);
     }
     refund.amount = fixed_amount.unwrap_or(refundable);
+
     if refund.amount > refundable || (refund.amount == 0 && refundable > 0 && refund.lines.is_empty()) {
         return Err(Refusal::Invalid(InvalidField::Amount { expected: refundable }));
     }
     if refund.restocks_whole_order() && (refund.amount != refundable || order.restocked) {
         return Err(Refusal::Invalid(InvalidField::Restock));
     }
+
     if refund.lines.is_empty() && refund.amount == refundable && order.line_refunds().is_some() {
         // Earlier refunds have decided whether their own units go back on sale.
         refund.lines = line_refunds::remaining_units(&shard.order_view(order_slot));
         refund.wants_restock &= !refund.lines.is_empty();
     }
+
     if order.provider_payment.is_some() && (refund.amount > 0 || refund.lines.is_empty()) {
         let origin = match fixed_amount {
             None if shard.has(Feature::PaymentSync) => RefundOrigin::Remainder(refund.amount),
@@ -93,6 +101,7 @@ fn build_refund(shard: &Shard, order_slot: StorageSlot, command: &Refund) -> Res
         };
         refund.provider_refund = Some(Box::new(ProviderRefund::new(origin)));
     }
+
     Ok(refund)
 }
 

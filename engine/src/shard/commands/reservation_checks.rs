@@ -55,11 +55,13 @@ pub(in crate::shard) fn find_product(
     if !(1..=QUANTITY_MAX).contains(&command.quantity) {
         return Err(Refusal::Invalid(InvalidField::Quantity));
     }
+
     let slot = shard.products.find(hash_key, &command.product).ok_or(Refusal::NotFound)?;
     let Product { terms, lane, details, .. } = shard.products.at(slot);
     if *details.requires_code && !cart_checks::is_unlocked(shard, command, &command.product) {
         return Err(Refusal::NotFound);
     }
+
     // A product's stock can be split into lanes, each on a different shard. Each buyer may use only one lane,
     // the home lane, so that a single shard counts all of the buyer's units against the purchase limits.
     if lane
@@ -68,6 +70,7 @@ pub(in crate::shard) fn find_product(
     {
         return Err(Refusal::WrongLane { lane_count: terms.lane_count });
     }
+
     if command.order_immediately && !attempt.has_payment_params && terms.payment_mode == PaymentMode::Provider
     {
         return Err(Refusal::Invalid(InvalidField::PaymentMethod));

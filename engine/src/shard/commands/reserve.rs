@@ -85,6 +85,7 @@ pub(in crate::shard) fn reserve_on_behalf(
 ) -> Result<StorageSlot, Refusal> {
     let shard = &*ctx.shard;
     let hash_key = shard.hash_key.ok_or(Refusal::NotReady)?;
+
     // Derive the reservation id and the order id from `event_sequence`, which differs for each reservation.
     // Hashing with the shard's secret key makes the ids unguessable.
     let candidate_ids = |attempt: u64| {
@@ -96,6 +97,7 @@ pub(in crate::shard) fn reserve_on_behalf(
     };
     let is_unused = |&(hold, order): &_| shard.reservations.find(hold).or(shard.orders.find(order)).is_none();
     let (reservation_id, order_id) = (0..).map(candidate_ids).find(is_unused).unwrap_or_default();
+
     let command = Reserve {
         reservation: reservation_id,
         order: order_id,
@@ -108,11 +110,13 @@ pub(in crate::shard) fn reserve_on_behalf(
         order_immediately: false,
     };
     let buyer_lookup = reservation_checks::find_buyer(shard, &hash_key, &command, None);
+
     if shard.products.at(product_slot).terms.payment_mode == PaymentMode::None {
         let slot = insert_reservation(ctx, &command, product_slot, buyer_lookup, StockCounter::Sold)?;
         order::create(ctx, slot, order_id, OrderPayment::Free);
         return Ok(slot);
     }
+
     let slot = insert_reservation(ctx, &command, product_slot, buyer_lookup, StockCounter::Held)?;
     ctx.shard.change_reservation(slot, |hold| hold.hold_ms = u32::try_from(duration.0).unwrap_or(u32::MAX));
     ctx.shard.timers.arm(ctx.shard.reservations.at(slot).expires_at(), slot);
@@ -136,8 +140,10 @@ pub(super) fn insert_reservation(
     } else {
         (smallvec![(product_slot, command.quantity)], None)
     };
+
     let move_result = ctx.move_units(&lines, StockCounter::Available, target_counter);
     ctx.freeze_on_violation(product_slot, move_result)?;
+
     let shard = &mut *ctx.shard;
     let buyer_slot = buyer_lookup.slot.unwrap_or_else(|| shard.buyers.add(buyer_lookup.hash, &command.buyer));
     let terms = &shard.products.at(product_slot).terms;
@@ -157,6 +163,7 @@ pub(super) fn insert_reservation(
         currency: price.currency,
         status: ReservationStatus::Held,
     };
+
     if command.extras.is_some() {
         add_extras(shard, &mut reservation, &lines, code);
     }
@@ -165,6 +172,7 @@ pub(super) fn insert_reservation(
     {
         add_charges(&mut reservation, quote);
     }
+
     let usage_key = shard.purchase_limit_key(product_slot);
     let slot = shard.add_reservation(reservation);
     shard.count_hold(product_slot);

@@ -11,6 +11,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     ctx.check_operator_idempotency_key_limit()?;
     let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
     let order = ctx.shard.orders.at(order_slot);
+
     let lines = ctx.shard.sold_lines(order);
     let quantity = command.quantity;
     let index = match &*command.product {
@@ -22,6 +23,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     if !(1..=returnable).contains(&quantity) {
         return Err(Refusal::Invalid(InvalidField::ReturnQuantity { returnable }));
     }
+
     ctx.check_idempotency_key_unused()?;
     ctx.check_not_frozen(product)?;
     // Refuse the return while the card payment is not yet captured, because a failed capture cancels the
@@ -29,10 +31,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ReturnUnits) -> HandlerR
     if order.capture_status() == CaptureStatus::Pending {
         return Err(Refusal::Conflict(ConflictingStatus::CapturePending(order.status)));
     }
+
     let restock_result = ctx.restock_units(order.buyer, &[(product, quantity)]);
     ctx.freeze_on_violation(product, restock_result)?;
     ctx.shard.change_order(order_slot, |order| order.add_returned_units(index, quantity));
     ctx.shard.return_code_use_if_refunded(order_slot);
+
     let view = Box::new(ReturnView {
         id: command.id,
         other_product: OmittedIfDefault(command.product.0.clone().filter(|_| index > 0)),

@@ -21,11 +21,13 @@ impl ApplyContext<'_> {
     ) -> TransitionResult {
         let payment = self.payment_attempt(reservation_slot, attempt_number)?;
         let has_intent = payment.intent.is_some();
+
         match payment.stage {
             PaymentStage::Created | PaymentStage::Processing | PaymentStage::RequiresAction(_) => {
                 self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
                     payment.capture_before = capture_before
                 });
+
                 let product = self.shard.reservations.at(reservation_slot).product_slot;
                 match card.and_then(|card| self.shard.card_usage(product, card)) {
                     Some((_, true)) => {
@@ -48,6 +50,7 @@ impl ApplyContext<'_> {
             }
             _ => return Err(InvalidTransition),
         }
+
         Ok(())
     }
 
@@ -70,6 +73,7 @@ impl ApplyContext<'_> {
         if is_captured {
             provider_payment.set_capture(CaptureStatus::Captured, uncaptured_amount);
         }
+
         if !self.try_sell_units(reservation_slot, attempt_number, order_id) {
             let cleanup_stage =
                 if is_captured { PaymentStage::Compensating } else { PaymentStage::Cancelling };
@@ -79,6 +83,7 @@ impl ApplyContext<'_> {
                 payment.fail(cleanup_stage, PaymentError::Cancelled);
             });
         }
+
         self.change_payment_attempt(reservation_slot, attempt_number, |payment| payment.set_stage(stage));
         order::create(
             self,

@@ -23,6 +23,7 @@ impl ApplyContext<'_> {
     ) -> TransitionResult {
         let total = self.shard.reservations.at(slot).amount;
         let uncaptured_amount = partial_amount.map_or(0, |amount| total.saturating_sub(amount));
+
         let payment = self.payment_attempt(slot, attempt)?;
         let has_intent = payment.intent.is_some();
         match payment.stage {
@@ -56,6 +57,7 @@ impl ApplyContext<'_> {
             }
             _ => return Err(InvalidTransition),
         }
+
         Ok(())
     }
 
@@ -84,6 +86,7 @@ impl ApplyContext<'_> {
         self.change_payment_attempt(slot, attempt, |payment| {
             payment.fail(stage, PaymentError::CaptureFailed(code.clone()))
         });
+
         let reservation = self.shard.reservations.at(slot);
         let id = reservation.id;
         let order = reservation.order_slot;
@@ -91,6 +94,7 @@ impl ApplyContext<'_> {
         if order != NO_SLOT {
             let restock_result = self.restock_remaining_units(order);
             let is_restocked = self.freeze_on_violation(product, restock_result).is_ok();
+
             let mut refunds = self.shard.pending_payment_tasks.open_refunds(id).collect::<Vec<_>>();
             // Sort by id so that all replicas fail the refunds in the same sequence. Storage slots can differ
             // between replicas.
@@ -100,12 +104,14 @@ impl ApplyContext<'_> {
                     self.finish_refund(refund, RefundStatus::Failed, Some(code));
                 }
             }
+
             self.shard.return_code_use_of_order(order);
             self.shard.change_order(order, |order| {
                 order.status = OrderStatus::Cancelled;
                 order.restocked = is_restocked;
             });
         }
+
         self.set_capture_status(slot, CaptureStatus::Failed, 0);
         self.extend_retention(slot);
     }

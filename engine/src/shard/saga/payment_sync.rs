@@ -63,6 +63,7 @@ impl ApplyContext<'_> {
             order.pending_sync_request().is_some_and(|request| last_covered_request >= request);
         let captured_amount = payment.captured_amount.min(order_total);
         let updates = self.match_refunds(order_slot, &payment.refunds, covers_all_requests);
+
         // Among other checks, reject a read whose refunds add up to more than was captured. The provider
         // never allows that, so the read is out of date: one of its refunds has since failed and been
         // replaced.
@@ -73,11 +74,13 @@ impl ApplyContext<'_> {
         {
             return Err(InvalidTransition);
         }
+
         self.shard.change_provider_payment(order_slot, |stored_payment| {
             let changes_at_provider = stored_payment.changes_at_provider_mut();
             changes_at_provider.uncaptured_amount = order_total - captured_amount;
             changes_at_provider.sync_requests.mark_polled(last_covered_request);
         });
+
         // Apply failures first. Otherwise the order could briefly appear fully refunded, which would wrongly
         // put its units back on sale.
         let (failures, other_updates): (Vec<_>, Vec<_>) =
@@ -92,18 +95,21 @@ impl ApplyContext<'_> {
             // its read may have finished before these refunds failed, so request a new one.
             self.request_payment_sync(order_slot);
         }
+
         for update in failures.into_iter().chain(other_updates) {
             self.update_refund(order_slot, update);
         }
         self.shard.change_order(order_slot, |order| order.set_refunded_amount(order.refunded_amount));
         self.restock_if_due(order_slot);
         self.shard.return_code_use_if_refunded(order_slot);
+
         let order = self.shard.orders.at(order_slot);
         if (order.status, order.refunded_amount, order.restocked, self.shard.sold_lines(order))
             != order_state_before
         {
             self.emit_order_event(order_slot);
         }
+
         for dispute in payment.disputes.iter() {
             self.update_dispute(order_slot, dispute);
         }
@@ -132,6 +138,7 @@ impl ApplyContext<'_> {
                 unlinked_by_refund_id.insert(refund.id, slot);
             }
         }
+
         let mut seen_provider_ids = BTreeSet::new();
         let distinct = observed.iter().filter(|observed| seen_provider_ids.insert(&observed.id));
         let update = |observed: &'a ObservedRefund| {
@@ -139,6 +146,7 @@ impl ApplyContext<'_> {
                 .get(&observed.id)
                 .copied()
                 .or_else(|| unlinked_by_refund_id.remove(&observed.own_refund_id?));
+
             let mislinked_slot = slot.filter(|&slot| {
                 let refund = self.shard.refunds.at(slot);
                 covers_all_requests
@@ -147,6 +155,7 @@ impl ApplyContext<'_> {
                     && refund.origin() != RefundOrigin::AtProvider
             });
             let record_slot = slot.filter(|_| mislinked_slot.is_none());
+
             let status = match (record_slot.map(|slot| self.shard.refunds.at(slot).status()), observed.status)
             {
                 (Some(recorded @ RefundStatus::Failed), _) | (Some(recorded), RefundStatus::Pending) => {
@@ -156,6 +165,7 @@ impl ApplyContext<'_> {
             };
             RefundUpdate { observed, record_slot, mislinked_slot, status }
         };
+
         distinct.map(update).collect()
     }
 

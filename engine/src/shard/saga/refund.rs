@@ -164,11 +164,13 @@ impl ApplyContext<'_> {
         let has_succeeded = status == RefundStatus::Succeeded;
         let wants_restock = refund.restocks_whole_order() && has_succeeded;
         let has_lines = !refund.lines.is_empty();
+
         self.change_provider_refund(refund_slot, |refund| {
             refund.status = status;
             refund.error = error.cloned();
         });
         self.update_refunded_lines(refund_slot);
+
         self.shard.change_order(order_slot, |order| {
             if let (RefundStatus::Pending, Some(payment)) = (old_status, &mut order.provider_payment) {
                 payment.pending_refund_amount = payment.pending_refund_amount.saturating_sub(amount);
@@ -186,6 +188,7 @@ impl ApplyContext<'_> {
                 _ => {}
             }
         });
+
         if has_succeeded {
             self.restock_if_due(order_slot);
             self.shard.return_code_use_if_refunded(order_slot);

@@ -115,6 +115,7 @@ impl Shard {
             }
             PaymentStage::Captured => return None,
         };
+
         Some(PaymentTask {
             reservation: reservation.id,
             attempt: attempt_number,

@@ -25,6 +25,7 @@ impl ApplyContext<'_> {
         else {
             return false;
         };
+
         if due_at >= release_by {
             self.change_attempt_and_rearm_timer(reservation_slot, attempt_number, |payment| {
                 mark_timed_out(payment, PaymentStage::Unsettled)
@@ -32,12 +33,14 @@ impl ApplyContext<'_> {
             self.expire_hold(reservation_slot, invariant_check);
             return true;
         }
+
         self.change_attempt_and_rearm_timer(reservation_slot, attempt_number, |payment| {
             mark_timed_out(payment, PaymentStage::Cancelling)
         });
         if let Err(InvariantViolation) = invariant_check {
             self.freeze_product(self.shard.reservations.at(reservation_slot).product_slot);
         }
+
         let is_closed = self
             .payment_attempt(reservation_slot, attempt_number)
             .is_ok_and(|payment| payment.stage == PaymentStage::Closed);

@@ -74,6 +74,7 @@ impl StateSnapshot {
         let mut audit = PaymentAudit::default();
         let mut add_mismatch =
             |reservation, order, kind| audit.mismatches.add(PaymentMismatch { reservation, order, kind });
+
         for (reservation, saga) in self.reservations_with_saga() {
             if is_selected(reservation.product_slot) {
                 audit.alarms.add_saga_alarms(saga, &self.products.at(reservation.product_slot).id);
@@ -85,6 +86,7 @@ impl StateSnapshot {
                 }
             }
         }
+
         let sagas = self.sagas_by_reservation();
         let refunds = self.refund_sums_by_order();
         for order in self.orders.iter().filter(|order| is_selected(order.product)) {
@@ -97,6 +99,7 @@ impl StateSnapshot {
                 add_mismatch(order.reservation, Some(order.id), kind);
             }
         }
+
         audit
     }
 
