@@ -158,6 +158,7 @@ impl ReplacementHistory {
         if let Some(by) = self.successor(new) {
             return Err(ReplacementConflict::NewIsBeingReplaced { new, by });
         }
+
         // Compute the lineage of `old` without the pairs that add `new`. If `new` is recorded as replacing
         // two unrelated nodes, those pairs would join their lineages and hide the conflict.
         let other_pairs = self.replacements.iter().copied().filter(|(_, added)| *added != new).collect();
@@ -168,6 +169,7 @@ impl ReplacementHistory {
         {
             return Err(ReplacementConflict::NewReplacesAnother { new, other_old, old });
         }
+
         let mut lineage = self.clone().merge(&ReplacementHistory::from_pair(old, new)).lineage(old);
         lineage.remove(&new);
         // Look for a competing replacement: a node of the lineage, other than `old` and `new`, that has no

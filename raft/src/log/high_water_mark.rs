@@ -75,10 +75,12 @@ impl SegmentHighWaterMark {
             }
             other => other.map_err(Error::io("open", &path))?,
         };
+
         let corruption_error = |reason| Error::CorruptMarker { path: path.clone(), reason };
         if file.len().map_err(Error::io("stat", &path))? != FILE_BYTES {
             return Err(corruption_error("invalid file length"));
         }
+
         let mut latest = None;
         for offset in [0, SLOT_SPACING_BYTES] {
             let mut bytes = [0; ENCODED_SLOT_BYTES];
@@ -89,6 +91,7 @@ impl SegmentHighWaterMark {
         if latest_slot.newest_segment_number > newest_segment_on_disk {
             return Err(Error::MissingSegment { path: segment::file_path(dir, newest_segment_on_disk + 1) });
         }
+
         let mut high_water_mark = SegmentHighWaterMark { path, file, latest_slot };
         // The mark is behind the files on disk, so bring it up to date. Either the node crashed between
         // creating a segment and recording it, or the newer slot is corrupt.

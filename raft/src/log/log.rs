@@ -43,6 +43,7 @@ impl Log {
     pub fn open(disk: Arc<dyn Disk>, dir: &Path, options: Options) -> Result<Log, Error> {
         options.validate()?;
         disk.create_dir(dir).map_err(Error::io("create", dir))?;
+
         let recovered = recover(&*disk, dir)?;
         let shutdown_marker = CleanShutdownMarker::new(Arc::clone(&disk), dir);
         shutdown_marker.check_log_end(recovered.end, recovered.torn_frame_position)?;
@@ -55,6 +56,7 @@ impl Log {
             torn_frame_position,
         } = recovered;
         warn_if_torn(dir, torn_frame_position);
+
         let last_used_segment_number = segments.back().map_or(0, |segment| segment.number);
         let newest_segment_number = |preallocated: &VecDeque<Segment>| {
             preallocated.back().map_or(last_used_segment_number, |segment| segment.number)
@@ -65,6 +67,7 @@ impl Log {
             high_water_mark.write(last_used_segment_number)?;
             remove_preallocated_segments(&*disk, dir, &mut preallocated_segments)?;
         }
+
         let next_segment_number = newest_segment_number(&preallocated_segments) + 1;
         let mut allocator = SegmentAllocator::open(
             Arc::clone(&disk),
@@ -73,16 +76,19 @@ impl Log {
             next_segment_number,
             high_water_mark,
         )?;
+
         if segments.is_empty() {
             let _bypass = allocator.throttle_bypass().engage();
             let first = preallocated_segments.pop_front().map_or_else(|| allocator.allocate(), Ok)?;
             segments.push_back(Arc::new(first));
             next_frame_offset = segment::PAGE_BYTES;
         }
+
         let shared = SharedLogState::new(options, replay_state.build_shard_log_states(dir)?);
         // The marker records where the log ended at shutdown. Remove it before a write moves that end.
         shutdown_marker.remove()?;
         let pool = SegmentPool::start(allocator, preallocated_segments, Arc::clone(&shared))?;
+
         let next_sequence = replay_state.next_sequence.unwrap_or(1);
         let log_end = end.filter(|_| torn_frame_position.is_none());
         let resume_state = ResumeState {
@@ -92,6 +98,7 @@ impl Log {
             log_end,
             written_metadata_by_shard: replay_state.written_metadata_by_shard,
         };
+
         let writer = Writer::new(Arc::clone(&shared), pool, shutdown_marker, resume_state);
         let driver = Arc::new(WriterDriver::start(shared, writer, dir)?);
         #[cfg(feature = "simulation")]

@@ -48,6 +48,7 @@ impl ReplayState {
     pub(super) fn apply(&mut self, frame: &VerifiedFrame<'_>) -> Result<(), Error> {
         let corruption_error =
             |pos: usize, reason: String| frame.segment.corruption_error(frame.offset + to_u32(pos), reason);
+
         let end = frame::HEADER_BYTES + frame.header.body_bytes as usize;
         let mut pos = frame::HEADER_BYTES;
         let mut missing_checkpoints = self.required_checkpoints(frame);
@@ -55,6 +56,7 @@ impl ReplayState {
             let rest = frame.bytes.slice(pos..end);
             let (shard, record, len) = WalRecord::decode(&rest, frame.segment.checksum_seed)
                 .map_err(|reason| corruption_error(pos, reason))?;
+
             match record {
                 WalRecord::Checkpoint(_) if !frame.header.is_first_in_segment => {
                     return Err(corruption_error(
@@ -80,6 +82,7 @@ impl ReplayState {
             }
             pos += len;
         }
+
         if pos != end {
             return Err(corruption_error(
                 pos,
@@ -92,6 +95,7 @@ impl ReplayState {
                 format!("missing checkpoint for shard {shard}"),
             ));
         }
+
         self.next_sequence = Some(frame.header.sequence + 1);
         Ok(())
     }

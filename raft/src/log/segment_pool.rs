@@ -72,6 +72,7 @@ impl SegmentPool {
                 source: SegmentSource::Inline(Box::new(allocator)),
             });
         }
+
         let (requests, request_receiver) = channel();
         let (segment_sender, segment_receiver) = channel();
         let worker = AllocatorThread { allocator, segment_sender, log_state, has_pending_request: false };
@@ -79,6 +80,7 @@ impl SegmentPool {
             .name("log-segments".to_owned())
             .spawn(move || worker.run(&request_receiver))
             .map_err(|source| Error::ThreadSpawn { source })?;
+
         let source =
             SegmentSource::Thread { requests: Some(requests), segment_receiver, thread: Some(thread) };
         let pool = SegmentPool { preallocated, dir, throttle_bypass, bypass_guard: None, source };
@@ -224,6 +226,7 @@ impl AllocatorThread {
             } else {
                 requests.recv().map_err(|_| RecvTimeoutError::Disconnected)
             };
+
             let result = match request {
                 Ok(AllocatorRequest::Allocate) => {
                     self.has_pending_request = true;

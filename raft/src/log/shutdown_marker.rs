@@ -101,6 +101,7 @@ impl CleanShutdownMarker {
                 format!("{message_prefix}, but now contains no frames"),
             ));
         };
+
         let expected_position = format!("at byte {} of segment {}", expected.offset, expected.segment);
         let (pos, reason) = match (actual, torn_at) {
             (actual, None) if actual == expected => return Ok(()),

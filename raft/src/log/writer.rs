@@ -241,6 +241,7 @@ impl Writer {
             segment.checksum_seed,
         );
         let frame_checksum = frame::header_checksum(frame);
+
         let started_at = Instant::now();
         segment
             .file
@@ -254,6 +255,7 @@ impl Writer {
             self.frame_builder.len(),
             started_at.elapsed(),
         );
+
         self.next_frame_offset +=
             u32::try_from(self.frame_builder.len()).expect("frame fits in a segment of at most 1 GiB");
         self.log_end = Some(LogEnd {
@@ -263,6 +265,7 @@ impl Writer {
             frame_checksum,
         });
         self.next_sequence += 1;
+
         self.publish_synced_frame(&segment);
         self.segment_pool
             .report_remaining_bytes(segment.size_bytes - self.next_frame_offset, segment.size_bytes);

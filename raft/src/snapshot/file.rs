@@ -122,12 +122,14 @@ impl SnapshotFileInner {
             }
             file.read_at(offset, bytes).map_err(Error::io("read", path))
         };
+
         let mut prefix = [0; HEADER_PREFIX_BYTES];
         read(0, &mut prefix)?;
         let header_bytes = file_format::header_len(&prefix).map_err(layout_error_at(0))?;
         if header_bytes as u64 > file_len {
             return Err(corrupt(0, "header length exceeds the file size"));
         }
+
         let mut header = vec![0; header_bytes];
         read(0, &mut header)?;
         let (file_shard, meta, header_crc) =
@@ -135,6 +137,7 @@ impl SnapshotFileInner {
         if file_shard != shard {
             return Err(corrupt(12, "snapshot of another shard"));
         }
+
         let chunks_offset = header.len() as u64;
         let footer_offset = file_len.saturating_sub(FOOTER_BYTES as u64).max(chunks_offset);
         let mut footer = [0; FOOTER_BYTES];
@@ -144,6 +147,7 @@ impl SnapshotFileInner {
         if file_format::len_with_checksums(content_bytes) != Some(footer_offset - chunks_offset) {
             return Err(corrupt(footer_offset, "file size does not match the footer"));
         }
+
         Ok(SnapshotFileInner { file, path: path.to_owned(), meta, header_crc, chunks_offset, content_bytes })
     }
 

@@ -71,17 +71,20 @@ async fn serve_appends<H: PeerRequestHandler>(
             next_append = queued.recv().await;
             continue;
         }
+
         let Some(raft) = handler.raft_group(shard) else {
             handler.on_unknown_shard(shard, true);
             incoming.responder.refuse(&PeerRefusal::UnknownShard).await;
             next_append = queued.recv().await;
             continue;
         };
+
         let stream_id = incoming.stream_id;
         let (raft_input, appends) = mpsc::channel(QUEUED_APPENDS_MAX);
         let results = raft.stream_append(receiver_stream(appends));
         let mut pipeline = AppendPipeline { stream_id, raft_input, in_flight: VecDeque::new() };
         pipeline.submit(incoming);
+
         match pipeline.run(pin!(results), &mut queued).await {
             PipelineExit::Failed => {
                 failed_stream_id = Some(stream_id);

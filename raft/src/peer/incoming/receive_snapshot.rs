@@ -94,11 +94,13 @@ async fn receive_and_install<H: PeerRequestHandler>(
         handler.on_unknown_shard(info.shard, true);
         return responder.refuse(&PeerRefusal::UnknownShard).await;
     };
+
     let mut sink = match handler.create_snapshot_sink(info.shard, &info.meta).await {
         Ok(sink) => sink,
         Err(error) => return responder.refuse(&PeerRefusal::failed(error)).await,
     };
     responder.respond(&()).await;
+
     let mut received_bytes = 0;
     while let Ok(Some((message, responder))) = timeout(limits.idle_timeout, messages.recv()).await {
         match message {

@@ -56,6 +56,7 @@ pub(super) async fn handle_raft_request<M: RaftStateMachine<RaftTypes>>(
         };
         Ok(Bytes::from(body))
     };
+
     responder
         .respond_or_refuse(timeout(time_left, handling).await.unwrap_or(Err(PeerRefusal::Expired)))
         .await;

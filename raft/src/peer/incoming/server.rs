@@ -165,18 +165,22 @@ impl<H: PeerRequestHandler> Acceptor<H> {
                 return self.warn_rate_limited(&format!("rejected a connection from {address}: {error}"));
             }
         };
+
         increment(&self.counters.connects);
         let node = established.node;
         tracing::debug!(node, %address, "accepted");
+
         let handler = self.handler.clone();
         let options = self.options.clone();
         let counters = self.counters.clone();
         let log_limiter = self.log_limiter.clone();
         let reason = serve_connection(handler, established, options, counters, log_limiter, &self.stop).await;
+
         increment(&self.counters.disconnects);
         if reason.is_protocol_violation() {
             increment(&self.counters.protocol_violations);
         }
+
         // A normal close needs no warning, because `PeerPool::call_via_temporary_connection` closes its
         // connection after every call. If the peer went down, this node's outgoing connection logs that.
         if matches!(reason, CloseReason::Closed | CloseReason::Stopping) {

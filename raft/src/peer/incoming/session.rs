@@ -100,6 +100,7 @@ where
     let (send_queue, queued_frames) =
         new_send_queue(options.urgent_requests_max, options.raft_requests_max + options.calls_in_flight_max);
     let writing = write_frames(established.writer, queued_frames, options.write_timeout, counters.clone());
+
     let mut session = Session {
         handler,
         peer_id: established.node,
@@ -116,6 +117,7 @@ where
         closed: CancellationToken::new(),
         options,
     };
+
     let registry = session.options.peer_registry.clone();
     let from = session.peer_id;
     let reason = tokio::select! {
@@ -124,6 +126,7 @@ where
         () = stop.cancelled() => CloseReason::Stopping,
         reason = registry.wait_until_excluded(from) => reason.into(),
     };
+
     session.closed.cancel();
     session.snapshot_transfers.clear();
     session.snapshot_tasks.close();
@@ -175,6 +178,7 @@ impl<H: PeerRequestHandler> Session<H> {
         let mut ticks = interval(self.options.ping_interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut silent_intervals = 0;
+
         loop {
             tokio::select! {
                 frame = reader.next() => match frame {
@@ -214,6 +218,7 @@ impl<H: PeerRequestHandler> Session<H> {
         if matches!(kind, FrameKind::Append | FrameKind::Heartbeat) {
             self.handler.on_leader_message(header.shard);
         }
+
         match kind {
             FrameKind::Ping => {
                 let pong = OutgoingFrame::new(
@@ -397,6 +402,7 @@ impl<H: PeerRequestHandler> Session<H> {
         let bytes = body.len();
         let kind = CallKind(body.try_get_u8().map_err(|_| DecodeError::Truncated { bytes })?);
         self.response_sink.counters.count_call(kind);
+
         // Replication waits for the voters' ids, so that call counts as a Raft request.
         let is_replication = kind == CallKind::VOTER_INSTANCES;
         let (budget, priority) = if is_replication {
@@ -404,6 +410,7 @@ impl<H: PeerRequestHandler> Session<H> {
         } else {
             (&self.call_budget, Priority::Bulk)
         };
+
         if let Some(responder) = self.admit_request(header, budget, priority, bytes) {
             let incoming = IncomingCall {
                 from: self.peer_id,
@@ -412,6 +419,7 @@ impl<H: PeerRequestHandler> Session<H> {
                 body,
                 time_left: header.time_left(),
             };
+
             let call_responder = CallResponder::new(responder, body_bytes_max(self.options.frame_bytes_max));
             if is_replication {
                 let registry = self.options.peer_registry.clone();

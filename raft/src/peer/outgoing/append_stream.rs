@@ -33,6 +33,7 @@ where
     let options = peers.options().clone();
     let deadline = Instant::now() + options.backoff_max;
     let connection = peers.get_or_start_peer(follower.node)?.wait_until_connected(deadline).await?;
+
     let stream = AppendStream {
         connection,
         input: Some(input),
@@ -49,6 +50,7 @@ where
         send_failure: None,
         options,
     };
+
     let responses = futures_util::stream::unfold(Some(stream), |stream| async move { stream?.next().await });
     Ok(Box::pin(responses.map(move |response| response.map_err(|failure| map_error(&failure)))))
 }

@@ -86,6 +86,7 @@ impl PeerConnection {
             counters: counters.clone(),
         });
         on_ready(connection.clone());
+
         let reason: Arc<str> = tokio::select! {
             reason = connection.read_loop(established.reader) => reason,
             reason = connection.ping_loop(options.ping_interval, options.silent_intervals_max) => reason,
@@ -95,6 +96,7 @@ impl PeerConnection {
                 Err(error) => format!("write failed: {error}").into(),
             },
         };
+
         connection.pending_requests.close(reason.clone());
         reason
     }

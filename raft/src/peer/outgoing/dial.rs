@@ -50,6 +50,7 @@ pub(super) async fn dial(
             Some(tls) => tls.connect(raw_stream, &options.cluster_name, node).await.map_err(tls_error)?,
             None => raw_stream,
         };
+
         let reader = FrameReader::new(reader, options.frame_bytes_max, counters);
         let established = send_hello(reader, writer, options, node).await;
         established.map_err(|error| match &error {
@@ -61,9 +62,11 @@ pub(super) async fn dial(
             _ => DialError::Hello { address: address.clone(), error },
         })
     };
+
     let result = timeout(connect_timeout, dialling)
         .await
         .unwrap_or_else(|_| Err(DialError::Timeout { address: address.clone(), after: connect_timeout }));
+
     let dispute = if let Err(DialError::Hello { error, .. }) = &result { error.dispute() } else { None };
     options.peer_registry.set_dispute(node, dispute);
     result

@@ -142,6 +142,7 @@ impl Peer {
         let mut address_updates = self.address.subscribe();
         let mut backoff = BACKOFF_MIN;
         let mut outage_log = OutageLog::new(self.node);
+
         loop {
             let address = address_updates.borrow_and_update().clone();
             let started_at = Instant::now();
@@ -149,6 +150,7 @@ impl Peer {
                 reason = self.connect_and_serve(options, &address, counters, refused_dials, &mut outage_log) => reason,
                 _ = address_updates.changed() => "the peer's address changed".into(),
             };
+
             if let ConnectionStatus::Up(connection) = self.status.send_replace(ConnectionStatus::Down(reason))
             {
                 increment(&counters.disconnects);
@@ -159,6 +161,7 @@ impl Peer {
                     continue;
                 }
             }
+
             tokio::select! {
                 () = sleep_until(started_at + backoff) => backoff = (backoff * 2).min(options.backoff_max),
                 _ = address_updates.changed() => backoff = BACKOFF_MIN,
@@ -190,8 +193,10 @@ impl Peer {
                 return reason.into();
             }
         };
+
         increment(&counters.connects);
         outage_log.on_connect(address);
+
         let on_ready = |connection| {
             self.status.send_replace(ConnectionStatus::Up(connection));
         };

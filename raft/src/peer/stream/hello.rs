@@ -137,6 +137,7 @@ where
         to,
         instance_id: options.peer_registry.own_instance_id(),
     };
+
     let request_id = if options.peer_registry.is_detached() { PROBE_REQUEST_ID } else { 0 };
     write_hello_frame(
         &mut writer,
@@ -144,6 +145,7 @@ where
         codec::encode(&hello),
     )
     .await?;
+
     let response = reader.next().await?.ok_or(HelloError::Closed)?;
     let welcome = match response.header.kind {
         FrameKind::Welcome => decode_welcome(&response, &hello)?,
@@ -151,6 +153,7 @@ where
         kind => return Err(HelloError::WrongProtocol(format!("unexpected first frame {kind:?}"))),
     };
     options.peer_registry.register(welcome.from, welcome.instance_id).await?;
+
     let node = welcome.from;
     reader.set_frame_bytes_max(options.frame_bytes_max);
     reader.read_count = options.read_counts.counter(node);
@@ -172,6 +175,7 @@ where
     reader.set_frame_bytes_max(HELLO_BYTES_MAX);
     let first_frame = reader.next().await?.ok_or(HelloError::Closed)?;
     let hello = decode_hello(&first_frame)?;
+
     if certificate.is_some_and(|certificate| {
         !tls::certificate_identifies_node(certificate, &options.cluster_name, hello.from)
     }) {
@@ -180,6 +184,7 @@ where
             cluster: options.cluster_name.clone(),
         });
     }
+
     let is_probe = first_frame.header.request_id == PROBE_REQUEST_ID;
     if let Err(error) = validate_hello(&hello, options) {
         let registry = &options.peer_registry;
@@ -194,6 +199,7 @@ where
         )
         .await?;
         writer.shutdown().await?;
+
         // If the registry rejects a probe permanently, report that the probe came from another cluster. The
         // registry's own error would wrongly blame the node of this cluster that has the same id.
         return Err(if is_probe && is_permanent {
@@ -202,6 +208,7 @@ where
             error
         });
     }
+
     let unregistered_peer = Some(UnregisteredPeer { instance_id: hello.instance_id, is_probe });
     let instance_id = options.peer_registry.own_instance_id();
     let welcome = Hello { from: hello.to, to: hello.from, instance_id, ..hello };
@@ -211,6 +218,7 @@ where
         codec::encode(&welcome),
     )
     .await?;
+
     reader.set_frame_bytes_max(options.frame_bytes_max);
     reader.read_count = options.read_counts.counter(welcome.to);
     Ok(EstablishedConnection { node: welcome.to, unregistered_peer, reader, writer })
