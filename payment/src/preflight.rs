@@ -51,6 +51,7 @@ pub async fn make_test_payment(client: &ProviderClient, account: &Account) -> Re
         CallOutcome::Success(object) => Ok(object),
         other => Err(format!("cannot {step} a test payment: {}", describe(&other))),
     };
+
     let fields: [(&[&str], &str); 6] = [
         (&["amount"], "100"),
         (&["currency"], "usd"),
@@ -61,13 +62,16 @@ pub async fn make_test_payment(client: &ProviderClient, account: &Account) -> Re
     ];
     let created = call("create", Endpoint::CreateIntent, &["payment_intents"], &fields).await?;
     let id = expect_intent(created, &IntentStatus::RequiresConfirmation)?.id;
+
     let expand: [(&[&str], &str); 1] = [(&["expand", "0"], "latest_charge")];
     let confirmed =
         call("authorize", Endpoint::ConfirmIntent, &["payment_intents", &id, "confirm"], &expand).await?;
     expect_intent(confirmed, &IntentStatus::RequiresCapture)?;
+
     let captured =
         call("capture", Endpoint::CaptureIntent, &["payment_intents", &id, "capture"], &[]).await?;
     expect_intent(captured, &IntentStatus::Succeeded)?;
+
     let refunded =
         call("refund", Endpoint::CreateRefund, &["refunds"], &[(&["payment_intent"], &id)]).await?;
     match refunded {

@@ -69,9 +69,11 @@ pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<
         }
     });
     let (index, key_owner, key_kind) = key_match.ok_or_else(|| invalid_key_error(&key))?;
+
     let Some(account_header) = headers.get("stripe-account") else {
         return Ok(Caller { account_index: index, key_kind });
     };
+
     let acting_for = account_header.to_str().unwrap_or_default();
     let target = accounts.iter().position(|account| {
         account.id == acting_for

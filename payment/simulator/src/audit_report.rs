@@ -144,6 +144,7 @@ pub(crate) fn compute_totals(store: &AccountStore) -> AuditTotals {
         keys: to_u64(store.idempotency_keys.stored_responses().count()),
         ..AuditTotals::default()
     };
+
     let mut captures_by_intent: HashMap<&str, u64> = HashMap::new();
     for charge in store.charges.rows() {
         if charge.captured {
@@ -153,6 +154,7 @@ pub(crate) fn compute_totals(store: &AccountStore) -> AuditTotals {
         }
         totals.violations.extend(charge_violation(store, charge));
     }
+
     for refund in store.refunds.rows() {
         match refund.status {
             RefundStatus::Succeeded => {
@@ -163,6 +165,7 @@ pub(crate) fn compute_totals(store: &AccountStore) -> AuditTotals {
             RefundStatus::Failed => {}
         }
     }
+
     for intent in store.intents.rows() {
         totals.held += u64::from(intent.status == IntentStatus::RequiresCapture);
         let capture_count = captures_by_intent.get(intent.id.as_str()).copied().unwrap_or(0);
@@ -173,6 +176,7 @@ pub(crate) fn compute_totals(store: &AccountStore) -> AuditTotals {
                 .push(format!("{} is {status} and has {capture_count} captured charges", intent.id));
         }
     }
+
     totals
 }
 

@@ -76,6 +76,7 @@ impl RateLimiter {
             bucket.refill(rate, now);
             bucket
         });
+
         let is_empty =
             |bucket: &Option<&mut TokenBucket>| bucket.as_ref().is_some_and(|bucket| bucket.tokens < 1.0);
         if is_empty(&account_bucket) {
@@ -84,6 +85,7 @@ impl RateLimiter {
         if is_empty(&endpoint_bucket) {
             return Err(too_many_requests_error(Some("endpoint-rate")));
         }
+
         for bucket in [&mut account_bucket, &mut endpoint_bucket].into_iter().flatten() {
             bucket.tokens -= 1.0;
         }

@@ -31,6 +31,7 @@ impl Renderer<'_> {
         let customer = expandable_field(intent.customer.as_deref(), expand, "customer", |id, _| {
             self.store.customers.get(id).map_or(Value::Null, customer)
         });
+
         json!({
             "id": intent.id,
             "object": "payment_intent",
@@ -165,6 +166,7 @@ impl Renderer<'_> {
             "transfer_data": null,
             "transfer_group": charge.transfer_group,
         });
+
         if expand.nested("refunds").is_some() {
             rendered["refunds"] = self.refund_list(charge);
         }
@@ -244,6 +246,7 @@ impl Renderer<'_> {
             .iter()
             .map(|&name| (name.to_owned(), json!(dispute.evidence.get(name))))
             .collect();
+
         json!({
             "id": dispute.id,
             "object": "dispute",

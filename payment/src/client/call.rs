@@ -60,6 +60,7 @@ impl ProviderCall {
             .with_field(&["amount"], task.price.amount)
             .with_field(&["currency"], task.price.currency)
             .with_field(&["capture_method"], "manual");
+
         let form = match options.filter(|options| options.payment.is_confirmation_token) {
             // A confirmation token comes from Stripe's Payment Element, which offers the payment methods that
             // the shop enabled in its dashboard. Stripe refuses the token if the intent has a fixed list of
@@ -74,6 +75,7 @@ impl ProviderCall {
                 .with_field(&["payment_method"], method)
                 .with_field(&["payment_method_types", "0"], "card"),
         };
+
         let item = options.and_then(|options| options.item.as_ref());
         let form = form
             .with_field(&["metadata", "reservation"], task.reservation)
@@ -100,6 +102,7 @@ impl ProviderCall {
         let form = with_cart_lines(form, options.map_or(&[], |options| &options.more_lines));
         #[cfg(feature = "injected-bugs")]
         let form = inject_form_bug(task, method, form);
+
         ProviderCall::post(task, Endpoint::CreateIntent, "/v1/payment_intents".to_owned(), form)
             .with_idempotency_key(task, "create", exhausted_key_count)
     }

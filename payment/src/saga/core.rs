@@ -129,9 +129,11 @@ impl SagaCore {
         let TaskState::Calling { endpoint, .. } = entry.state else {
             return self.task_table.insert(job, entry);
         };
+
         let progress = &mut entry.progress;
         let mut handler = OutcomeHandler { task: &entry.task, progress, now, alarms: Vec::new() };
         let decision = dispatch::on_outcome(&mut handler, endpoint, outcome);
+
         for cause in handler.alarms {
             let reservation = entry.task.reservation;
             let attempt_number = entry.task.attempt;
@@ -139,6 +141,7 @@ impl SagaCore {
             entry.last_alarm_cause = Some(cause.clone());
             self.actions.push(SagaAction::Alarm(Alarm { reservation, attempt_number, cause, is_repeat }));
         }
+
         match decision {
             TaskDecision::Report(results) => {
                 entry.queue_results(results);

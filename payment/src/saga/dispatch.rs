@@ -18,6 +18,7 @@ pub(super) fn on_outcome(
         handler.task.step,
         PaymentTaskStep::Compensate { .. } | PaymentTaskStep::Refund { .. } | PaymentTaskStep::Recheck { .. }
     );
+
     match outcome {
         CallOutcome::Retry(retry)
             if endpoint == Endpoint::ListDisputes && retry.reason == RetryReason::Unauthorized(403) =>

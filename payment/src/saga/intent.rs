@@ -22,6 +22,7 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent
     if is_cancel_complete(handler.task, intent) {
         return TaskDecision::Report(vec![ProviderResult::Cancelled]);
     }
+
     if !matches_task(handler.task, intent) {
         handler.alarms.push(AlarmCause::ObjectMismatch(intent.id.clone()));
         return match handler.task.step {
@@ -31,12 +32,14 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent
             _ => TaskDecision::Retry(None),
         };
     }
+
     if let IntentStatus::Unknown(status) = &intent.status {
         handler.alarms.push(AlarmCause::UnknownStatus(status.clone()));
         if !matches!(handler.task.step, PaymentTaskStep::Create { .. }) {
             return TaskDecision::PollLater;
         }
     }
+
     match handler.task.step {
         PaymentTaskStep::Create { .. } => on_created(handler, intent),
         PaymentTaskStep::Confirm { .. } | PaymentTaskStep::Poll { .. } => {

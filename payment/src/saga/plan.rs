@@ -26,6 +26,7 @@ pub(super) enum NextStep {
 pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMillis) -> NextStep {
     let is_overdue = now >= task.deadline;
     let exhausted_key_count = progress.exhausted_key_count;
+
     match &task.step {
         // The shard abandons a payment at its deadline, so starting an overdue payment is pointless.
         PaymentTaskStep::Start if is_overdue => NextStep::PollLater,

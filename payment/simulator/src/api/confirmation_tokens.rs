@@ -60,6 +60,7 @@ pub(super) fn find_usable_token<'t>(
     if txn.now_secs() >= token.expires_at {
         return Err(invalid("This ConfirmationToken has expired. Create a new one."));
     }
+
     // The simulator's intents never have `setup_future_usage`, so a token that has it cannot match.
     if let Some(usage) = &token.setup_future_usage {
         let message = format!(
@@ -67,6 +68,7 @@ pub(super) fn find_usable_token<'t>(
         );
         return Err(ApiError::invalid_request(message).with_param("setup_future_usage"));
     }
+
     // The simulator treats every token as created by Stripe Elements without `paymentMethodTypes`, the
     // default in Stripe.js. Stripe rejects such a token for an intent that lists its payment method types.
     if matches!(intent.accepts, AcceptedMethods::Named | AcceptedMethods::Allowed) {
@@ -75,6 +77,7 @@ pub(super) fn find_usable_token<'t>(
              confirmed through the API configured with payment_method_types or allowed_payment_method_types.",
         ));
     }
+
     Ok(token)
 }
 

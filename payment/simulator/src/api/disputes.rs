@@ -40,6 +40,7 @@ pub(crate) fn open_dispute(
         submission_count: 0,
         metadata: Metadata::new(),
     };
+
     charge.disputes.push(id);
     txn.put_charge(charge.clone());
     save_and_emit(txn, &dispute, "charge.dispute.created");
@@ -90,11 +91,13 @@ pub(super) fn update(id: String, mut fields: FormFields) -> Result<Operation, Ap
     let metadata = fields.take_metadata()?;
     let expand = ExpandPaths::read(&mut fields, ObjectKind::Dispute)?;
     fields.reject_unknown()?;
+
     Ok(Operation::new(TargetIntent::Dispute(id.clone()), move |txn| {
         let mut dispute = find_dispute(txn, &id)?;
         if should_submit || !evidence.is_empty() {
             check_open(&dispute)?;
         }
+
         dispute.metadata = metadata.applied_to(&dispute.metadata)?;
         dispute.evidence.extend(evidence);
         dispute.evidence.retain(|_, text| !text.is_empty());
@@ -107,6 +110,7 @@ pub(super) fn update(id: String, mut fields: FormFields) -> Result<Operation, Ap
             };
         }
         save_and_emit(txn, &dispute, "charge.dispute.updated");
+
         // As at Stripe, the response shows the dispute before the bank's decision.
         let response = txn.renderer().dispute(&dispute, &expand);
         if should_submit {

@@ -80,6 +80,7 @@ impl PageParams {
         let rows = table.rows();
         let older_than = cursor_index(&self.starting_after, "starting_after")?;
         let newer_than = cursor_index(&self.ending_before, "ending_before")?;
+
         let matches = |row: &&T| self.created_range.contains(&row.created()) && predicate(row);
         let (mut items, is_reversed): (Vec<&T>, bool) = match (older_than, newer_than) {
             (_, Some(index)) => {
@@ -91,11 +92,13 @@ impl PageParams {
                 (older.iter().rev().filter(matches).take(self.limit + 1).collect(), false)
             }
         };
+
         let has_more = items.len() > self.limit;
         items.truncate(self.limit);
         if is_reversed {
             items.reverse();
         }
+
         let data: Vec<Value> = items.into_iter().map(render).collect();
         Ok(json!({ "object": "list", "data": data, "has_more": has_more, "url": url }))
     }

@@ -16,14 +16,17 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
         let message = "Your card number is incorrect. The simulator accepts only Stripe's test cards.";
         card_error("number", "incorrect_number", message)
     })?;
+
     let exp_month =
         card_fields.take_integer("exp_month")?.ok_or_else(|| card_fields.missing_error("exp_month"))?;
     let exp_year =
         card_fields.take_integer("exp_year")?.ok_or_else(|| card_fields.missing_error("exp_year"))?;
     card_fields.take_text_up_to("cvc", 4)?;
     card_fields.reject_unknown()?;
+
     fields.take_list("expand", 20)?;
     fields.reject_unknown()?;
+
     Ok(Operation::new(TargetIntent::None, move |txn| {
         if !(1..=12).contains(&exp_month) {
             let message = "Your card's expiration month is invalid.";
@@ -33,6 +36,7 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
             let message = "Your card's expiration year is invalid.";
             return Err(card_error("exp_year", "invalid_expiry_year", message));
         }
+
         let (id, serial) = txn.next_id("pm");
         let created = txn.now_secs();
         let card = test_card.payment_method_id.to_owned();

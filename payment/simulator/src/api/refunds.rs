@@ -21,6 +21,7 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
     let metadata = fields.take_metadata()?;
     let expand = ExpandPaths::read(&mut fields, ObjectKind::Refund)?;
     fields.reject_unknown()?;
+
     let target = match (&intent, &charge) {
         (Some(intent), None) => TargetIntent::Intent(intent.clone()),
         (None, Some(charge)) => TargetIntent::Charge(charge.clone()),
@@ -33,6 +34,7 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
             return Err(ApiError::mutually_exclusive_params("charge", "payment_intent").with_param("charge"));
         }
     };
+
     Ok(Operation::new(target, move |txn| {
         let mut charge = match charge {
             Some(id) => captured_charge(txn, &id)?,
@@ -43,6 +45,7 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
             return Err(ApiError::invalid_request(message).with_code("charge_disputed"));
         }
         let amount = refund_amount(&charge, amount)?;
+
         let (status, transition) = refund_status_and_transition(txn, &charge);
         let (id, serial) = txn.next_id("re");
         let refund = Refund {
@@ -59,10 +62,12 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
             metadata: metadata.applied_to(&Metadata::new())?,
             transition,
         };
+
         charge.amount_refunded += amount;
         charge.refunds.push(id);
         txn.put_refund(refund.clone());
         txn.put_charge(charge.clone());
+
         txn.emit_event("refund.created", EventObject::Refund(Box::new(refund.clone())));
         txn.emit_event("charge.refunded", EventObject::Charge(Box::new(charge)));
         Ok(txn.renderer().refund(&refund, &expand))

@@ -33,12 +33,14 @@ pub(super) fn open(
     let reason = fields.take_one_of("reason", DISPUTE_REASONS)?;
     let is_inquiry = fields.take_boolean("inquiry")?.unwrap_or(false);
     fields.reject_unknown()?;
+
     let grounds = DisputeGrounds { reason: reason.as_deref().unwrap_or("fraudulent"), is_inquiry };
     let context = provider.internal_context(provider.clock.now_ms());
     provider.transact(&mut provider.lock_state(), account_index, &context, |txn| {
         if txn.is_ledger_full() {
             return Err(ApiError::ledger_full());
         }
+
         let intent = txn.store.intents.get(intent_id);
         let intent =
             intent.ok_or_else(|| ApiError::resource_missing(404, "payment_intent", intent_id, "intent"))?;
@@ -48,12 +50,14 @@ pub(super) fn open(
                 "{intent_id} has no captured charge to dispute; capture it first."
             )));
         };
+
         let captured = charge.amount_captured;
         let amount = amount.unwrap_or(captured);
         if amount > captured {
             let message = format!("The disputed amount must be at most the captured amount, {captured}.");
             return Err(ApiError::invalid_request(message).with_param("amount"));
         }
+
         let dispute = open_dispute(txn, &mut charge, amount, grounds);
         Ok(txn.renderer().dispute(&dispute, &ExpandPaths::default()))
     })

@@ -34,6 +34,7 @@ fn respond(
         provider.accounts.iter().position(|candidate| candidate.id == account).ok_or_else(not_found_error)?;
     let token =
         FormFields::new(DecodedForm::decode(request.query.as_bytes())?.params).take_required_text("token")?;
+
     let authentication_succeeded = match request.method {
         Method::GET => None,
         Method::POST => {
@@ -51,6 +52,7 @@ fn respond(
             });
         }
     };
+
     let now = provider.clock.now_ms();
     let context = provider.internal_context(now);
     let mut state = provider.lock_state();
@@ -63,6 +65,7 @@ fn respond(
             .filter(|intent| awaits_authentication(intent, &token))
             .cloned()
             .ok_or_else(not_found_error)?;
+
         let return_url = intent.action.as_ref().and_then(|action| action.return_url.clone());
         Ok(match authentication_succeeded {
             None => ApiResponse::text(200, "text/html; charset=utf-8", challenge_page(&intent)),

@@ -154,6 +154,7 @@ impl RawRule {
             }
             (None, _) => None,
         };
+
         if self.event.is_some() && matches!(effect, FaultEffect::Request(_)) {
             return Err("`event` applies only to webhook faults; use `step` for this kind".into());
         }
@@ -172,6 +173,7 @@ impl RawRule {
         if self.probability.is_some_and(|probability| !(0.0..=1.0).contains(&probability)) {
             return Err("`probability` must be between 0.0 and 1.0".into());
         }
+
         Ok(RuleConditions {
             account: self.account,
             call_kind,

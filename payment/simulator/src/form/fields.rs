@@ -210,6 +210,7 @@ impl FormFields {
             self.unread.remove("metadata");
             return Ok(MetadataUpdate::Clear);
         }
+
         let Some(object) = self.take_object("metadata")? else { return Ok(MetadataUpdate::default()) };
         let mut metadata = Metadata::new();
         for (key, entry) in &object.unread {
@@ -232,8 +233,10 @@ impl FormFields {
                 ))
                 .with_param(object.full_name(key)));
             }
+
             metadata.insert(key.clone(), value.clone());
         }
+
         check_metadata_key_count(&metadata)?;
         Ok(MetadataUpdate::Merge(metadata))
     }

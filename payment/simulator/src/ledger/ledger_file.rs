@@ -31,6 +31,7 @@ pub(crate) fn open(
         Err(TryLockError::WouldBlock) => return Err(LedgerError::InUse { path }),
         Err(TryLockError::Error(source)) => return Err(LedgerError::io("lock", &path)(source)),
     }
+
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes).map_err(LedgerError::io("read", &path))?;
     if bytes.len() < FILE_HEADER.len() && FILE_HEADER.starts_with(&bytes) {
@@ -40,10 +41,12 @@ pub(crate) fn open(
     if !bytes.starts_with(FILE_HEADER) {
         return Err(LedgerError::UnknownFormat { path });
     }
+
     let (valid_length, next_frame_number) = replay(&path, &bytes, on_entry)?;
     file.set_len(valid_length).map_err(LedgerError::io("truncate", &path))?;
     file.sync_all().map_err(LedgerError::io("sync", &path))?;
     file.seek(SeekFrom::Start(valid_length)).map_err(LedgerError::io("write to", &path))?;
+
     Ledger::start(file, next_frame_number, path.clone())
         .map_err(LedgerError::io("start the writer for", &path))
 }

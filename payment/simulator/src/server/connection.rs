@@ -104,6 +104,7 @@ async fn serve_requests(stream: &mut TcpStream, provider: &Arc<SimulatedProvider
             }
         }
     });
+
     let mut builder = http1::Builder::new();
     builder
         .timer(TokioTimer::new())
@@ -111,6 +112,7 @@ async fn serve_requests(stream: &mut TcpStream, provider: &Arc<SimulatedProvider
         .max_buf_size(HEAD_BYTES_MAX)
         .half_close(true);
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+
     tokio::select! {
         result = connection.as_mut() => result,
         () = provider.stop.cancelled() => {

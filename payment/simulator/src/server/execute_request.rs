@@ -59,19 +59,23 @@ pub(super) fn admit(
     let account_index = parsed.caller.account_index;
     let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
+
     let mut response_to_replay = None;
     if let (Some(key), Some(store)) = (&parsed.idempotency_key, state.stores.get_mut(account_index)) {
         response_to_replay = store.idempotency_keys.acquire(key, path, &parsed.params_digest, now)?;
     }
+
     let creates_intent =
         response_to_replay.is_none() && matches!(parsed.operation.target, TargetIntent::New { .. });
     let reserved_intent_number = creates_intent.then(|| state.id_counters.intent_numbers.reserve());
     let fault =
         select_fault(&mut state, account_index, &parsed, reserved_intent_number, response_to_replay.as_ref());
     drop(state);
+
     if let Some(fault) = &fault {
         tracing::info!(request = echoed_info.request_id, path, ?fault, "injecting fault");
     }
+
     let idempotency_key = parsed.idempotency_key.filter(|_| response_to_replay.is_none());
     let in_flight_guard = InFlightGuard {
         provider: Arc::clone(provider),
@@ -145,6 +149,7 @@ pub(super) fn execute(
     if let Some(response) = admitted.response_to_replay {
         return (response, provider.ledger.last_entry_number());
     }
+
     let AdmittedRequest { operation, in_flight_guard, path, params_digest, fault, .. } = admitted;
     let now = provider.clock.now_ms();
     let context = TransactionContext {
@@ -157,6 +162,7 @@ pub(super) fn execute(
         },
         ..provider.internal_context(now)
     };
+
     let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
     let response = provider.transact(&mut state, in_flight_guard.account_index, &context, |txn| {
@@ -164,6 +170,7 @@ pub(super) fn execute(
             Ok(value) => (200, value, None),
             Err(error) => (error.status, error.body(), error.should_retry),
         };
+
         let response = StoredResponse {
             key: in_flight_guard.idempotency_key.clone().unwrap_or_default(),
             path,
@@ -179,6 +186,7 @@ pub(super) fn execute(
         }
         response
     });
+
     let entry_number = provider.ledger.last_entry_number();
     drop(state);
     // The guard locks the state on drop, so the lock must be released first.

@@ -63,12 +63,14 @@ async fn execute_with_fault(
         }
         _ => {}
     }
+
     let is_replay = admitted.response_to_replay.is_some();
     let (stored_response, ledger_entry_number) = execute(provider, admitted, meta);
     // If the write fails, the change may still be on disk, so report neither success nor failure.
     if provider.ledger.wait_durable(ledger_entry_number).await.is_err() {
         return Reply::ResetConnection;
     }
+
     match fault {
         Some(RequestFault::ResetAfter) => return Reply::ResetConnection,
         Some(RequestFault::StallAfter(duration)) => {
@@ -80,6 +82,7 @@ async fn execute_with_fault(
         }
         _ => {}
     }
+
     meta.reply_from_stored_response(&stored_response, is_replay)
 }
 

@@ -75,10 +75,12 @@ impl WebhookRequest {
             .webhook_endpoints
             .get(&delivery.endpoint)
             .filter(|endpoint| endpoint.is_subscribed(&event.event_type))?;
+
         let api_version = endpoint.api_version.as_deref().unwrap_or(&event.api_version);
         let body =
             serde_json::to_string_pretty(&Renderer { store, base_url }.event_for_version(api_version, event))
                 .ok()?;
+
         // Sign with the system time: receivers check the timestamp against their own clock, not the
         // simulator's virtual clock.
         let signature = signature_header(
@@ -86,6 +88,7 @@ impl WebhookRequest {
             system_time_ms().div_euclid(1_000),
             &body,
         );
+
         Some(WebhookRequest {
             account_index,
             delivery: delivery.clone(),

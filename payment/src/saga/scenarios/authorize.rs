@@ -105,6 +105,7 @@ fn confirm_and_poll_statuses_map_to_results() {
         ),
         ("requires_payment_method", json!({}), ProviderResult::Declined(decline_code("payment_failed"))),
     ];
+
     for (status, extra, expected) in cases {
         for (step, endpoint) in
             [(confirm_step(), Endpoint::ConfirmIntent), (poll_step(), Endpoint::GetIntent)]

@@ -66,6 +66,7 @@ impl CrashScenario {
             }
             return;
         }
+
         match actions.remove(0) {
             SagaAction::AwaitStart(op_id, ..) => core.on_start_permit(self.now, op_id, fault == Fault::None),
             SagaAction::Call(op_id, call, _) => {
@@ -84,6 +85,7 @@ impl CrashScenario {
                 let status =
                     if is_lost { ReportStatus::Stale } else { self.reservation_model.apply(&report) };
                 self.trace.push(format!("{leader_index}: {:?}: {fault:?}, {status:?}", report.result));
+
                 let result = if fault == Fault::None { Ok(status) } else { Err(ReportError::Unknown) };
                 if delivers_result {
                     core.on_report_result(self.now, op_id, result);

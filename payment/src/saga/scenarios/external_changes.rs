@@ -66,6 +66,7 @@ fn partial_capture_reports_its_amount() {
 fn sync_reports_all_pages_of_refunds_oldest_first_and_the_disputes() {
     let mut harness = harness_with_sync_task();
     harness.respond_to_call(Endpoint::GetIntent, captured_intent_outcome(1_200));
+
     harness.respond_to_call(
         Endpoint::ListRefunds,
         refund_page_outcome(&[dashboard_refund("re_3", "pending", 3)], true),
@@ -75,12 +76,15 @@ fn sync_reports_all_pages_of_refunds_oldest_first_and_the_disputes() {
         refund_json("re_1", "succeeded", 1),
     ]);
     assert!(next_page_request.path_and_query().ends_with("starting_after=re_3"));
+
     let dispute = json!({"id": "du_1", "status": "needs_response", "reason": "fraudulent", "amount": 900, "created": 5, "evidence_details": {"due_by": 7}});
     harness.respond_to_call(Endpoint::ListDisputes, dispute_page_outcome(&[dispute]));
+
     let reports = harness.take_reports();
     let [(1, ProviderResult::PaymentObserved(payment))] = &reports[..] else { panic!("{reports:?}") };
     let ObservedPayment { captured_amount, refunds, disputes, .. } = &**payment;
     assert_eq!(*captured_amount, 1_200);
+
     let refunds: Vec<_> =
         refunds.iter().map(|refund| (refund.amount, refund.status, refund.own_refund_id)).collect();
     assert_eq!(

@@ -68,6 +68,7 @@ impl ReservationModel {
             }
             _ => return ReportStatus::Stale,
         };
+
         self.step = next_step;
         ReportStatus::Accepted
     }

@@ -31,6 +31,7 @@ pub(super) fn authorize(
     }
     intent.action = None;
     intent.failure = None;
+
     if let Some(OutcomeOverride::AuthorizationExpiry(seconds)) = txn.context.outcome_override {
         // `hold_seconds` is the time for which the uncaptured authorization stays valid.
         intent.hold_seconds = Some(seconds);
@@ -38,6 +39,7 @@ pub(super) fn authorize(
     if let Some(OutcomeOverride::Decline(decline)) = txn.context.outcome_override {
         return Err(decline_payment(txn, intent, decline));
     }
+
     let needs_authentication = match card.behavior {
         CardBehavior::RequiresAuthentication | CardBehavior::DeclinesAfterAuthentication(_) => true,
         CardBehavior::AuthenticationOptional => intent.request_three_d_secure != "automatic",
@@ -45,6 +47,7 @@ pub(super) fn authorize(
         CardBehavior::Declines(_) => false,
         _ => txn.context.outcome_override == Some(OutcomeOverride::Authenticate),
     };
+
     match card.behavior {
         _ if needs_authentication && confirmation.off_session => {
             Err(decline_payment(txn, intent, AUTHENTICATION_REQUIRED))
@@ -77,15 +80,18 @@ fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
         intent.amount_received = intent.amount;
         intent.status = IntentStatus::Succeeded;
     }
+
     intent.latest_charge = Some(charge.id.clone());
     intent.action = None;
     intent.failure = None;
     txn.put_intent(intent.clone());
     txn.put_charge(charge.clone());
+
     txn.emit_event("charge.succeeded", EventObject::Charge(Box::new(charge.clone())));
     if charge.captured {
         open_test_card_disputes(txn, charge);
     }
+
     let event_type = if is_manual_capture {
         "payment_intent.amount_capturable_updated"
     } else {

@@ -47,6 +47,7 @@ fn check_capturable(txn: &Transaction<'_>, intent: &Intent, amount: i64) -> Resu
         .with_code("charge_expired_for_capture");
         return Err(embed_intent_in_error(txn, intent, error));
     }
+
     if intent.status == IntentStatus::Succeeded {
         let message = "This PaymentIntent could not be captured because it has already been captured.";
         return Err(unexpected_state_error(txn, intent, message));
@@ -59,6 +60,7 @@ fn check_capturable(txn: &Transaction<'_>, intent: &Intent, amount: i64) -> Resu
         );
         return Err(unexpected_state_error(txn, intent, message));
     }
+
     if amount > intent.amount {
         let error = ApiError::invalid_request(format!(
             "The amount to capture ({}) is greater than the amount that is capturable ({}).",
@@ -71,5 +73,6 @@ fn check_capturable(txn: &Transaction<'_>, intent: &Intent, amount: i64) -> Resu
             error.with_code("amount_too_large").with_param("amount_to_capture"),
         ));
     }
+
     Ok(())
 }

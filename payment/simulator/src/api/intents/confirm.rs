@@ -46,11 +46,13 @@ pub(super) fn check_confirmable(
     if !is_confirmable(intent.status) {
         return Err(unexpected_state_error(txn, intent, not_confirmable_message(intent)));
     }
+
     let embed_intent = |error| embed_intent_in_error(txn, intent, error);
     if let Some(token_id) = &confirmation.confirmation_token {
         let token = find_usable_token(txn, token_id, intent).map_err(embed_intent)?;
         confirmation.fill_from_token(token);
     }
+
     let Some(payment_method) = confirmation.payment_method.as_deref().or(intent.payment_method.as_deref())
     else {
         let message = "You cannot confirm this PaymentIntent because it's missing a payment method. You can \
@@ -58,10 +60,12 @@ pub(super) fn check_confirmable(
             again directly with a payment method or ConfirmationToken.";
         return Err(unexpected_state_error(txn, intent, message));
     };
+
     let card = find_card(txn, payment_method, intent.customer.as_deref()).map_err(embed_intent)?;
     if card.brand == "amex" {
         check_amount_max(intent.amount, &intent.currency, AMEX_AMOUNT_MAX).map_err(embed_intent)?;
     }
+
     if intent.accepts == AcceptedMethods::Automatic && confirmation.return_url.is_none() {
         let message = "This PaymentIntent is configured to accept payment methods enabled in your Dashboard. \
             Because some of these payment methods might redirect your customer off of your page, you must \
@@ -70,6 +74,7 @@ pub(super) fn check_confirmable(
             to `never` when creating Setup Intents and Payment Intents.";
         return Err(embed_intent(ApiError::invalid_request(message)));
     }
+
     Ok(card)
 }
 

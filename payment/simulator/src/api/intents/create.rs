@@ -34,6 +34,7 @@ pub(in crate::api) fn create(_: String, mut fields: FormFields) -> Result<Operat
     let amount = fields.take_integer_at_least("amount", 1)?.ok_or_else(|| fields.missing_error("amount"))?;
     let currency = read_currency(&mut fields)?.ok_or_else(|| fields.missing_error("currency"))?;
     check_amount(amount, &currency)?;
+
     // The simulator does not support `confirmation_method=manual`, which requires a second confirmation after
     // 3-D Secure.
     fields.take_one_of("confirmation_method", &["automatic"])?;
@@ -45,6 +46,7 @@ pub(in crate::api) fn create(_: String, mut fields: FormFields) -> Result<Operat
         ))
         .with_param(name));
     }
+
     let payment_method = fields.take_text("payment_method")?;
     confirmation.payment_method.clone_from(&payment_method);
     let params = CreateParams {
@@ -60,6 +62,7 @@ pub(in crate::api) fn create(_: String, mut fields: FormFields) -> Result<Operat
         expand: ExpandPaths::read(&mut fields, ObjectKind::Intent)?,
     };
     fields.reject_unknown()?;
+
     let target = TargetIntent::New { also_confirms: should_confirm };
     Ok(Operation::new(target, |txn| params.execute(txn)))
 }
@@ -72,6 +75,7 @@ impl CreateParams {
         if let Some(method) = &self.payment_method {
             find_card(txn, method, self.customer.as_deref())?;
         }
+
         let mut intent = Intent {
             id: String::new(),
             serial: 0,
@@ -104,14 +108,17 @@ impl CreateParams {
             hold_seconds: None,
         };
         self.details.apply(&mut intent)?;
+
         // Check before storing anything, so that an invalid confirmation creates no intent.
         let card =
             self.confirmation.as_mut().map(|confirmation| check_confirmable(txn, &intent, confirmation));
         let card = card.transpose().map_err(|error| ApiError { details: None, ..error })?;
+
         (intent.id, intent.serial) = txn.next_id("pi");
         intent.order = txn.assign_intent_number();
         txn.put_intent(intent.clone());
         txn.emit_event("payment_intent.created", EventObject::Intent(Box::new(intent.clone())));
+
         if let (Some(card), Some(confirmation)) = (card, self.confirmation) {
             intent = authorize(txn, intent, card, confirmation)?;
         }
