@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use self::journal_page::JournalPage;
 use crate::event_journal::{EVENT_FEED_CONSUMER, JournalReadError};
-use crate::remote_reads::RemoteRead;
+use crate::remote_reads::{FileReply, RemoteRead};
 use crate::{Node, ReplicaReport};
 
 /// Interval between checks of whether a requested snapshot is finished.
@@ -135,9 +135,8 @@ impl Node {
         through_sequence: u64,
     ) -> Result<Bytes, BackupReadError> {
         if !self.serves_shard(shard) {
-            return self
-                .read_remote_file(shard, RemoteRead::EventJournalPage { after_sequence, through_sequence })
-                .await;
+            let read = |reply| RemoteRead::EventJournalPage { after_sequence, through_sequence, reply };
+            return self.read_remote_file(shard, read).await;
         }
         // A lagging replica could leak personal data: it may have the events but not know of a buyer's later
         // erasure. It therefore refuses until it has applied the events up to `through_sequence`.
@@ -179,7 +178,8 @@ impl Node {
         log_index: u64,
     ) -> Result<Bytes, BackupReadError> {
         let Some(replica) = self.replicas.get_serving(shard) else {
-            return self.read_remote_file(shard, RemoteRead::ArchiveFile { id, log_index }).await;
+            let read = |reply| RemoteRead::ArchiveFile { id, log_index, reply };
+            return self.read_remote_file(shard, read).await;
         };
         if replica.stats.applied_index() < log_index {
             return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
@@ -222,10 +222,13 @@ impl Node {
         replica.membership.get().is_quorum(&nodes) && self.backup_term() == Some(term)
     }
 
-    async fn read_remote_file(&self, shard: ShardId, read: RemoteRead) -> Result<Bytes, BackupReadError> {
+    async fn read_remote_file(
+        &self,
+        shard: ShardId,
+        read: impl FnOnce(FileReply) -> RemoteRead,
+    ) -> Result<Bytes, BackupReadError> {
         self.replicas.slot(shard).ok_or(BackupReadError::UnknownShard)?;
-        let file: Option<Vec<u8>> =
-            self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await.map_err(unavailable_error)?;
+        let file = self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await.map_err(unavailable_error)?;
         file.map(Bytes::from).ok_or(BackupReadError::FileOutdated)
     }
 }

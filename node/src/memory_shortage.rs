@@ -14,16 +14,17 @@ use bytes::Bytes;
 use engine::{Command, codec};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use raft::peer::PeerPool;
+use raft::peer::{PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::peer_call::{Call, call};
 use crate::replicas::Replicas;
 use crate::shard::inbox::InternalWork;
 use crate::shard::message::ShardMessage;
-use crate::{Node, call_kind, log_entry};
+use crate::{Node, log_entry};
 
 /// Interval between polls of the peers, unless the room is being used up quickly.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -35,7 +36,10 @@ const SLOWDOWN_NOTICE_INTERVAL: Duration = Duration::from_secs(60);
 /// Copies of a command's metadata that a replica keeps: in its state, its log cache and its events. A hold
 /// without metadata takes less than one weight unit in all.
 const STORED_COPIES: usize = 3;
-/// The body of a [`call_kind::MEMORY_SHORTAGE`] call that also asks for the room. Release 0.2.0 sends an empty
+// Checks whether the node is short of memory, and how much room it has.
+call!(pub(crate) MemoryShortageCall = 12: () => (bool, u64));
+
+/// The body of a [`MemoryShortageCall`] call that also asks for the room. Release 0.2.0 sends an empty
 /// body, and responds to any body only with whether it is short of memory.
 const ROOM_REQUEST: &[u8] = &[1];
 
@@ -81,15 +85,15 @@ impl MemoryRoom {
         self.0.load(Ordering::Relaxed).div_ceil(leaders.len().max(1) as u64)
     }
 
-    /// Handles [`call_kind::MEMORY_SHORTAGE`].
-    pub(crate) fn handle_call(&self, replicas: &Replicas, body: &[u8]) -> Bytes {
+    /// Handles [`MemoryShortageCall`].
+    pub(crate) fn handle_call(&self, replicas: &Replicas, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let bytes = self.bytes_per_leader(replicas);
         let is_short = bytes == 0;
-        Bytes::from(if body == ROOM_REQUEST {
-            codec::encode(&(is_short, bytes))
+        if body == ROOM_REQUEST {
+            MemoryShortageCall::respond(&(is_short, bytes))
         } else {
-            codec::encode(&is_short)
-        })
+            Ok(codec::encode(&is_short).into())
+        }
     }
 }
 
@@ -214,10 +218,9 @@ impl Notices {
 /// Returns the room that `node` has for this node's commands, if it is known to be limited.
 async fn poll_peer_room(peers: &PeerPool, node: NodeId) -> Option<u64> {
     let deadline = Instant::now() + POLL_INTERVAL;
-    let response =
-        peers.call(node, 0, call_kind::MEMORY_SHORTAGE, ROOM_REQUEST.into(), deadline).await.ok()?;
-    match codec::decode::<(bool, u64)>(&response) {
+    let response = peers.call(node, 0, MemoryShortageCall::KIND, ROOM_REQUEST.into(), deadline).await;
+    match MemoryShortageCall::response(node, response.clone()) {
         Ok((_, bytes)) => Some(bytes),
-        Err(_) => codec::decode::<bool>(&response).ok()?.then_some(0),
+        Err(_) => codec::decode::<bool>(&response.ok()?).ok()?.then_some(0),
     }
 }

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Feature, ShardId, codec};
+use engine::{Feature, ShardId};
 use raft::blocking;
 use raft::peer::{
     CallKind, CallResponder, IncomingCall, PeerPool, PeerRefusal, PeerRegistry, PeerRequestHandler,
@@ -15,25 +15,46 @@ use telemetry::traces::{Span, TraceParent};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::access::draw_proof_cache::DrawProofCall;
+use crate::access::views::AccessViewsCall;
+use crate::audit::consistency_check::StateHashesCall;
+use crate::audit::log_loss_check::MatchIndexCall;
+use crate::audit::replica_report::{ReplicaReportCall, ReplicaReportPageCall};
 use crate::audit::{consistency_check, log_loss_check, replica_report};
-use crate::call_kind;
 use crate::cluster_view::ClusterView;
-use crate::delivery::DeliveryProgressByConsumer;
+use crate::cluster_view::peer_polling::PollClusterViewCall;
+use crate::cluster_view::shard_rpc::ConfirmedMembersCall;
+use crate::delivery::{DeliveryProgressByConsumer, DeliveryStatusCall};
 use crate::event_journal::repair;
+use crate::event_journal::repair::EventJournalCall;
 use crate::failover::disk_problem_handover::{DiskShortageReceiver, is_journal_failing};
+use crate::failover::fast_failover::IsLeaderSilentCall;
+use crate::failover::leadership::CanLeadCall;
 use crate::failover::silence::SilentLeaders;
-use crate::lanes::LanesHandle;
-use crate::membership::coordinator::MembershipCoordinator;
-use crate::membership::{replace, status};
-use crate::memory_shortage::MemoryRoom;
+use crate::lanes::{LanesHandle, RequestLaneStockCall};
+use crate::membership::coordinator::{
+    AdvanceReplicaMoveCall, MembershipCoordinator, ReplicaMoveProgressCall,
+};
+use crate::membership::node_reports::NodeReportCall;
+use crate::membership::replace::{ReplacementHistoryCall, ReplacementStepCall};
+use crate::membership::state_machine_upgrade::StateMachineVersionCall;
+use crate::membership::status::NodeStatusCall;
+use crate::membership::{replace, replica_change, status};
+use crate::memory_shortage::{MemoryRoom, MemoryShortageCall};
 use crate::order_archive::Archive;
+use crate::order_archive::peer_calls::OrderArchiveCall;
+use crate::peer_call::Call;
 use crate::remote_cache::RemoteShardCache;
-use crate::remote_reads::RemoteReadState;
+use crate::remote_cache::poller::PollProductChangesCall;
+use crate::remote_cache::queries::LocalQueriesCall;
+use crate::remote_reads::{RemoteReadCall, RemoteReadState};
 use crate::replica::Replica;
 use crate::replicas::{ReplicaSlot, Replicas};
-use crate::reservation_attempt_counts::AttemptCountsReader;
-use crate::route::{ForwardRequest, ForwardResponse, ShardRouter, refuser};
+use crate::reservation_attempt_counts::{AttemptCountsCall, AttemptCountsReader};
+use crate::route::refuser::{RefusalRoundCall, RefuseCall};
+use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall, ShardRouter, refuser};
 use crate::shard::clock::{ClockReading, NodeClockReport};
+use crate::shard::clock_poller::NodeTimeCall;
 use crate::shard::inbox::Origin;
 use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
 use crate::shard::reply::ReplyTo;
@@ -90,7 +111,7 @@ impl NodePeerRequestHandler {
     }
 
     async fn handle_status(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let request = codec::decode(body).map_err(PeerRefusal::failed)?;
+        let request = NodeStatusCall::request(body)?;
         let status = status::local_status(
             self.node_id,
             &self.http_address,
@@ -101,7 +122,7 @@ impl NodePeerRequestHandler {
             request,
         )
         .await;
-        Ok(codec::encode(&status).into())
+        NodeStatusCall::respond(&status)
     }
 
     async fn handle_other_call(
@@ -111,44 +132,51 @@ impl NodePeerRequestHandler {
         kind: CallKind,
         body: Bytes,
     ) -> Result<Bytes, PeerRefusal> {
+        let shard = ShardId(shard);
+        let coordinator = &self.membership_coordinator;
         match kind {
-            call_kind::REMOTE_READ => return self.remote_reads.handle_call(ShardId(shard), &body).await,
-            call_kind::NODE_STATUS => return self.handle_status(&body).await,
-            call_kind::POLL_CLUSTER_VIEW | call_kind::CONFIRMED_MEMBERS => {
-                return self.cluster_view.handle_call(from, ShardId(shard), kind, &body).await;
+            RemoteReadCall::KIND => self.remote_reads.handle_call(shard, &body).await,
+            NodeStatusCall::KIND => self.handle_status(&body).await,
+            PollClusterViewCall::KIND => self.cluster_view.handle_poll(from, &body).await,
+            ConfirmedMembersCall::KIND => {
+                ConfirmedMembersCall::respond(&self.cluster_view.confirm_members_as_leader(shard).await)
             }
-            call_kind::POLL_PRODUCT_CHANGES
-            | call_kind::LOCAL_QUERIES
-            | call_kind::ACCESS_VIEWS
-            | call_kind::DRAW_PROOF => {
-                return self.remote_cache.handle_call(ShardId(shard), kind, &body).await;
+            PollProductChangesCall::KIND
+            | LocalQueriesCall::KIND
+            | AccessViewsCall::KIND
+            | DrawProofCall::KIND => self.remote_cache.handle_call(shard, kind, &body).await,
+            NodeReportCall::KIND => NodeReportCall::respond(&coordinator.local_report()),
+            AdvanceReplicaMoveCall::KIND => {
+                AdvanceReplicaMoveCall::respond(&coordinator.advance_move_locally(shard).await)
             }
-            call_kind::NODE_REPORT | call_kind::ADVANCE_REPLICA_MOVE | call_kind::REPLICA_MOVE_PROGRESS => {
-                return self.membership_coordinator.handle_call(ShardId(shard), kind).await;
+            ReplicaMoveProgressCall::KIND => {
+                ReplicaMoveProgressCall::respond(&coordinator.lock_move_stages())
             }
-            call_kind::STATE_MACHINE_VERSION => {
-                return Ok(codec::encode(&self.max_state_machine_version).into());
+            StateMachineVersionCall::KIND => {
+                StateMachineVersionCall::respond(&self.max_state_machine_version)
             }
-            call_kind::IS_LEADER_SILENT => {
-                let leader: NodeId = codec::decode(&body).map_err(PeerRefusal::failed)?;
-                return Ok(codec::encode(&self.silent_leaders.borrow().contains(&leader)).into());
+            IsLeaderSilentCall::KIND => {
+                let leader = IsLeaderSilentCall::request(&body)?;
+                IsLeaderSilentCall::respond(&self.silent_leaders.borrow().contains(&leader))
             }
-            call_kind::CAN_LEAD => return Ok(codec::encode(&self.can_accept_leadership()).into()),
-            call_kind::REQUEST_LANE_STOCK => return self.stock_lanes.handle_call(&body).await,
-            call_kind::RESERVATION_ATTEMPT_COUNTS => return self.attempt_counts_reader.handle_call(),
-            call_kind::MEMORY_SHORTAGE => return Ok(self.memory_room.handle_call(&self.replicas, &body)),
-            call_kind::REPLACEMENT_HISTORY => {
-                let update = codec::decode(&body).map_err(PeerRefusal::failed)?;
+            CanLeadCall::KIND => CanLeadCall::respond(&self.can_accept_leadership()),
+            RequestLaneStockCall::KIND => self.stock_lanes.handle_call(&body).await,
+            AttemptCountsCall::KIND => self.attempt_counts_reader.handle_call(),
+            MemoryShortageCall::KIND => self.memory_room.handle_call(&self.replicas, &body),
+            ReplacementHistoryCall::KIND => {
+                let update = ReplacementHistoryCall::request(&body)?;
                 let conflict =
                     replace::record_replacements(self.node_id, &self.peer_registry, &self.peers, update)
                         .await?;
-                return Ok(codec::encode(&conflict).into());
+                ReplacementHistoryCall::respond(&conflict)
             }
-            _ => {}
+            _ => {
+                let replica = self.replicas.get(shard).ok_or(PeerRefusal::UnknownShard)?;
+                let response =
+                    replica.while_open(self.handle_replica_call(&replica, from, kind, &body)).await;
+                response.unwrap_or(Err(PeerRefusal::Abandoned))
+            }
         }
-        let replica = self.replica(shard).ok_or(PeerRefusal::UnknownShard)?;
-        let response = replica.while_open(self.handle_replica_call(&replica, from, kind, &body)).await;
-        response.unwrap_or(Err(PeerRefusal::Abandoned))
     }
 
     /// Handles the calls that need an open replica.
@@ -160,17 +188,22 @@ impl NodePeerRequestHandler {
         body: &Bytes,
     ) -> Result<Bytes, PeerRefusal> {
         match kind {
-            call_kind::LEADER_INFO => Ok(codec::encode(&leader_info_response(&replica.leader_info)).into()),
-            call_kind::NODE_TIME => Ok(codec::encode(&node_time(replica).await?).into()),
-            call_kind::STATE_HASHES => consistency_check::handle_hashes_request(replica, body).await,
-            call_kind::MATCH_INDEX => Ok(codec::encode(&self.match_index(from, replica.shard.0)).into()),
-            call_kind::EVENT_JOURNAL => repair::handle_call(replica, body).await,
-            call_kind::ORDER_ARCHIVE => self.order_archive.handle_call(replica, body).await,
-            call_kind::DELIVERY_STATUS => self.delivery_progress.handle_call(replica.shard, body),
-            call_kind::REPLICA_REPORT => replica_report::handle_report_request(replica, body).await,
-            call_kind::REPLICA_REPORT_PAGE => replica_report::handle_audit_page_request(replica, body),
-            call_kind::REPLACEMENT_STEP => {
-                replace::handle_replacement_step(replica, &self.membership_coordinator, body).await
+            LeaderInfoCall::KIND => LeaderInfoCall::respond(&leader_info_response(&replica.leader_info)),
+            NodeTimeCall::KIND => NodeTimeCall::respond(&node_time(replica).await?),
+            StateHashesCall::KIND => consistency_check::handle_hashes_request(replica, body).await,
+            MatchIndexCall::KIND => MatchIndexCall::respond(&self.match_index(from, replica.shard.0)),
+            EventJournalCall::KIND => repair::handle_call(replica, body).await,
+            OrderArchiveCall::KIND => self.order_archive.handle_call(replica, body).await,
+            DeliveryStatusCall::KIND => {
+                DeliveryStatusCall::respond(&self.delivery_progress.report(replica.shard))
+            }
+            ReplicaReportCall::KIND => replica_report::handle_report_request(replica, body).await,
+            ReplicaReportPageCall::KIND => replica_report::handle_audit_page_request(replica, body),
+            ReplacementStepCall::KIND => {
+                let request = ReplacementStepCall::request(body)?;
+                let step =
+                    replica_change::take_replacement_step(replica, &self.membership_coordinator, &request);
+                ReplacementStepCall::respond(&step.await)
             }
             _ => Err(PeerRefusal::UnknownCallKind),
         }
@@ -229,7 +262,7 @@ impl PeerRequestHandler for NodePeerRequestHandler {
         incoming: IncomingCall,
         responder: CallResponder,
     ) -> Option<(IncomingCall, CallResponder)> {
-        if incoming.kind != call_kind::FORWARD_REQUESTS {
+        if incoming.kind != ForwardCall::KIND {
             return Some((incoming, responder));
         }
         match self.replica(incoming.shard) {
@@ -247,14 +280,14 @@ impl PeerRequestHandler for NodePeerRequestHandler {
         body: Bytes,
     ) -> Result<Bytes, PeerRefusal> {
         // Tests simulate a release without rounds by its state machine version.
-        if !matches!(kind, call_kind::REFUSAL_ROUND | call_kind::REFUSE)
+        if !matches!(kind, RefusalRoundCall::KIND | RefuseCall::KIND)
             || !Feature::RefusalRounds.is_in(self.max_state_machine_version)
         {
             // Boxed so that it does not enlarge the task of every refusal round, which is copied several times.
             return Box::pin(self.handle_other_call(from, shard, kind, body)).await;
         }
         let replica = self.replica(shard).ok_or(PeerRefusal::UnknownShard)?;
-        let response = if kind == call_kind::REFUSAL_ROUND {
+        let response = if kind == RefusalRoundCall::KIND {
             replica.while_open(refuser::handle_round_call(&replica, from, &body)).await
         } else {
             let refuser = self.router.refuser(replica.shard);
@@ -273,9 +306,9 @@ async fn node_time(replica: &Replica) -> Result<NodeClockReport, PeerRefusal> {
 }
 
 fn handle_forwarded(replica: &Replica, from: NodeId, body: &[u8], responder: CallResponder) {
-    let ForwardRequest { requests, traces, sender_votes_for_leader } = match codec::decode(body) {
+    let ForwardRequest { requests, traces, sender_votes_for_leader } = match ForwardCall::request(body) {
         Ok(forward) => forward,
-        Err(error) => return responder.send_now(Err(PeerRefusal::failed(error))),
+        Err(refusal) => return responder.send_now(Err(refusal)),
     };
     let leader_info = replica.leader_info.clone();
     let respond = move |replies: Vec<LeaderReply>| {

@@ -7,17 +7,21 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::{UnixMillis, codec};
+use engine::UnixMillis;
 use futures_util::future::join_all;
 use raft::peer::PeerRefusal;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
-use crate::{Node, call_kind};
+use crate::Node;
+use crate::peer_call::{ANY_SHARD, Call, call};
 
 /// Timeout for fetching a peer's counters. It is short because clients poll the counters every second, and a
 /// hung peer must not delay them.
 const PEER_TIMEOUT: Duration = Duration::from_millis(250);
+
+// Fetches the counters of the node's reservation and purchase requests.
+call!(pub(crate) AttemptCountsCall = 14: () => AttemptCounts);
 
 /// The reservation and purchase requests that one node has answered since it started.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -26,7 +30,7 @@ pub struct AttemptCounts {
     pub counts_by_outcome: BTreeMap<String, u64>,
     /// The number of requests in each latency bucket. Every node must use the same bucket bounds, because
     /// they are not sent. Changing the bounds requires a new RPC in place of
-    /// [`call_kind::RESERVATION_ATTEMPT_COUNTS`].
+    /// [`AttemptCountsCall`].
     pub latency_buckets: Vec<u64>,
 }
 
@@ -39,10 +43,10 @@ impl AttemptCountsReader {
         self.0.get().map(|read| read())
     }
 
-    /// Handles [`call_kind::RESERVATION_ATTEMPT_COUNTS`].
+    /// Handles [`AttemptCountsCall`].
     pub(crate) fn handle_call(&self) -> Result<Bytes, PeerRefusal> {
         let counts = self.read().ok_or_else(|| PeerRefusal::failed("the node does not serve HTTP yet"))?;
-        Ok(codec::encode(&counts).into())
+        AttemptCountsCall::respond(&counts)
     }
 }
 
@@ -59,11 +63,7 @@ impl Node {
         counts.insert(self.config.node, self.attempt_counts_reader.read());
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
-            let response = self
-                .peer_pool
-                .call(peer, 0, call_kind::RESERVATION_ATTEMPT_COUNTS, Bytes::new(), deadline)
-                .await;
-            (peer, response.ok().and_then(|response| codec::decode(&response).ok()))
+            (peer, AttemptCountsCall::send(&self.peer_pool, peer, ANY_SHARD, &(), deadline).await.ok())
         };
         let connected = self.peer_pool.connected_nodes().into_iter().filter(|peer| counts.contains_key(peer));
         let peer_counts = join_all(connected.map(fetch)).await;

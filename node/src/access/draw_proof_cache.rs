@@ -13,9 +13,10 @@ use raft::peer::PeerRefusal;
 use tokio::time::{sleep, timeout};
 
 use super::draw_proof::build_proof;
+use crate::Node;
+use crate::peer_call::{Call, call};
 use crate::remote_cache::RemoteShardCache;
 use crate::replica::Replica;
-use crate::{Node, call_kind};
 
 /// Maximum wait for the local replica to catch up with the draw phase that the shard's leader reported.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -39,6 +40,9 @@ pub(crate) struct ProofCache {
     fetch_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
+// Fetches a chunk of the document with which anyone can verify a draw.
+call!(pub(crate) DrawProofCall = 29: ProofChunkRequest => Vec<u8>);
+
 #[derive(Encode, Decode)]
 pub(crate) struct ProofChunkRequest {
     draw: DrawView,
@@ -57,19 +61,20 @@ impl Node {
 }
 
 impl ProofCache {
-    /// Handles [`call_kind::DRAW_PROOF`]. A chunk that is shorter than [`CHUNK_BYTES`] is the last.
+    /// Handles [`DrawProofCall`]. A chunk that is shorter than [`CHUNK_BYTES`] is the last.
     pub(crate) async fn handle_chunk_request(
         self: &Arc<Self>,
         replica: &Replica,
-        request: ProofChunkRequest,
-    ) -> Result<Vec<u8>, PeerRefusal> {
+        body: &[u8],
+    ) -> Result<Bytes, PeerRefusal> {
+        let request = DrawProofCall::request(body)?;
         let document = self.get_or_build(replica, request.draw).await;
         let document =
             document.ok_or_else(|| PeerRefusal::failed("the replica does not have the draw's proof"))?;
         let rest = document
             .get(request.offset..)
             .ok_or_else(|| PeerRefusal::failed("the offset is past the end"))?;
-        Ok(rest[..rest.len().min(CHUNK_BYTES)].to_vec())
+        DrawProofCall::respond(&rest[..rest.len().min(CHUNK_BYTES)].to_vec())
     }
 
     async fn get_or_build(self: &Arc<Self>, replica: &Replica, draw: DrawView) -> Option<Bytes> {
@@ -132,8 +137,7 @@ async fn fetch_proof(remote_cache: RemoteShardCache, shard: ShardId, draw: DrawV
         let mut document = Vec::new();
         loop {
             let request = ProofChunkRequest { draw: draw.clone(), offset: document.len() };
-            let chunk: Vec<u8> =
-                remote_cache.call_replica(shard, call_kind::DRAW_PROOF, &request, CHUNK_TIMEOUT).await?;
+            let chunk = remote_cache.call_replica::<DrawProofCall>(shard, &request, CHUNK_TIMEOUT).await?;
             document.extend_from_slice(&chunk);
             if chunk.len() < CHUNK_BYTES {
                 return Some(

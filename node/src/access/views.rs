@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
+use bytes::Bytes;
 use engine::access::{AccessModeKind, AccessView};
 use engine::{GroupId, ShardId};
 use futures_util::future::join_all;
@@ -15,11 +16,12 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use crate::Node;
+use crate::peer_call::{Call, call};
 use crate::product_cache::ProductCache;
 use crate::remote_cache::RemoteShardCache;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
-use crate::{Node, call_kind};
 
 /// Maximum product groups read in one step. A full step blocks the shard for under a millisecond.
 const GROUPS_PER_STEP: usize = 1_024;
@@ -54,6 +56,9 @@ pub(crate) struct RemoteAccessViews {
     /// The log index at which the views were read. Locked during a fetch.
     read_at_index: Mutex<u64>,
 }
+
+// Fetches a page of the state of the replica's waiting rooms, draws and waitlists.
+call!(pub(crate) AccessViewsCall = 28: AccessViewsRequest => AccessViewsPage);
 
 #[derive(Encode, Decode)]
 pub(crate) struct AccessViewsRequest {
@@ -127,8 +132,7 @@ async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> 
             since_index: *read_at_index,
             after_group: views.last().map(|view| view.group.clone()),
         };
-        let page: AccessViewsPage =
-            remote_cache.call_replica(shard, call_kind::ACCESS_VIEWS, &request, FETCH_TIMEOUT).await?;
+        let page = remote_cache.call_replica::<AccessViewsCall>(shard, &request, FETCH_TIMEOUT).await?;
         oldest_index = oldest_index.min(page.read_at_index);
         if oldest_index <= *read_at_index {
             return Some(());
@@ -143,13 +147,14 @@ async fn fetch_remote_views(remote_cache: &RemoteShardCache, shard: ShardId) -> 
     }
 }
 
-/// Answers another node's request for one page of views ([`call_kind::ACCESS_VIEWS`]).
+/// Answers another node's request for one page of views ([`AccessViewsCall`]).
 pub(crate) async fn handle_views_request(
     replica: &Replica,
     product_cache: &ProductCache,
     shard_count: u16,
-    request: AccessViewsRequest,
-) -> Result<AccessViewsPage, PeerRefusal> {
+    body: &[u8],
+) -> Result<Bytes, PeerRefusal> {
+    let request = AccessViewsCall::request(body)?;
     if request.after_group.is_none() {
         refresh_views(replica, product_cache, shard_count).await.ok_or(PeerRefusal::Stopping)?;
     }
@@ -158,7 +163,8 @@ pub(crate) async fn handle_views_request(
     let views = Arc::clone(&replica.access_views.views.borrow());
     let start = views.partition_point(|view| Some(&view.group) <= request.after_group.as_ref());
     let limit = if read_at_index > request.since_index { GROUPS_PER_PAGE } else { 0 };
-    Ok(AccessViewsPage { read_at_index, views: views[start..].iter().take(limit).cloned().collect() })
+    let views = views[start..].iter().take(limit).cloned().collect();
+    AccessViewsCall::respond(&AccessViewsPage { read_at_index, views })
 }
 
 /// Reads the views again, unless they are recent or the shard has not changed. Returns `None` during

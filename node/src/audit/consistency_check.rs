@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::{ShardId, codec};
+use futures_util::TryFutureExt;
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::data_dir::DivergenceMarker;
@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use crate::audit::hash_comparison::{self, HashComparison, HashSamples, HashVerdict};
-use crate::call_kind;
+use crate::peer_call::{Call, call};
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 
@@ -28,6 +28,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum number of hashes that a peer may request at once. A correct peer requests at most 24.
 const HASHES_PER_REQUEST_MAX: usize = 64;
+
+// Fetches the replica's state hashes at the given log indexes.
+call!(pub(crate) StateHashesCall = 6: Vec<u64> => HashSamples);
 
 /// Checks every shard until `stop` is cancelled, with one small call per shard and peer each second. Before a
 /// diverged node exits, it writes the `divergence_marker` file. That file prevents the node from starting
@@ -69,8 +72,10 @@ async fn compare_with_peers(replica: &Replica, peers: &PeerPool) -> Option<HashC
     let own_hashes: HashSamples = replica.inbox.inspect(|core| core.hash_history().sample()).await?;
     let indexes: Vec<u64> = own_hashes.iter().map(|&(index, _)| index).collect();
     let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let requests =
-        peer_ids.into_iter().map(|node| fetch_hashes(peers, node, replica.shard, &indexes, deadline));
+    let requests = peer_ids.into_iter().map(|node| {
+        StateHashesCall::send(peers, node, replica.shard, &indexes, deadline)
+            .map_ok(move |hashes| (node, hashes))
+    });
     let responses: Vec<(NodeId, HashSamples)> = join_all(requests).await.into_iter().flatten().collect();
     let voters = {
         let metrics = replica.raft.metrics();
@@ -80,22 +85,8 @@ async fn compare_with_peers(replica: &Replica, peers: &PeerPool) -> Option<HashC
     hash_comparison::compare(own_id, &voters, &own_hashes, &responses)
 }
 
-async fn fetch_hashes(
-    peers: &PeerPool,
-    node: NodeId,
-    shard: ShardId,
-    indexes: &Vec<u64>,
-    deadline: Instant,
-) -> Option<(NodeId, HashSamples)> {
-    let response = peers
-        .call(node, shard.0, call_kind::STATE_HASHES, codec::encode(indexes).into(), deadline)
-        .await
-        .ok()?;
-    Some((node, codec::decode(&response).ok()?))
-}
-
 pub(crate) async fn handle_hashes_request(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-    let indexes: Vec<u64> = codec::decode(body).map_err(PeerRefusal::failed)?;
+    let indexes = StateHashesCall::request(body)?;
     if indexes.len() > HASHES_PER_REQUEST_MAX {
         return Err(PeerRefusal::failed("too many hashes requested"));
     }
@@ -104,7 +95,7 @@ pub(crate) async fn handle_hashes_request(replica: &Replica, body: &[u8]) -> Res
         let samples = indexes.into_iter().filter_map(|index| Some((index, hashes.get(index)?)));
         samples.collect::<HashSamples>()
     });
-    Ok(codec::encode(&hashes.await.ok_or(PeerRefusal::Stopping)?).into())
+    StateHashesCall::respond(&hashes.await.ok_or(PeerRefusal::Stopping)?)
 }
 
 fn handle_comparison(

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::codec;
 use raft::data_dir::DivergenceMarker;
 use raft::fatal_exit;
 use raft::peer::PeerPool;
@@ -14,7 +13,7 @@ use raft::types::Vote;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::call_kind;
+use crate::peer_call::{Call, call};
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::request::LeaderTerm;
@@ -22,6 +21,9 @@ use crate::shard::request::LeaderTerm;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for the leader's response. A slower leader is asked again at the next check.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
+// Asks a shard's leader for the highest log index that the calling follower has acknowledged.
+call!(pub(crate) MatchIndexCall = 9: () => MatchIndexResponse);
+
 /// A leader's answer to a follower: the leader's term, and the highest log index that the follower
 /// acknowledged.
 pub(crate) type MatchIndexResponse = Option<(LeaderTerm, u64)>;
@@ -75,8 +77,8 @@ async fn run_check_loop(replica: Arc<Replica>, peers: &PeerPool, divergence_mark
 async fn check_against_leader(replica: &Replica, peers: &PeerPool) -> Option<LogLoss> {
     let leader = (*replica.leader_id_sender.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let response = peers.call(leader, replica.shard.0, call_kind::MATCH_INDEX, Vec::new().into(), deadline);
-    let (leader_term, acked_index) = codec::decode::<MatchIndexResponse>(&response.await.ok()?).ok()??;
+    let (leader_term, acked_index) =
+        MatchIndexCall::send(peers, leader, replica.shard, &(), deadline).await.ok()??;
     let raft_state = replica
         .raft
         .with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().map(|last| last.index)));

@@ -6,24 +6,31 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::snapshot::{PaymentAudit, ProductAudit, StateSnapshot};
-use engine::{ProductId, ShardId, codec};
+use engine::{ProductId, ShardId};
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::blocking;
-use raft::peer::{CallKind, PeerPool, PeerRefusal};
+use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::{LogId, NodeId};
 use tokio::time::Instant;
 use tracing::debug;
 
-use crate::audit::pagination::AuditContinuation;
+use crate::Node;
+use crate::audit::pagination::{AuditContinuation, AuditPageRequest};
+use crate::peer_call::{Call, call};
 use crate::replica::Replica;
-use crate::{Node, call_kind};
 
 /// Timeout for a peer's status report if the report includes an audit.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a report without an audit. It is well below a client's timeout, so that the client sees a hung
 /// peer as unreachable instead of timing out.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+// Fetches a report on the status of the replica.
+call!(pub(crate) ReplicaReportCall = 4: ReportRequest => ReportResponse);
+
+// Fetches the next page of a replica report that did not fit in the response to `ReplicaReportCall`.
+call!(pub(crate) ReplicaReportPageCall = 5: AuditPageRequest => Vec<ProductAudit>);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ReportRequest {
@@ -111,20 +118,19 @@ pub(crate) async fn local_report(replica: &Replica, request: ReportRequest) -> O
 }
 
 pub(crate) async fn handle_report_request(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-    let request = codec::decode(body).map_err(PeerRefusal::failed)?;
+    let request = ReplicaReportCall::request(body)?;
     let mut report = local_report(replica, request).await.ok_or(PeerRefusal::Stopping)?;
     let continuation = report
         .audit
         .as_mut()
         .and_then(|audit| replica.audit_pages.truncate_to_first_page(&mut audit.products));
-    Ok(codec::encode(&ReportResponse { report, continuation }).into())
+    ReplicaReportCall::respond(&ReportResponse { report, continuation })
 }
 
 pub(crate) fn handle_audit_page_request(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-    let request = codec::decode(body).map_err(PeerRefusal::failed)?;
-    let page = replica.audit_pages.page(request);
+    let page = replica.audit_pages.page(ReplicaReportPageCall::request(body)?);
     let page = page.ok_or_else(|| PeerRefusal::failed("audit page is not cached; request a new audit"))?;
-    Ok(codec::encode(&page).into())
+    ReplicaReportPageCall::respond(&page)
 }
 
 /// Fetches the report of `shard` from `node`, with all audit pages. Returns `None` on error or timeout.
@@ -135,40 +141,20 @@ pub(crate) async fn fetch_report(
     request: &ReportRequest,
     deadline: Instant,
 ) -> Option<ReplicaReport> {
-    let response =
-        call_peer(peers, node, shard, call_kind::REPLICA_REPORT, codec::encode(request), deadline).await?;
-    let ReportResponse { mut report, continuation } = codec::decode(&response).ok()?;
+    let log = |error: &Error| debug!(%shard, %error, "replica report failed");
+    let response = ReplicaReportCall::send(peers, node, shard, request, deadline).await;
+    let ReportResponse { mut report, continuation } = response.inspect_err(log).ok()?;
     let (Some(audit), Some(continuation)) = (&mut report.audit, continuation) else {
         return Some(report);
     };
     while let Some(page_request) = continuation.next_page(&audit.products) {
-        let response = call_peer(
-            peers,
-            node,
-            shard,
-            call_kind::REPLICA_REPORT_PAGE,
-            codec::encode(&page_request),
-            deadline,
-        )
-        .await?;
-        if !continuation.append_page(&mut audit.products, codec::decode(&response).ok()?) {
+        let response = ReplicaReportPageCall::send(peers, node, shard, &page_request, deadline).await;
+        if !continuation.append_page(&mut audit.products, response.inspect_err(log).ok()?) {
             debug!(%shard, node, "replica report failed: invalid audit page");
             return None;
         }
     }
     Some(report)
-}
-
-async fn call_peer(
-    peers: &PeerPool,
-    node: NodeId,
-    shard: ShardId,
-    kind: CallKind,
-    body: Vec<u8>,
-    deadline: Instant,
-) -> Option<Bytes> {
-    let response = peers.call(node, shard.0, kind, body.into(), deadline).await;
-    response.inspect_err(|error| debug!(%shard, %error, "replica report failed")).ok()
 }
 
 async fn run_audit(replica: &Replica, product: Option<ProductId>) -> Option<AuditResult> {

@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::BackupSnapshotError;
 use super::exports::{LANE_PAUSE_MAX, new_export_id};
 use crate::Node;
+use crate::peer_call::ANY_SHARD;
 use crate::remote_reads::BackupRequest;
 
 /// Timeout for the request that ends a cut. A node that misses the request resumes transfers after
@@ -67,36 +68,33 @@ impl Node {
         // Only these leaders need to pause. Every transfer of a product's stock is sent by one of them: the
         // leader of the shard that has the product's first lane.
         let leaders: BTreeSet<NodeId> = snapshot_ids.values().map(|snapshot_id| snapshot_id.node).collect();
-        let send = |node, shard, request, deadline| {
-            let client = self.backup_peer_client(node);
-            async move { client.call::<()>(shard, request, deadline).await }
-        };
         let deadline = Instant::now() + LANE_PAUSE_MAX;
-        let pause = |&node: &NodeId| {
-            send(node, ShardId(0), BackupRequest::PauseLaneTransfers { id: cut_id }, deadline)
-        };
+        let request = |reply| BackupRequest::PauseLaneTransfers { id: cut_id, reply };
+        let pause = |&node: &NodeId| self.backup_peer_client(node).call(ANY_SHARD, request, deadline);
         let pauses: Vec<_> = leaders.iter().map(pause).collect();
         // Wait for every reply, even after a failure, so that no node starts its pause after `EndCut` was
         // sent.
         let mut result: Result<(), String> = join_all(pauses).await.into_iter().collect();
         if result.is_ok() {
+            let request = |reply| BackupRequest::TakeCutSnapshot { id: cut_id, reply };
             let request_snapshot = |(&shard, snapshot_id): (&ShardId, &CutSnapshotId)| {
-                send(snapshot_id.node, shard, BackupRequest::TakeCutSnapshot { id: cut_id }, deadline)
+                self.backup_peer_client(snapshot_id.node).call(shard, request, deadline)
             };
             let requests: Vec<_> = snapshot_ids.iter().map(request_snapshot).collect();
             result = try_join_all(requests).await.map(drop);
         }
         let is_complete = result.is_ok();
         let deadline = Instant::now() + END_CUT_TIMEOUT;
-        let end = |node| send(node, ShardId(0), BackupRequest::EndCut { id: cut_id, is_complete }, deadline);
+        let request = |reply| BackupRequest::EndCut { id: cut_id, is_complete, reply };
+        let end = |node| self.backup_peer_client(node).call(ANY_SHARD, request, deadline);
         join_all(leaders.into_iter().map(end)).await;
         result.map(|()| snapshot_ids).map_err(BackupSnapshotError::Unreadable)
     }
 
     /// Frees the disk space of a node's snapshots for a cut. If that fails, they expire later.
     pub async fn release_cut(&self, CutSnapshotId { node, cut_id }: CutSnapshotId) {
-        let request = BackupRequest::EndCut { id: cut_id, is_complete: false };
+        let request = |reply| BackupRequest::EndCut { id: cut_id, is_complete: false, reply };
         let deadline = Instant::now() + END_CUT_TIMEOUT;
-        drop(self.backup_peer_client(node).call::<()>(ShardId(0), request, deadline).await);
+        drop(self.backup_peer_client(node).call(ANY_SHARD, request, deadline).await);
     }
 }

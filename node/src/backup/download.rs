@@ -61,10 +61,8 @@ impl Node {
         if node != self.config.node && !self.cluster_view.nodes().contains(&node) {
             return Err(BackupSnapshotError::UnknownCutSnapshot);
         }
-        let handle_result: Result<Option<SnapshotHandle>, _> = self
-            .backup_peer_client(node)
-            .call(shard, BackupRequest::OpenCutSnapshot { id: cut_id }, deadline)
-            .await;
+        let request = |reply| BackupRequest::OpenCutSnapshot { id: cut_id, reply };
+        let handle_result = self.backup_peer_client(node).call(shard, request, deadline).await;
         let snapshot_handle = handle_result.map_err(BackupSnapshotError::Unreadable)?;
         Ok(self.stream_from_node(shard, &snapshot_handle.ok_or(BackupSnapshotError::UnknownCutSnapshot)?))
     }
@@ -75,13 +73,9 @@ impl Node {
         download_in_chunks(handle.last_log_index, handle.size_bytes, move |offset| {
             let client = client.clone();
             async move {
-                let request = BackupRequest::ReadChunk { id, offset };
+                let request = |reply| BackupRequest::ReadChunk { id, offset, reply };
                 let deadline = Instant::now() + CHUNK_TIMEOUT;
-                client
-                    .call::<Vec<u8>>(shard, request, deadline)
-                    .await
-                    .map(Bytes::from)
-                    .map_err(io::Error::other)
+                client.call(shard, request, deadline).await.map(Bytes::from).map_err(io::Error::other)
             }
         })
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::{ShardId, StateSnapshot, codec};
+use engine::{ShardId, StateSnapshot};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, ready};
 use raft::blocking;
@@ -112,11 +112,12 @@ impl SnapshotExports {
         request: BackupRequest,
         deadline: Instant,
     ) -> Result<Bytes, PeerRefusal> {
-        let response = match request {
-            BackupRequest::PauseLaneTransfers { id } => {
-                self.pause_lanes(node, id).await.map(|()| codec::encode(&()))?
+        match request {
+            BackupRequest::PauseLaneTransfers { id, reply } => {
+                self.pause_lanes(node, id).await?;
+                reply.with(&())
             }
-            BackupRequest::TakeCutSnapshot { id } => {
+            BackupRequest::TakeCutSnapshot { id, reply } => {
                 let (meta, state) = snapshot_as_leader(node, shard, deadline).await?;
                 let write = write_snapshot(
                     node.snapshot_store.clone(),
@@ -130,27 +131,26 @@ impl SnapshotExports {
                 let task = AbortOnDropHandle::new(tokio::spawn(write));
                 let file = task.map(|joined| joined.unwrap_or_else(|error| Err(error.to_string())));
                 self.retain_snapshot(shard, id, file.boxed().shared(), CUT_SNAPSHOT_TTL);
-                codec::encode(&())
+                reply.with(&())
             }
-            BackupRequest::EndCut { id, is_complete } => {
+            BackupRequest::EndCut { id, is_complete, reply } => {
                 let mut state = self.state();
                 state.lane_pauses.remove(&id);
                 state.snapshots.retain(|&(_, kept_id), _| is_complete || kept_id != id);
-                codec::encode(&())
+                reply.with(&())
             }
-            BackupRequest::OpenCutSnapshot { id } => {
+            BackupRequest::OpenCutSnapshot { id, reply } => {
                 let _throttle_bypass = node.snapshot_store.throttle_bypass().engage();
                 let file = self.wait_for_file(shard, id).await?;
-                codec::encode(&file.map(|file| SnapshotHandle::new(node.config.node, id, &file)))
+                reply.with(&file.map(|file| SnapshotHandle::new(node.config.node, id, &file)))
             }
-            BackupRequest::ReadChunk { id, offset } => {
+            BackupRequest::ReadChunk { id, offset, reply } => {
                 let file = self.wait_for_file(shard, id).await?;
                 let file =
                     file.ok_or_else(|| PeerRefusal::failed("the snapshot has expired; download it again"))?;
-                codec::encode(&&read_chunk(file, offset).await.map_err(PeerRefusal::failed)?[..])
+                reply.with(&read_chunk(file, offset).await.map_err(PeerRefusal::failed)?.into())
             }
-        };
-        Ok(response.into())
+        }
     }
 
     /// Waits for the lane commands in progress on this node, and holds back new ones.

@@ -7,9 +7,9 @@
 //! that receives a request checks that it is the leader.
 
 mod merged_view;
-mod peer_polling;
+pub(crate) mod peer_polling;
 pub(crate) mod report_feed;
-mod shard_rpc;
+pub(crate) mod shard_rpc;
 pub(crate) mod store;
 
 use std::collections::{BTreeMap, BTreeSet};

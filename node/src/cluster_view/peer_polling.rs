@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::{ShardId, codec};
+use engine::ShardId;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ClusterView;
 use super::report_feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
-use crate::call_kind;
+use crate::peer_call::{ANY_SHARD, Call, call};
 use crate::replica::Replica;
 
 /// Time after which a long poll returns without an update. It can be long, because a hung peer is detected
@@ -35,6 +35,9 @@ const OLD_RELEASE_PAUSE: Duration = Duration::from_secs(5);
 /// Interval between checks of a shard's state machine version. The checks stop once the shard runs
 /// the newest version that this node supports.
 const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+// Long-polls for changes to the leaders and members of the node's Raft groups, or to the layout.
+call!(pub(crate) PollClusterViewCall = 19: FeedRequest => FeedUpdate);
 
 impl ClusterView {
     /// Keeps the view current until `stop` is cancelled. The node must have opened its replicas first.
@@ -56,13 +59,13 @@ impl ClusterView {
         stop.run_until_cancelled(work).await;
     }
 
-    /// Handles [`call_kind::POLL_CLUSTER_VIEW`].
-    pub(super) async fn handle_poll(&self, from: NodeId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let request: FeedRequest = codec::decode(body).map_err(PeerRefusal::failed)?;
+    /// Handles [`PollClusterViewCall`].
+    pub(crate) async fn handle_poll(&self, from: NodeId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+        let request = PollClusterViewCall::request(body)?;
         let mut feed = self.0.report_feed.subscribe();
         drop(timeout(LONG_POLL_WAIT, feed.wait_for(|feed| feed.has_update(request))).await);
         let update = feed.borrow().update_for(request, self.0.config.peer_addresses.contains_key(&from));
-        Ok(codec::encode(&update).into())
+        PollClusterViewCall::respond(&update)
     }
 
     async fn report_changes(&self, replica: Arc<Replica>) {
@@ -173,14 +176,15 @@ impl ClusterView {
     async fn poll_once(&self, node: NodeId, cursor: &mut FeedCursor) -> Duration {
         let request =
             FeedRequest { cursor: *cursor, layout_version: self.layout().map(|layout| layout.version) };
-        let body = codec::encode(&request).into();
         let deadline = Instant::now() + POLL_TIMEOUT;
-        let response = match self.0.peers.call(node, 0, call_kind::POLL_CLUSTER_VIEW, body, deadline).await {
-            Ok(response) => response,
+        let update = match PollClusterViewCall::send(&self.0.peers, node, ANY_SHARD, &request, deadline).await
+        {
+            Ok(update) => update,
+            Err(Error::InvalidResponse { .. }) => return OLD_RELEASE_PAUSE,
             Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => return OLD_RELEASE_PAUSE,
             Err(_) => return RECONNECT_PAUSE,
         };
-        let Ok(update) = codec::decode::<FeedUpdate>(&response) else { return OLD_RELEASE_PAUSE };
+
         let changed_shards = self.merged_view().merge_from_peer(node, &update.reports);
         self.apply_merged_reports(&update.reports, &changed_shards);
         if !self.merged_view().lists_node(node) {

@@ -4,38 +4,24 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::{ShardId, SubmitError, codec};
+use engine::{ShardId, SubmitError};
 use raft::members::Members;
 use raft::peer::{CallKind, Error, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep_until};
 
 use super::ClusterView;
-use crate::call_kind;
+use crate::peer_call::{Call, call};
 
 /// Timeout for asking a shard's leader to confirm the membership.
 const CONFIRM_MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pause before a call is retried, once it has failed on every voter of the shard.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-impl ClusterView {
-    /// Handles [`call_kind::POLL_CLUSTER_VIEW`] and [`call_kind::CONFIRMED_MEMBERS`].
-    pub(crate) async fn handle_call(
-        &self,
-        from: NodeId,
-        shard: ShardId,
-        kind: CallKind,
-        body: &[u8],
-    ) -> Result<Bytes, PeerRefusal> {
-        match kind {
-            call_kind::POLL_CLUSTER_VIEW => self.handle_poll(from, body).await,
-            call_kind::CONFIRMED_MEMBERS => {
-                Ok(codec::encode(&self.confirm_members_as_leader(shard).await).into())
-            }
-            _ => Err(PeerRefusal::UnknownCallKind),
-        }
-    }
+// Fetches the committed membership from a shard's leader, after a leadership check.
+call!(pub(crate) ConfirmedMembersCall = 20: () => Option<Members>);
 
+impl ClusterView {
     /// Asks the leader of `shard` for the current membership. The leader first confirms with a quorum that it
     /// still leads. Returns `None` if no leader confirms that, or if a membership change is uncommitted.
     pub(crate) async fn fetch_confirmed_members(&self, shard: ShardId) -> Option<Members> {
@@ -47,12 +33,10 @@ impl ClusterView {
             return self.confirm_members_as_leader(shard).await;
         }
         let deadline = Instant::now() + CONFIRM_MEMBERS_TIMEOUT;
-        let response =
-            self.0.peers.call(leader, shard.0, call_kind::CONFIRMED_MEMBERS, Bytes::new(), deadline).await;
-        codec::decode::<Option<Members>>(&response.ok()?).ok()?
+        ConfirmedMembersCall::send(&self.0.peers, leader, shard, &(), deadline).await.ok()?
     }
 
-    async fn confirm_members_as_leader(&self, shard: ShardId) -> Option<Members> {
+    pub(crate) async fn confirm_members_as_leader(&self, shard: ShardId) -> Option<Members> {
         let replica = self.0.replicas.get(shard)?;
         // `leader_info` is set only after this leader has applied an entry of its own term. By then it knows
         // every committed membership change.

@@ -20,5 +20,5 @@ pub use progress::{DeliveryStats, ShardDeliveryStats};
 pub use replay::{ReplayError, ReplayStart};
 pub use shard_delivery_loop::deliver;
 pub use status::ConsumerStatus;
-pub(crate) use status::DeliveryProgressByConsumer;
+pub(crate) use status::{DeliveryProgressByConsumer, DeliveryStatusCall};
 pub use subscriptions::sync_subscriptions;

@@ -42,7 +42,7 @@ pub struct ShardDeliveryStats {
 
 /// The part of a shard's delivery progress that other nodes can fetch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(super) struct ShardDeliveryReport {
+pub(crate) struct ShardDeliveryReport {
     pub(super) consecutive_failures: u32,
     pub(super) last_error: Option<String>,
     /// The number of missed events (dropped before they were delivered) that this node has counted.

@@ -4,20 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
-use engine::{CommandResult, ConsumerName, Query, ShardId, ShardResponse, SubmitError, UnixMillis, codec};
+use engine::{CommandResult, ConsumerName, Query, ShardId, ShardResponse, SubmitError, UnixMillis};
 use futures_util::future::join_all;
-use raft::peer::PeerRefusal;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
 use super::consumer::Consumer;
 use super::destination::ConsumerPosition;
 use super::progress::{DeliveryProgress, DeliveryStats, ShardDeliveryReport};
+use crate::Node;
 use crate::event_journal::JournalReadError;
+use crate::peer_call::{Call, call};
 use crate::remote_reads::RemoteRead;
 use crate::shard::request::ShardOp;
-use crate::{Node, call_kind};
 
 /// Timeout for a call to a peer. It is short, so that a client that requests the delivery status gets a
 /// response in time even if a peer hangs.
@@ -25,8 +24,11 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 
 const NO_REPLICA_ERROR: &str = "no replica reported the cursor; run `flashsale cluster status`";
 
-/// One node's response to [`call_kind::DELIVERY_STATUS`]: an entry for each consumer in its configuration.
-pub(super) type NodeDeliveryReport = BTreeMap<ConsumerName, ShardDeliveryReport>;
+// Fetches the node's errors from delivering a shard's events.
+call!(pub(crate) DeliveryStatusCall = 13: () => NodeDeliveryReport);
+
+/// One node's response to [`DeliveryStatusCall`]: an entry for each consumer in its configuration.
+pub(crate) type NodeDeliveryReport = BTreeMap<ConsumerName, ShardDeliveryReport>;
 
 /// The progress of each consumer that this node is configured with. Clones share it.
 #[derive(Clone, Default)]
@@ -42,13 +44,8 @@ impl DeliveryProgressByConsumer {
         Arc::clone(self.consumers().entry(consumer.cursor_name()).or_insert_with(new_progress))
     }
 
-    fn report(&self, shard: ShardId) -> NodeDeliveryReport {
+    pub(crate) fn report(&self, shard: ShardId) -> NodeDeliveryReport {
         self.consumers().iter().map(|(name, progress)| (name.clone(), progress.report(shard))).collect()
-    }
-
-    /// Handles [`call_kind::DELIVERY_STATUS`].
-    pub(crate) fn handle_call(&self, shard: ShardId, _body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        Ok(codec::encode(&self.report(shard)).into())
     }
 }
 
@@ -131,9 +128,7 @@ impl Node {
     pub(super) async fn delivery_reports(&self, shard: ShardId) -> BTreeMap<NodeId, NodeDeliveryReport> {
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
-            let response =
-                self.peer_pool.call(peer, shard.0, call_kind::DELIVERY_STATUS, Bytes::new(), deadline);
-            Some((peer, codec::decode(&response.await.ok()?).ok()?))
+            Some((peer, DeliveryStatusCall::send(&self.peer_pool, peer, shard, &(), deadline).await.ok()?))
         };
         let members = self.cluster_view.members(shard);
         let mut peers = self.peer_pool.connected_nodes();

@@ -7,7 +7,7 @@
 pub mod backup_files;
 mod handle;
 mod index;
-mod read;
+pub(crate) mod read;
 pub(crate) mod repair;
 mod retention;
 pub(crate) mod salvage;

@@ -9,7 +9,7 @@ use engine::{Event, EventBlock, ShardId, UnixMillis, codec};
 use super::index::EventWatermarks;
 use super::{JournalReadError, JournalStats, repair, retention};
 use crate::Node;
-use crate::remote_reads::{REMOTE_READ_TIMEOUT, RemoteRead};
+use crate::remote_reads::{JournalReply, REMOTE_READ_TIMEOUT, RemoteRead};
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 
@@ -57,8 +57,12 @@ impl Node {
     ) -> Result<Vec<Event>, JournalReadError> {
         let mut events: Vec<Event> = Vec::new();
         loop {
-            let read = RemoteRead::Events { after_sequence, limit: limit.saturating_sub(events.len()) };
-            let page: RemoteEventPage = match self.read_remote_journal(shard, read).await {
+            let read = |reply| RemoteRead::Events {
+                after_sequence,
+                limit: limit.saturating_sub(events.len()),
+                reply,
+            };
+            let page = match self.read_remote_journal(shard, read).await {
                 Err(JournalReadError::Missed { .. }) if !events.is_empty() => return Ok(events),
                 result => result?,
             };
@@ -150,7 +154,7 @@ impl Node {
     /// Returns the cursor before the first retained event that occurred at or after `time`.
     pub async fn event_cursor_at(&self, shard: ShardId, time: UnixMillis) -> Result<u64, JournalReadError> {
         let Some(replica) = self.replicas.get_serving(shard) else {
-            return self.read_remote_journal(shard, RemoteRead::EventCursorAt(time)).await;
+            return self.read_remote_journal(shard, |reply| RemoteRead::EventCursorAt(time, reply)).await;
         };
         let journal = &replica.event_journal;
         let mut low = self.oldest_event_cursor(shard).await?;
@@ -182,7 +186,7 @@ impl Node {
     async fn read_remote_journal<T: Decode<()>>(
         &self,
         shard: ShardId,
-        read: RemoteRead,
+        read: impl FnOnce(JournalReply<T>) -> RemoteRead,
     ) -> Result<T, JournalReadError> {
         self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await.unwrap_or(Err(JournalReadError::Unavailable))
     }

@@ -1,11 +1,11 @@
 //! Repairs a replica's journal by fetching missing events from peers. Also answers such requests from peers
-//! ([`call_kind::EVENT_JOURNAL`]).
+//! ([`EventJournalCall`]).
 
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::{EventBlock, codec};
+use engine::EventBlock;
 use futures_util::future::join_all;
 use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 use tracing::warn;
 
 use super::sequence_ranges::SequenceRange;
-use crate::call_kind;
+use crate::peer_call::{Call, PerVariant, Reply, call};
 use crate::replica::Replica;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,12 +33,14 @@ const BACKOFF_MAX: Duration = Duration::from_secs(2);
 /// was down may still have them.
 const LOST_EVENTS_RETRY_INTERVAL: Duration = Duration::from_secs(300);
 
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+// Fetches events from the replica's journal, or the ranges of events that it lacks.
+call!(pub(crate) EventJournalCall = 10: JournalRequest => PerVariant);
+
+#[derive(Encode, Decode)]
 pub(crate) enum JournalRequest {
-    /// Requests a [`FetchResponse`] for these events.
-    Fetch(SequenceRange),
-    /// Requests the ranges of applied events that the replica lacks, as a `Vec<SequenceRange>`.
-    Gaps,
+    Fetch(SequenceRange, Reply<FetchResponse>),
+    /// Requests the ranges of applied events that the replica lacks.
+    Gaps(Reply<Vec<SequenceRange>>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -55,8 +57,8 @@ pub(crate) struct FetchResponse {
 pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
     let journal = &replica.event_journal;
     let store = &replica.event_journal.store;
-    match codec::decode(body).map_err(PeerRefusal::failed)? {
-        JournalRequest::Fetch(sequences) => {
+    match EventJournalCall::request(body)? {
+        JournalRequest::Fetch(sequences, reply) => {
             let (first_stored, last_applied_sequence, retention_floor) = {
                 let index = store.index();
                 (index.first_stored(&sequences), index.watermarks.last_applied, index.retention_floor)
@@ -67,15 +69,15 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
                 }
                 None => Vec::new(),
             };
-            Ok(codec::encode(&FetchResponse { blocks, last_applied_sequence, retention_floor }).into())
+            reply.with(&FetchResponse { blocks, last_applied_sequence, retention_floor })
         }
-        JournalRequest::Gaps => {
+        JournalRequest::Gaps(reply) => {
             let gaps: Vec<SequenceRange> = store.index().gaps(0).take(GAPS_MAX).collect();
             // Wake the repair task, because the calling peer may have events that this replica marked as
             // lost.
             store.repair_needed.notify_one();
             journal.sync().await.map_err(PeerRefusal::failed)?;
-            Ok(codec::encode(&gaps).into())
+            reply.with(&gaps)
         }
     }
 }
@@ -83,13 +85,12 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
 /// Returns whether `node` has every event of the shard that this node holds. Also returns true if `node` runs
 /// an older release without a journal, because such a node keeps its events in the replicated state.
 pub(crate) async fn peer_has_all_local_events(replica: &Replica, peers: &PeerPool, node: NodeId) -> bool {
-    let body = codec::encode(&JournalRequest::Gaps).into();
     let deadline = Instant::now() + GAPS_TIMEOUT;
-    match peers.call(node, replica.shard.0, call_kind::EVENT_JOURNAL, body, deadline).await {
-        Ok(response) => codec::decode::<Vec<SequenceRange>>(&response).is_ok_and(|gaps| {
+    match EventJournalCall::ask(peers, node, replica.shard, JournalRequest::Gaps, deadline).await {
+        Ok(gaps) => {
             let index = replica.event_journal.store.index();
             gaps.iter().all(|gap| index.first_stored(gap).is_none())
-        }),
+        }
         Err(error) => matches!(error, Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
     }
 }
@@ -117,10 +118,8 @@ pub(super) async fn highest_peer_retention_floor(replica: &Replica, peers: &Peer
     let fetch_floor = |node| async move {
         // No event has the sequence number 0, so this fetches only `last_applied_sequence` and
         // `retention_floor`.
-        let body = codec::encode(&JournalRequest::Fetch(0..=0)).into();
-        let response =
-            peers.call(node, replica.shard.0, call_kind::EVENT_JOURNAL, body, deadline).await.ok()?;
-        Some(codec::decode::<FetchResponse>(&response).ok()?.retention_floor)
+        let request = |reply| JournalRequest::Fetch(0..=0, reply);
+        Some(EventJournalCall::ask(peers, node, replica.shard, request, deadline).await.ok()?.retention_floor)
     };
     let members = replica.membership.get();
     let mut nodes = peers.connected_nodes();
@@ -228,10 +227,9 @@ async fn fetch_from(
     node: NodeId,
     gap: &SequenceRange,
 ) -> Result<Vec<EventBlock>, FetchFailure> {
-    let body = codec::encode(&JournalRequest::Fetch(gap.clone())).into();
-    let response = peers
-        .call(node, replica.shard.0, call_kind::EVENT_JOURNAL, body, Instant::now() + FETCH_TIMEOUT)
-        .await;
+    let request = |reply| JournalRequest::Fetch(gap.clone(), reply);
+    let response =
+        EventJournalCall::ask(peers, node, replica.shard, request, Instant::now() + FETCH_TIMEOUT).await;
     let response = response.map_err(|error| match error {
         // A release without a journal will never serve the events.
         Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. } => {
@@ -240,8 +238,7 @@ async fn fetch_from(
         Error::Unreachable { .. } | Error::NoAddress { .. } => FetchFailure::Unreachable,
         _ => FetchFailure::Failed,
     })?;
-    let FetchResponse { blocks, last_applied_sequence, retention_floor } =
-        codec::decode(&response).map_err(|_| FetchFailure::Failed)?;
+    let FetchResponse { blocks, last_applied_sequence, retention_floor } = response;
     let is_valid = |block: &EventBlock| {
         block.is_well_formed() && gap.contains(&block.first_sequence) && gap.contains(&block.last_sequence())
     };

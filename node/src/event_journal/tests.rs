@@ -14,6 +14,7 @@ use super::sequence_ranges::{RangeSet, SequenceRange};
 use super::store::JournalStore;
 use super::*;
 use crate::fuzzing::random::SeededRng;
+use crate::peer_call::Reply;
 
 const SHARD: ShardId = ShardId(3);
 /// Size of a segment file. About 50 of these tests' events fit in one.
@@ -139,8 +140,8 @@ fn journal_file_and_rpc_encodings_are_stable() {
         )
     );
 
-    assert_eq!(codec::encode(&JournalRequest::Fetch(5..=7)), [1, 0, 5, 7]);
-    assert_eq!(codec::encode(&JournalRequest::Gaps), [1, 1]);
+    assert_eq!(codec::encode(&JournalRequest::Fetch(5..=7, Reply::new())), [1, 0, 5, 7]);
+    assert_eq!(codec::encode(&JournalRequest::Gaps(Reply::new())), [1, 1]);
     let expected = [&[1, 1, 5, 1, 9, 12], block.bytes.as_slice(), &[7, 4]].concat();
     assert_eq!(
         codec::encode(&FetchResponse { blocks: vec![block], last_applied_sequence: 7, retention_floor: 4 }),

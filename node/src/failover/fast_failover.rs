@@ -14,7 +14,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use engine::codec;
 use futures_util::StreamExt;
 use futures_util::future::try_join;
 use futures_util::stream::FuturesUnordered;
@@ -30,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::silence::SilentLeaders;
-use crate::call_kind;
+use crate::peer_call::{Call, call};
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::state_machine::Raft;
@@ -43,6 +42,9 @@ const FIRST_CANDIDATE_DELAY: Duration = Duration::from_millis(10);
 /// Delay between the elections of successive candidates. Several candidates take turns, because a candidate
 /// loses if its log is behind.
 const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
+
+// Checks whether the node, too, hears nothing from the given leader.
+call!(pub IsLeaderSilentCall = 42: NodeId => bool);
 
 /// Monitors each shard's leader until `stop` is cancelled. Once `draining` is cancelled (at shutdown), this
 /// node starts no elections. It still ends a dead leader's lease, so that it can vote for another follower.
@@ -122,9 +124,7 @@ async fn is_silent_for_quorum(replica: &Replica, peers: &PeerPool, leader: NodeI
     let mut agreeing = BTreeSet::from([*replica.raft.node_id()]);
     let deadline = Instant::now() + Duration::from_millis(replica.raft.config().heartbeat_interval);
     let ask = |node| async move {
-        let body = codec::encode(&leader).into();
-        let response = peers.call(node, replica.shard.0, call_kind::IS_LEADER_SILENT, body, deadline).await;
-        codec::decode::<bool>(&response.ok()?).ok()?.then_some(node)
+        IsLeaderSilentCall::send(peers, node, replica.shard, &leader, deadline).await.ok()?.then_some(node)
     };
     let others = members.all_voters().into_iter().filter(|node| *node != leader && !agreeing.contains(node));
     let mut answers: FuturesUnordered<_> = others.map(ask).collect();

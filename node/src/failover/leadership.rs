@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::codec;
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, ServerState};
@@ -15,9 +14,9 @@ use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use crate::call_kind;
 use crate::cluster_view::ClusterView;
 use crate::membership::members_publisher;
+use crate::peer_call::{ANY_SHARD, Call, call};
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::inbox::InternalWork;
@@ -38,6 +37,9 @@ const CAN_LEAD_CALL_TIMEOUT: Duration = Duration::from_millis(400);
 const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// openraft sends a transfer request once, and abandons the transfer after an election timeout.
 const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+// Checks whether the node can accept a leadership transfer: it has disk space and is not shutting down.
+call!(pub(crate) CanLeadCall = 7: () => bool);
 
 /// Publishes each Raft group's leader and membership until `stop` is cancelled.
 pub(crate) async fn watch_raft_groups(replicas: Replicas, stop: CancellationToken) {
@@ -113,11 +115,8 @@ async fn balance_shard_leader(replica: Arc<Replica>, cluster_view: &ClusterView,
 /// Asks `node` whether it can accept leadership. Returns `true` if the node runs an older release that does
 /// not know this RPC.
 pub(crate) async fn can_lead(peers: &PeerPool, node: NodeId) -> bool {
-    match peers
-        .call(node, 0, call_kind::CAN_LEAD, Vec::new().into(), Instant::now() + CAN_LEAD_CALL_TIMEOUT)
-        .await
-    {
-        Ok(response) => codec::decode(&response).unwrap_or(false),
+    match CanLeadCall::send(peers, node, ANY_SHARD, &(), Instant::now() + CAN_LEAD_CALL_TIMEOUT).await {
+        Ok(can_lead) => can_lead,
         Err(error) => matches!(error, Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
     }
 }

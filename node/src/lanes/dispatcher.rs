@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use engine::lanes::needs_refill;
 use engine::view::ProductView;
-use engine::{ProductId, codec};
+use engine::{ProductId, ShardId};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
@@ -23,9 +23,11 @@ use tokio_util::sync::CancellationToken;
 use super::client::LaneClient;
 use super::coordinator::{CoordinatorJob, LaneCoordinator, QUEUED_JOBS_MAX};
 use super::{LaneStats, PendingUnitsRequest, REQUEST_TIMEOUT};
+use crate::Node;
+use crate::lanes::RequestLaneStockCall;
+use crate::peer_call::Call;
 use crate::product_cache::ProductCache;
 use crate::replicas::{ReplicaSlot, Replicas};
-use crate::{Node, call_kind};
 
 /// Interval between scans of the product cache. A scan does not wake the coordinator of an unchanged product.
 const SCAN_INTERVAL: Duration = Duration::from_millis(100);
@@ -149,7 +151,7 @@ impl LaneDispatcher {
         let product = pending.request.product.clone();
         if !self.leads_first_lane(&product) {
             if let Some(slot) = self.first_lane_replica_slot(&product).filter(|_| !pending.is_forwarded) {
-                let shard = slot.shard.0;
+                let shard = slot.shard;
                 let leader = slot.leader.subscribe();
                 self.tasks.push(forward_to_leader(self.peers.clone(), shard, leader, pending).boxed());
             }
@@ -183,14 +185,13 @@ fn needs_lane_check(lanes: &[Option<Arc<ProductView>>]) -> bool {
 /// Passes a request to the leader of `shard`. Drops it if the call fails or the leader changes.
 async fn forward_to_leader(
     peers: PeerPool,
-    shard: u16,
+    shard: ShardId,
     mut leader: watch::Receiver<Option<NodeId>>,
     PendingUnitsRequest { request, reply_to, .. }: PendingUnitsRequest,
 ) {
     let Some(node) = *leader.borrow() else { return };
     let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let call =
-        peers.call(node, shard, call_kind::REQUEST_LANE_STOCK, codec::encode(&request).into(), deadline);
+    let call = RequestLaneStockCall::send(&peers, node, shard, &request, deadline);
     let leader_replaced =
         async { leader.wait_for(|leader| leader.is_some_and(|leader| leader != node)).await.is_ok() };
     let response = tokio::select! {
@@ -198,7 +199,7 @@ async fn forward_to_leader(
         response = call => response.ok(),
         _ = leader_replaced => None,
     };
-    if let Some(Ok(stock_bound)) = response.map(|response| codec::decode(&response)) {
+    if let Some(stock_bound) = response {
         // The sender may have stopped waiting.
         let _ignored = reply_to.send(stock_bound);
     }

@@ -16,7 +16,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::lane::LaneView;
 use engine::lanes::{LaneDemand, StockBound};
-use engine::{ProductId, SubmitError, codec};
+use engine::{ProductId, SubmitError};
 use raft::peer::PeerRefusal;
 use tokio::sync::{RwLock, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use self::client::LaneClient;
 pub(crate) use self::dispatcher::LaneDispatcher;
 use crate::Node;
+use crate::peer_call::{Call, call};
 
 /// Maximum requests that wait for [`LaneDispatcher`] to pass them to a coordinator. A lane sends one request
 /// at a time, so this limit is enough for as many lanes.
@@ -32,6 +33,9 @@ const QUEUED_REQUESTS_MAX: usize = 16_384;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause after a request that reached no coordinator.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+// Requests more units for a lane from the product's coordinator.
+call!(pub(crate) RequestLaneStockCall = 38: UnitsRequest => Option<StockBound>);
 
 /// A lane's request for units, sent to the product's coordinator. If the whole product has too few units, the
 /// coordinator replies with an upper bound on the stock. Otherwise it replies `None` once the lane has
@@ -96,11 +100,10 @@ impl LanesHandle {
         answer.ok()?
     }
 
-    /// Handles [`crate::call::REQUEST_LANE_STOCK`].
+    /// Handles [`RequestLaneStockCall`].
     pub(crate) async fn handle_call(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let request = codec::decode(body).map_err(PeerRefusal::failed)?;
-        let answer = self.send(request, true).await.map_err(PeerRefusal::failed)?;
-        Ok(codec::encode(&answer).into())
+        let answer = self.send(RequestLaneStockCall::request(body)?, true).await;
+        RequestLaneStockCall::respond(&answer.map_err(PeerRefusal::failed)?)
     }
 
     async fn send(

@@ -10,17 +10,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use bytes::Bytes;
 use engine::command::CasRegister;
 use engine::{Command, CommandResult, Query, ShardId, ShardResponse, codec};
 use futures_util::{StreamExt, stream};
-use raft::peer::{CallKind, PeerPool, PeerRefusal, PeerRegistry};
+use raft::peer::{PeerPool, PeerRegistry};
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::Config;
 use crate::cluster_view::ClusterView;
 use crate::membership::change_lock::NodeReplacementLock;
 use crate::membership::change_requests::ChangeError;
@@ -28,10 +28,10 @@ use crate::membership::layout::{ActiveChange, ClusterLayout, PlannedMove};
 use crate::membership::replace::record_replacements;
 use crate::membership::replica_change::ReplicaChangeStage;
 use crate::order_archive::Archive;
+use crate::peer_call::{Call, call};
 use crate::replicas::Replicas;
 use crate::route::ShardRouter;
 use crate::shard::request::ShardOp;
-use crate::{Config, call_kind};
 
 /// The shard whose register holds the layout.
 const LAYOUT_SHARD: ShardId = ShardId(0);
@@ -52,6 +52,12 @@ const RETIRE_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// The progress of each shard that has started to move to other nodes, keyed by shard number.
 pub(super) type MoveStages = BTreeMap<u16, ReplicaChangeStage>;
+
+// Asks a shard's leader to take the next step in moving its replicas to other nodes during a cluster change.
+call!(pub(crate) AdvanceReplicaMoveCall = 23: () => ReplicaChangeStage);
+
+// Asks the leader of shard 0 for each shard's progress in a cluster change.
+call!(pub(crate) ReplicaMoveProgressCall = 24: () => (u64, MoveStages));
 
 /// Records and carries out cluster changes. Clones share their state.
 #[derive(Clone)]
@@ -87,15 +93,6 @@ pub(super) struct StoredLayout {
 impl MembershipCoordinator {
     pub(crate) async fn run(self, stop: CancellationToken) {
         stop.run_until_cancelled(async { tokio::join!(self.watch_layout(), self.drive_changes()) }).await;
-    }
-
-    pub(crate) async fn handle_call(&self, shard: ShardId, kind: CallKind) -> Result<Bytes, PeerRefusal> {
-        Ok(Bytes::from(match kind {
-            call_kind::NODE_REPORT => codec::encode(&self.local_report()),
-            call_kind::ADVANCE_REPLICA_MOVE => codec::encode(&self.advance_move_locally(shard).await),
-            call_kind::REPLICA_MOVE_PROGRESS => codec::encode(&*self.lock_move_stages()),
-            _ => return Err(PeerRefusal::UnknownCallKind),
-        }))
     }
 
     /// Reads the layout linearizably.
@@ -182,7 +179,7 @@ impl MembershipCoordinator {
         Ok(StoredLayout { version: register.version, layout, replacement_lock })
     }
 
-    fn lock_move_stages(&self) -> MutexGuard<'_, (u64, MoveStages)> {
+    pub(crate) fn lock_move_stages(&self) -> MutexGuard<'_, (u64, MoveStages)> {
         self.replica_move_stages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -310,21 +307,12 @@ impl MembershipCoordinator {
         if leader == self.config.node {
             return self.advance_move_locally(shard).await;
         }
-        let response = self.peers.call(
-            leader,
-            shard.0,
-            call_kind::ADVANCE_REPLICA_MOVE,
-            Bytes::new(),
-            Instant::now() + STEP_TIMEOUT,
-        );
-        let stage = match response.await {
-            Ok(response) => codec::decode(&response).map_err(|error| error.to_string()),
-            Err(error) => Err(error.to_string()),
-        };
-        stage.unwrap_or_else(ReplicaChangeStage::Waiting)
+        let stage =
+            AdvanceReplicaMoveCall::send(&self.peers, leader, shard, &(), Instant::now() + STEP_TIMEOUT);
+        stage.await.unwrap_or_else(|error| ReplicaChangeStage::Waiting(error.to_string()))
     }
 
-    async fn advance_move_locally(&self, shard: ShardId) -> ReplicaChangeStage {
+    pub(crate) async fn advance_move_locally(&self, shard: ShardId) -> ReplicaChangeStage {
         let wait = |reason: &str| ReplicaChangeStage::Waiting(format!("node {} {reason}", self.config.node));
         let Some(replica) = self.replicas.get(shard) else { return wait("no longer holds the shard") };
         match timeout_at(
@@ -343,18 +331,11 @@ impl MembershipCoordinator {
     /// `None` if shard 0's leader does not answer or reports another version.
     pub(super) async fn fetch_move_stages(&self, version: u64) -> Option<MoveStages> {
         let leader = self.leader(LAYOUT_SHARD)?;
-        let (driven_version, stages): (u64, MoveStages) = if leader == self.config.node {
+        let (driven_version, stages) = if leader == self.config.node {
             self.lock_move_stages().clone()
         } else {
             let deadline = Instant::now() + MOVE_STAGES_TIMEOUT;
-            codec::decode(
-                &self
-                    .peers
-                    .call(leader, 0, call_kind::REPLICA_MOVE_PROGRESS, Bytes::new(), deadline)
-                    .await
-                    .ok()?,
-            )
-            .ok()?
+            ReplicaMoveProgressCall::send(&self.peers, leader, LAYOUT_SHARD, &(), deadline).await.ok()?
         };
         (driven_version == version).then_some(stages)
     }

@@ -3,21 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
-use bytes::Bytes;
-use engine::codec;
 use futures_util::future::join_all;
 use raft::members::Members;
-use raft::peer::{CallKind, Error, PeerRefusal};
+use raft::peer::{Error, PeerRefusal};
 use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
-use crate::call_kind;
 use crate::config::NodeAttributes;
 use crate::membership::change_requests::ChangeError;
 use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::layout::LayoutNode;
 use crate::membership::status::STATUS_TIMEOUT;
+use crate::peer_call::{ANY_SHARD, Call, call};
+
+// Fetches what is needed from the node to plan a cluster change.
+call!(pub(crate) NodeReportCall = 22: () => NodeReport);
 
 /// What a node knows of itself and of its cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -76,7 +77,7 @@ impl MembershipCoordinator {
         self.replicas.slots().iter().map(|slot| self.cluster_view.members(slot.shard)).collect()
     }
 
-    pub(super) fn local_report(&self) -> NodeReport {
+    pub(crate) fn local_report(&self) -> NodeReport {
         let NodeAttributes { zone, role } = self.config.attributes_of(self.config.node);
         let peer_address = self.config.peer_addresses.get(&self.config.node).cloned().unwrap_or_default();
         NodeReport {
@@ -93,7 +94,7 @@ impl MembershipCoordinator {
             return Ok(self.local_report());
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        decode_report(self.peers.call(node, 0, call_kind::NODE_REPORT, Bytes::new(), deadline).await)
+        NodeReportCall::send(&self.peers, node, ANY_SHARD, &(), deadline).await.map_err(describe_error)
     }
 
     /// Fetches the reports of `member_ids` and of `joining_nodes`, which maps node ids to addresses. Only the
@@ -134,37 +135,36 @@ impl MembershipCoordinator {
             return Ok(self.local_report());
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        decode_report(
-            self.call_joining_node(node, peer_address, call_kind::NODE_REPORT, Bytes::new(), deadline).await,
-        )
+        self.call_joining_node::<NodeReportCall>(node, peer_address, &(), deadline)
+            .await
+            .map_err(describe_error)
     }
 
     /// Calls a node that has not been accepted into the cluster yet. The call leaves no stored address, open
     /// connection or record of the other side's identity on either node.
-    pub(super) async fn call_joining_node(
+    pub(super) async fn call_joining_node<C: Call>(
         &self,
         node: NodeId,
         peer_address: &str,
-        kind: CallKind,
-        body: Bytes,
+        request: &C::Request,
         deadline: Instant,
-    ) -> Result<Bytes, Error> {
+    ) -> Result<C::Response, Error> {
         if self.peers.connected_nodes().contains(&node)
             && self.peers.address(node).as_deref() == Some(peer_address)
         {
-            self.peers.call(node, 0, kind, body, deadline).await
+            C::send(&self.peers, node, ANY_SHARD, request, deadline).await
         } else {
-            self.peers.call_via_temporary_connection(node, peer_address, kind, body, deadline).await
+            let body = C::body(request);
+            let response =
+                self.peers.call_via_temporary_connection(node, peer_address, C::KIND, body, deadline);
+            C::response(node, response.await)
         }
     }
 }
 
-fn decode_report(response: Result<Bytes, Error>) -> Result<NodeReport, String> {
-    match response {
-        Ok(response) => codec::decode(&response).map_err(|error| error.to_string()),
-        Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => {
-            Err("it runs an older release".to_owned())
-        }
-        Err(error) => Err(error.to_string()),
+fn describe_error(error: Error) -> String {
+    match error {
+        Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. } => "it runs an older release".to_owned(),
+        error => error.to_string(),
     }
 }

@@ -12,7 +12,8 @@ use tokio::time::Instant;
 
 use crate::Node;
 use crate::membership::layout::ClusterLayout;
-use crate::membership::status::{self, PeerStatus, STATUS_TIMEOUT, StatusRequest};
+use crate::membership::status::{self, NodeStatusCall, PeerStatus, STATUS_TIMEOUT, StatusRequest};
+use crate::peer_call::{ANY_SHARD, Call};
 
 /// The state of the cluster before a step of a node replacement, merged from the responses of its members.
 #[derive(Debug, Default)]
@@ -77,9 +78,8 @@ impl Node {
             )
             .await);
         }
-        status::fetch_status(&self.peer_pool, node, request, deadline)
-            .await
-            .map_err(|error| error.to_string())
+        let status = NodeStatusCall::send(&self.peer_pool, node, ANY_SHARD, &request, deadline).await;
+        status.map_err(|error| error.to_string())
     }
 }
 

@@ -9,8 +9,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
-use engine::{ShardId, codec};
+use engine::ShardId;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use raft::members::Members;
@@ -22,18 +21,23 @@ use tracing::info;
 
 use crate::membership::change_lock::NodeReplacementLock;
 use crate::membership::change_requests::ChangeError;
-use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::layout::{ClusterChange, ClusterLayout};
 use crate::membership::preflight::{self, ReplacementPreflight};
 use crate::membership::replica_change::{self, MembershipChangeRequest, NewNodeState, ReplicaChangeStage};
-use crate::membership::status::{self, PeerShardStatus, PeerStatus, STATUS_TIMEOUT, StatusRequest};
-use crate::replica::Replica;
-use crate::{Node, Role, call_kind};
+use crate::membership::status::{NodeStatusCall, PeerShardStatus, STATUS_TIMEOUT, StatusRequest};
+use crate::peer_call::{ANY_SHARD, Call, call};
+use crate::{Node, Role};
 
 /// Timeout of one call to [`Node::replace_node`]. Shorter than the client's timeout.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Number of shards processed concurrently.
 const CONCURRENT_SHARDS_MAX: usize = 16;
+
+// Asks a shard's leader to take the next step in replacing one node with another.
+call!(pub(crate) ReplacementStepCall = 17: MembershipChangeRequest => ReplicaChangeStage);
+
+// Sends the history of node replacements. The response describes a conflict with the node's own.
+call!(pub(crate) ReplacementHistoryCall = 18: ReplacementUpdate => Option<String>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeReplacement {
@@ -221,18 +225,16 @@ impl Node {
             ReplaceError::Refused(format!("node {new} cannot join: {reason}{hint}"))
         };
         let request = StatusRequest { include_hash_secrets: true };
-        let body = Bytes::from(codec::encode(&request));
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        let response = self
+        let status = self
             .membership_coordinator
-            .call_joining_node(*new, address, call_kind::NODE_STATUS, body, deadline)
+            .call_joining_node::<NodeStatusCall>(*new, address, &request, deadline)
             .await;
-        let response = response.map_err(|error| refuse(error.to_string()))?;
-        let status = codec::decode::<PeerStatus>(&response).map_err(|error| refuse(error.to_string()))?;
+        let status = status.map_err(|error| refuse(error.to_string()))?;
         // If this node's configuration has another address for the new node, connections use that address, so
         // check it too.
         if self.config.peer_addresses.get(new).is_some_and(|configured| configured != address) {
-            let fetched = status::fetch_status(&self.peer_pool, *new, request, deadline).await;
+            let fetched = NodeStatusCall::send(&self.peer_pool, *new, ANY_SHARD, &request, deadline).await;
             fetched.map_err(|error| refuse(error.to_string()))?;
         }
         if status.shards.len() != preflight.shard_memberships.len() {
@@ -363,16 +365,15 @@ impl Node {
                 record_replacements(node, &self.peer_registry, &self.peer_pool, update.clone()).await;
             return result.map_err(|refusal| refusal.to_string());
         }
-        let body = Bytes::from(codec::encode(update));
-        let call_kind = call_kind::REPLACEMENT_HISTORY;
         let response = match address {
             Some(address) => {
-                self.membership_coordinator.call_joining_node(node, address, call_kind, body, deadline).await
+                self.membership_coordinator
+                    .call_joining_node::<ReplacementHistoryCall>(node, address, update, deadline)
+                    .await
             }
-            None => self.peer_pool.call(node, 0, call_kind, body, deadline).await,
+            None => ReplacementHistoryCall::send(&self.peer_pool, node, ANY_SHARD, update, deadline).await,
         };
-        let response = response.map_err(|error| error.to_string())?;
-        codec::decode(&response).map_err(|error| error.to_string())
+        response.map_err(|error| error.to_string())
     }
 
     async fn step_on_leader(
@@ -393,12 +394,9 @@ impl Node {
                 tokio::time::timeout_at(deadline, step).await.ok().flatten().unwrap_or_else(timed_out)
             }
             (Some(leader), _) => {
-                let body = Bytes::from(codec::encode(&request));
-                match self.peer_pool.call(leader, shard.0, call_kind::REPLACEMENT_STEP, body, deadline).await
-                {
-                    Ok(response) => codec::decode(&response).unwrap_or_else(|_| timed_out()),
-                    Err(error) => ReplicaChangeStage::Waiting(error.to_string()),
-                }
+                let stage =
+                    ReplacementStepCall::send(&self.peer_pool, leader, shard, &request, deadline).await;
+                stage.unwrap_or_else(|error| ReplicaChangeStage::Waiting(error.to_string()))
             }
         }
     }
@@ -464,16 +462,6 @@ fn waiting_progress(shards: &[ShardId], reason: &str) -> ReplaceProgress {
 fn subject_phrase(nodes: &BTreeSet<NodeId>) -> String {
     let names: Vec<String> = nodes.iter().map(|node| format!("node {node}")).collect();
     format!("{} {}", names.join(" and "), if names.len() == 1 { "is" } else { "are" })
-}
-
-/// Handles a peer's request to take the next membership change step in a shard.
-pub(crate) async fn handle_replacement_step(
-    replica: &Replica,
-    coordinator: &MembershipCoordinator,
-    body: &[u8],
-) -> Result<Bytes, PeerRefusal> {
-    let request: MembershipChangeRequest = codec::decode(body).map_err(PeerRefusal::failed)?;
-    Ok(codec::encode(&replica_change::take_replacement_step(replica, coordinator, &request).await).into())
 }
 
 /// Persists a replacement update and disconnects from the nodes that it retires. If it retires this node,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::UpgradeStateMachine;
-use engine::{Command, UnixMillis, codec};
+use engine::{Command, UnixMillis};
 use futures_util::future::join_all;
 use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use crate::call_kind;
+use crate::peer_call::{ANY_SHARD, Call, call};
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::shard::clock::ClockReading;
@@ -29,6 +29,9 @@ use crate::shard::request::{LeaderReply, LeaderRequest, ShardOp};
 const BACKOFF_MIN: Duration = Duration::from_millis(25);
 const BACKOFF_MAX: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+// Fetches the newest version of the state machine's logic that the node supports.
+call!(pub(crate) StateMachineVersionCall = 8: () => u16);
 
 /// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled.
 /// `max_state_machine_version` is the newest version that this node supports. No requests are sent for a
@@ -93,8 +96,8 @@ pub(super) async fn fetch_supported_version(
     node: NodeId,
     deadline: Instant,
 ) -> Option<u16> {
-    match peers.call(node, 0, call_kind::STATE_MACHINE_VERSION, Vec::new().into(), deadline).await {
-        Ok(response) => codec::decode(&response).ok(),
+    match StateMachineVersionCall::send(peers, node, ANY_SHARD, &(), deadline).await {
+        Ok(version) => Some(version),
         // Releases that support only version 1 do not have this call.
         Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => Some(1),
         Err(_) => None,

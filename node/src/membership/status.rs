@@ -4,20 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use bytes::Bytes;
-use engine::{ShardId, codec};
+use engine::ShardId;
 use raft::members::Members;
-use raft::peer::{Error, PeerPool, PeerRefusal, PeerRegistry};
+use raft::peer::{PeerPool, PeerRegistry};
 use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
+use crate::Node;
 use crate::cluster_view::ClusterView;
+use crate::peer_call::{ANY_SHARD, Call, call};
 use crate::replica::Replica;
 use crate::replicas::{ReplicaSlot, Replicas};
-use crate::{Node, call_kind};
 
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+
+// Fetches the node's status and the memberships of its Raft groups.
+call!(pub(crate) NodeStatusCall = 16: StatusRequest => PeerStatus);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct StatusRequest {
@@ -76,13 +79,8 @@ impl Node {
             .collect();
         let nodes = self.cluster_view.nodes();
         let mut http_addresses = BTreeMap::from([(own_id, self.config.http_address.clone())]);
-        let request = StatusRequest { include_hash_secrets: false };
-        let deadline = Instant::now() + STATUS_TIMEOUT;
-        let requests = nodes
-            .into_iter()
-            .filter(|&node| node != own_id)
-            .map(|node| fetch_status(&self.peer_pool, node, request, deadline));
-        for status in futures_util::future::join_all(requests).await.into_iter().flatten() {
+        let peer_ids = nodes.into_iter().filter(|&node| node != own_id).collect();
+        for status in fetch_statuses(&self.peer_pool, peer_ids, STATUS_TIMEOUT).await {
             http_addresses.insert(status.node, status.http_address);
             for (newest, reported) in members.values_mut().zip(status.shards) {
                 *newest = std::mem::take(newest).newer(reported.members.unwrap_or_default());
@@ -150,21 +148,7 @@ pub(crate) async fn fetch_statuses(
 ) -> Vec<PeerStatus> {
     let request = StatusRequest { include_hash_secrets: false };
     let deadline = Instant::now() + timeout;
-    let requests = nodes.into_iter().map(|node| fetch_status(peers, node, request, deadline));
+    let requests =
+        nodes.into_iter().map(|node| NodeStatusCall::send(peers, node, ANY_SHARD, &request, deadline));
     futures_util::future::join_all(requests).await.into_iter().flatten().collect()
-}
-
-/// Fetches the status of `node`.
-///
-/// # Errors
-/// Fails if the call fails or the response cannot be decoded.
-pub(crate) async fn fetch_status(
-    peers: &PeerPool,
-    node: NodeId,
-    request: StatusRequest,
-    deadline: Instant,
-) -> Result<PeerStatus, Error> {
-    let body = Bytes::from(codec::encode(&request));
-    let response = peers.call(node, 0, call_kind::NODE_STATUS, body, deadline).await?;
-    codec::decode(&response).map_err(|error| Error::Refused { node, refusal: PeerRefusal::failed(error) })
 }

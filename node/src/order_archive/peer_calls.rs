@@ -1,4 +1,4 @@
-//! Sends and handles [`call_kind::ORDER_ARCHIVE`], the RPC between nodes about a shard's archive. The archive is a
+//! Sends and handles [`OrderArchiveCall`], the RPC between nodes about a shard's archive. The archive is a
 //! set of files that hold the orders of finished sales. A replicated manifest lists these files.
 
 use std::collections::BTreeSet;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::archive::ArchiveFileId;
-use engine::{Feature, ProductId, ShardId, codec};
+use engine::{Feature, ProductId, ShardId};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use raft::peer::{self, PeerPool, PeerRefusal};
@@ -16,9 +16,10 @@ use raft::types::NodeId;
 use tokio::time::{Instant, timeout};
 
 use super::{Archive, ArchiveContext, ArchiveView, file_name, maintenance};
+use crate::Node;
+use crate::peer_call::{Call, PerVariant, Reply, call};
 use crate::replica::Replica;
 use crate::replicas::ReplicaSlot;
-use crate::{Node, call_kind};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for the remaining nodes once a quorum has stored a file. A node that misses the file
@@ -27,51 +28,53 @@ const STRAGGLER_WAIT: Duration = Duration::from_millis(200);
 /// Time that a replica spends verifying files in one audit. The next audit continues where this one stopped.
 const AUDIT_TIME_BUDGET: Duration = Duration::from_secs(4);
 
+// Stores, fetches or lists the replica's archive files, which hold old orders.
+call!(pub(crate) OrderArchiveCall = 11: ArchiveRequest => PerVariant);
+
 /// Variant order is part of the peer protocol: add new variants at the end.
 #[derive(Encode, Decode)]
-enum ArchiveRequest {
+pub(crate) enum ArchiveRequest {
     /// Writes a file and syncs it to disk. The response is empty.
     Store(ArchiveFileId, Vec<u8>),
-    /// The response is the file's bytes.
+    /// The response is the file's bytes, not encoded.
     Fetch(ArchiveFileId),
-    /// The response is a `bool`: whether the node has all of these files.
-    HasAll(Vec<ArchiveFileId>),
-    /// Verifies one product's files, or all files if `None`. The response is an `Option<DamageReport>`.
-    Audit(Option<ProductId>),
-    /// The response is the replica's active state machine version, a `u16`.
-    StateMachineVersion,
+    HasAll(Vec<ArchiveFileId>, Reply<bool>),
+    /// Verifies one product's files, or all files if `None`.
+    Audit(Option<ProductId>, Reply<Option<DamageReport>>),
+    /// Asks for the replica's active version.
+    StateMachineVersion(Reply<u16>),
 }
 
 /// The files in the manifest that a replica lacks or found damaged.
 #[derive(Encode, Decode)]
-struct DamageReport {
+pub(crate) struct DamageReport {
     file_count: u64,
     first_file: ArchiveFileId,
 }
 
 impl Archive {
-    /// Handles [`call_kind::ORDER_ARCHIVE`].
+    /// Handles [`OrderArchiveCall`].
     pub(crate) async fn handle_call(&self, replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let shard = replica.shard;
-        let response = match codec::decode(body).map_err(PeerRefusal::failed)? {
+        match OrderArchiveCall::request(body)? {
             ArchiveRequest::Store(id, bytes) => {
-                self.run_blocking(shard, move |shard, _| shard.files.write(id, &bytes).map(|()| Vec::new()))
-                    .await
+                let stored = self.run_blocking(shard, move |shard, _| shard.files.write(id, &bytes)).await;
+                stored.map(|()| Bytes::new()).map_err(PeerRefusal::failed)
             }
             ArchiveRequest::Fetch(id) => {
-                self.run_blocking(shard, move |shard, _| shard.files.read_bytes(id)).await
+                let bytes = self.run_blocking(shard, move |shard, _| shard.files.read_bytes(id)).await;
+                bytes.map(Bytes::from).map_err(PeerRefusal::failed)
             }
-            ArchiveRequest::HasAll(ids) => {
-                Ok(codec::encode(&ids.iter().all(|&id| self.shard(shard).files.has_intact_file(id))))
+            ArchiveRequest::HasAll(ids, reply) => {
+                reply.with(&ids.iter().all(|&id| self.shard(shard).files.has_intact_file(id)))
             }
-            ArchiveRequest::Audit(product) => {
-                Ok(codec::encode(&self.audit(replica, product.as_ref()).await.ok_or(PeerRefusal::Stopping)?))
+            ArchiveRequest::Audit(product, reply) => {
+                reply.with(&self.audit(replica, product.as_ref()).await.ok_or(PeerRefusal::Stopping)?)
             }
-            ArchiveRequest::StateMachineVersion => {
-                Ok(codec::encode(&replica.stats.active_state_machine_version()))
+            ArchiveRequest::StateMachineVersion(reply) => {
+                reply.with(&replica.stats.active_state_machine_version())
             }
-        };
-        response.map(Bytes::from).map_err(PeerRefusal::failed)
+        }
     }
 
     /// Returns whether `node` has all of the shard's archive files. `node` may be this node. A file is
@@ -82,9 +85,9 @@ impl Archive {
         let (stored_ids, missing_ids): (Vec<_>, Vec<_>) =
             view.manifest.files().map(|file| file.id).partition(|&id| files.has_intact_file(id));
         let has_all = async |node, ids| {
-            let response =
-                send_request(peers, node, replica.shard, encode_request(&ArchiveRequest::HasAll(ids))).await;
-            response.is_ok_and(|response| codec::decode(&response).unwrap_or(false))
+            let request = |reply| ArchiveRequest::HasAll(ids, reply);
+            let deadline = Instant::now() + CALL_TIMEOUT;
+            OrderArchiveCall::ask(peers, node, replica.shard, request, deadline).await == Ok(true)
         };
         // If a peer has a file that this node lacks, return `false` until this node has fetched it. A lost
         // file is ignored, because the caller would otherwise wait for it forever before moving a replica to
@@ -146,23 +149,19 @@ impl Node {
         {
             return Vec::new();
         }
-        let request = encode_request(&ArchiveRequest::Audit(product.cloned()));
-        let audit_node = |node: NodeId| {
-            let request = request.clone();
-            async move {
-                let response = if node == self.config.node {
-                    self.order_archive.handle_call(replica?, &request).await.ok()?
-                } else {
-                    send_request(&self.peer_pool, node, shard, request).await.ok()?
-                };
-                let DamageReport { file_count, first_file } =
-                    codec::decode::<Option<DamageReport>>(&response).ok()??;
-                Some(format!(
-                    "shard {shard} on node {node}: {file_count} archive files are missing or damaged, such as {}; the \
+        let request = |reply| ArchiveRequest::Audit(product.cloned(), reply);
+        let deadline = Instant::now() + CALL_TIMEOUT;
+        let audit_node = |node: NodeId| async move {
+            let DamageReport { file_count, first_file } = if node == self.config.node {
+                self.order_archive.audit(replica?, product).await??
+            } else {
+                OrderArchiveCall::ask(&self.peer_pool, node, shard, request, deadline).await.ok()??
+            };
+            Some(format!(
+                "shard {shard} on node {node}: {file_count} archive files are missing or damaged, such as {}; the \
                      node fetches them if another node has a good copy",
-                    file_name(first_file)
-                ))
-            }
+                file_name(first_file)
+            ))
         };
         join_all(self.cluster_view.members(shard).all_voters().into_iter().map(audit_node))
             .await
@@ -183,7 +182,7 @@ pub(super) async fn store_on_quorum(
     let shard = replica.shard;
     let own_id = *replica.raft.node_id();
     let members = replica.membership.get();
-    let request = encode_request(&ArchiveRequest::Store(id, bytes.clone()));
+    let request = OrderArchiveCall::body(&ArchiveRequest::Store(id, bytes.clone()));
     context.archive.run_blocking(shard, move |shard, _| shard.files.write(id, &bytes)).await?;
     let store_on_node = |node| {
         let response = send_request(&context.peers, node, shard, request.clone());
@@ -212,7 +211,7 @@ pub(super) async fn fetch_file(
     shard: ShardId,
     id: ArchiveFileId,
 ) -> Result<Bytes, peer::Error> {
-    send_request(peers, node, shard, encode_request(&ArchiveRequest::Fetch(id))).await
+    send_request(peers, node, shard, OrderArchiveCall::body(&ArchiveRequest::Fetch(id))).await
 }
 
 /// Returns whether the shard's leader is known to run the initial state machine version. That version does
@@ -228,17 +227,10 @@ pub(super) async fn leader_lacks_archive(
     if leader == own_id {
         return !slot.stats.has(Feature::Archive);
     }
-    match peers
-        .call(
-            leader,
-            slot.shard.0,
-            call_kind::ORDER_ARCHIVE,
-            encode_request(&ArchiveRequest::StateMachineVersion),
-            deadline,
-        )
+    match OrderArchiveCall::ask(peers, leader, slot.shard, ArchiveRequest::StateMachineVersion, deadline)
         .await
     {
-        Ok(response) => codec::decode::<u16>(&response).is_ok_and(|version| !Feature::Archive.is_in(version)),
+        Ok(version) => !Feature::Archive.is_in(version),
         Err(error) => matches!(error, peer::Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
     }
 }
@@ -248,15 +240,11 @@ pub(super) async fn archive_view(replica: &Replica) -> Option<ArchiveView> {
     replica.inbox.inspect(|core| ArchiveView::from_shard(core.engine())).await
 }
 
-fn encode_request(request: &ArchiveRequest) -> Bytes {
-    codec::encode(request).into()
-}
-
 async fn send_request(
     peers: &PeerPool,
     node: NodeId,
     shard: ShardId,
     request: Bytes,
 ) -> Result<Bytes, peer::Error> {
-    peers.call(node, shard.0, call_kind::ORDER_ARCHIVE, request, Instant::now() + CALL_TIMEOUT).await
+    peers.call(node, shard.0, OrderArchiveCall::KIND, request, Instant::now() + CALL_TIMEOUT).await
 }

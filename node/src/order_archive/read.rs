@@ -293,7 +293,8 @@ impl Node {
     pub async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ArchiveUnavailable> {
         let shard = ShardId(id.shard().0 % self.config.shard_count);
         if !self.serves_shard(shard) {
-            let cursor = self.read_remote(shard, RemoteRead::OrderPageCursor(id), REMOTE_READ_TIMEOUT).await;
+            let read = |reply| RemoteRead::OrderPageCursor(id, reply);
+            let cursor = self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await;
             return cursor.map_err(|error| ArchiveUnavailable(error.to_string()));
         }
         let inspection = self.inspect_shard(shard, move |shard| {

@@ -192,7 +192,8 @@ impl Node {
     ) -> Option<(u64, OrderLocation)> {
         let owned_target = target.clone();
         if !self.serves_shard(shard) {
-            let read = RemoteRead::LocateOrder { target: owned_target, archive_generation_min };
+            let read =
+                |reply| RemoteRead::LocateOrder { target: owned_target, archive_generation_min, reply };
             return self.read_remote(shard, read, REMOTE_LOOKUP_TIMEOUT).await.ok();
         }
         let inspection = self.inspect_shard(shard, move |shard| {
@@ -287,7 +288,8 @@ impl Node {
             // applied the shard's newest event.
             self.require_event_sequence(shard, self.newest_event_sequence(shard, deadline).await?);
             let timeout = deadline.saturating_duration_since(Instant::now());
-            return self.read_remote(shard, RemoteRead::RestoreErasedOrders(buyer.clone()), timeout).await;
+            let read = |reply| RemoteRead::RestoreErasedOrders(buyer.clone(), reply);
+            return self.read_remote(shard, read, timeout).await;
         }
         let generation = self.archive_generation(shard, deadline).await?;
         let key = OrderKey::Buyer(buyer.clone());

@@ -8,13 +8,12 @@
 //! [`crate::access`].
 
 pub(crate) mod poller;
-mod queries;
+pub(crate) mod queries;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::view::AlarmCounts;
 use engine::{ShardId, codec};
@@ -27,14 +26,17 @@ use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use self::queries::RemoteQueryQueue;
-use crate::access::draw_proof_cache::ProofCache;
-use crate::access::views::RemoteAccessViews;
+use crate::access::draw_proof_cache::{DrawProofCall, ProofCache};
+use crate::access::views::{AccessViewsCall, RemoteAccessViews};
 use crate::access::{local_reads, views};
 use crate::cluster_view::ClusterView;
+use crate::peer_call::Call;
 use crate::product_cache::ProductCache;
+use crate::remote_cache::poller::PollProductChangesCall;
+use crate::remote_cache::queries::LocalQueriesCall;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
-use crate::{Config, Node, call_kind};
+use crate::{Config, Node};
 
 /// Cached data from the shards of which this node has no voting replica. Clones share the state.
 #[derive(Clone)]
@@ -107,15 +109,14 @@ impl RemoteShardCache {
     }
 
     /// Calls a replica on another node. Returns `None` if none answers within `timeout`.
-    pub(crate) async fn call_replica<T: Decode<()>>(
+    pub(crate) async fn call_replica<C: Call>(
         &self,
         shard: ShardId,
-        kind: CallKind,
-        request: &(impl Encode + Sync),
+        request: &C::Request,
         timeout: Duration,
-    ) -> Option<T> {
-        let body = Bytes::from(codec::encode(request));
-        let response = self.cluster_view.call_replica(shard, kind, body, Instant::now() + timeout).await;
+    ) -> Option<C::Response> {
+        let response =
+            self.cluster_view.call_replica(shard, C::KIND, C::body(request), Instant::now() + timeout).await;
         let response =
             response.inspect_err(|error| debug!(%shard, ?error, "no replica answered a read")).ok()?;
         codec::decode(&response)
@@ -123,8 +124,7 @@ impl RemoteShardCache {
             .ok()
     }
 
-    /// Handles [`call_kind::POLL_PRODUCT_CHANGES`], [`call_kind::LOCAL_QUERIES`], [`call_kind::ACCESS_VIEWS`] and
-    /// [`call_kind::DRAW_PROOF`].
+    /// Handles the calls that [`RemoteShardCache::call_replica`] sends.
     pub(crate) async fn handle_call(
         &self,
         shard: ShardId,
@@ -134,31 +134,16 @@ impl RemoteShardCache {
         // The local replica may be missing or out of date. `UnknownShard` makes the caller try another one.
         let replica = self.up_to_date_replica(shard).ok_or(PeerRefusal::UnknownShard)?;
         let respond = async {
-            let response = match kind {
-                call_kind::POLL_PRODUCT_CHANGES => {
-                    codec::encode(&poller::handle_poll(&self.product_cache, shard, decode(body)?).await)
-                }
-                call_kind::LOCAL_QUERIES => {
-                    codec::encode(&queries::handle_queries(&replica, decode(body)?).await?)
-                }
-                call_kind::ACCESS_VIEWS => {
+            match kind {
+                PollProductChangesCall::KIND => poller::handle_poll(&self.product_cache, shard, body).await,
+                LocalQueriesCall::KIND => queries::handle_queries(&replica, body).await,
+                AccessViewsCall::KIND => {
                     let shard_count = u16::try_from(self.shards.len()).map_err(PeerRefusal::failed)?;
-                    codec::encode(
-                        &views::handle_views_request(
-                            &replica,
-                            &self.product_cache,
-                            shard_count,
-                            decode(body)?,
-                        )
-                        .await?,
-                    )
+                    views::handle_views_request(&replica, &self.product_cache, shard_count, body).await
                 }
-                call_kind::DRAW_PROOF => {
-                    codec::encode(&self.draw_proofs.handle_chunk_request(&replica, decode(body)?).await?)
-                }
-                _ => return Err(PeerRefusal::UnknownCallKind),
-            };
-            Ok(Bytes::from(response))
+                DrawProofCall::KIND => self.draw_proofs.handle_chunk_request(&replica, body).await,
+                _ => Err(PeerRefusal::UnknownCallKind),
+            }
         };
         replica.while_open(respond).await.unwrap_or(Err(PeerRefusal::UnknownShard))
     }
@@ -173,10 +158,6 @@ impl RemoteShardCache {
     pub(crate) fn draw_proofs(&self) -> &Arc<ProofCache> {
         &self.draw_proofs
     }
-}
-
-fn decode<T: Decode<()>>(body: &[u8]) -> Result<T, PeerRefusal> {
-    codec::decode(body).map_err(PeerRefusal::failed)
 }
 
 impl Node {

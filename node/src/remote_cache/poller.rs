@@ -5,11 +5,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
+use bytes::Bytes;
 use engine::ShardId;
+use raft::peer::PeerRefusal;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::{RemoteShardCache, RemoteShardState};
-use crate::call_kind;
+use crate::peer_call::{Call, call};
 use crate::product_cache::{ChangesPage, ChangesRequest, ProductCache, ShardSummary};
 use crate::replicas::ReplicaSlot;
 
@@ -20,6 +22,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// stays with a replica that has lost its leader, because such a replica refuses the next poll.
 const LONG_POLL_WAIT: Duration = Duration::from_secs(1);
 const CALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+// Long-polls for changes to a shard's products after a given log index, to update the caller's cache.
+call!(pub(crate) PollProductChangesCall = 26: ChangesPollRequest => ChangesPage);
 
 #[derive(Encode, Decode)]
 pub(crate) struct ChangesPollRequest {
@@ -110,21 +115,21 @@ async fn fetch_page(
     shard: ShardId,
     request: ChangesPollRequest,
 ) -> Option<ChangesPage> {
-    remote_cache.call_replica(shard, call_kind::POLL_PRODUCT_CHANGES, &request, CALL_TIMEOUT).await
+    remote_cache.call_replica::<PollProductChangesCall>(shard, &request, CALL_TIMEOUT).await
 }
 
-/// Answers another node's poll ([`call_kind::POLL_PRODUCT_CHANGES`]).
+/// Answers another node's poll ([`PollProductChangesCall`]).
 pub(super) async fn handle_poll(
     cache: &ProductCache,
     shard: ShardId,
-    request: ChangesPollRequest,
-) -> ChangesPage {
-    let ChangesPollRequest { changes_request, should_wait } = request;
+    body: &[u8],
+) -> Result<Bytes, PeerRefusal> {
+    let ChangesPollRequest { changes_request, should_wait } = PollProductChangesCall::request(body)?;
     cache.start_recording_changes(shard, &changes_request);
     if should_wait {
         let change =
             cache.wait_for_summary(shard, |summary| summary.applied_index > changes_request.since_index);
         let _timed_out = timeout(LONG_POLL_WAIT, change).await;
     }
-    cache.read_changes(shard, &changes_request)
+    PollProductChangesCall::respond(&cache.read_changes(shard, &changes_request))
 }

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use engine::{Query, ShardId};
 use futures_util::{StreamExt, stream};
 use raft::peer::PeerRefusal;
@@ -11,12 +12,15 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 
 use super::RemoteShardCache;
 use crate::access::local_reads::{self, QUEUED_QUERIES_MAX, QueryResult};
-use crate::call_kind;
+use crate::peer_call::{Call, call};
 use crate::replica::Replica;
 
 /// Maximum calls in flight per shard. The queries that arrive meanwhile form the next batch.
 const CONCURRENT_CALLS_MAX: usize = 4;
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
+
+// Sends a batch of queries that the replica answers without a leadership check.
+call!(pub(crate) LocalQueriesCall = 27: Vec<Query> => Vec<Option<QueryResult>>);
 
 type QueuedQuery = (Query, oneshot::Sender<QueryResult>);
 
@@ -60,8 +64,7 @@ async fn send_batch(remote_cache: &RemoteShardCache, shard: ShardId, mut batch: 
         return;
     }
     let (queries, reply_senders): (Vec<Query>, Vec<_>) = batch.into_iter().unzip();
-    let results: Option<Vec<Option<QueryResult>>> =
-        remote_cache.call_replica(shard, call_kind::LOCAL_QUERIES, &queries, CALL_TIMEOUT).await;
+    let results = remote_cache.call_replica::<LocalQueriesCall>(shard, &queries, CALL_TIMEOUT).await;
     for (reply_to, result) in reply_senders.into_iter().zip(results.unwrap_or_default()) {
         if let Some(result) = result {
             // The caller may have stopped waiting.
@@ -70,16 +73,14 @@ async fn send_batch(remote_cache: &RemoteShardCache, shard: ShardId, mut batch: 
     }
 }
 
-/// Answers a batch of queries that another node sent in a [`call_kind::LOCAL_QUERIES`] call.
-pub(super) async fn handle_queries(
-    replica: &Replica,
-    queries: Vec<Query>,
-) -> Result<Vec<Option<QueryResult>>, PeerRefusal> {
+/// Answers a batch of queries that another node sent in a [`LocalQueriesCall`] call.
+pub(super) async fn handle_queries(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+    let queries = LocalQueriesCall::request(body)?;
     if queries.len() > QUEUED_QUERIES_MAX {
         return Err(PeerRefusal::failed(format!("a batch has at most {QUEUED_QUERIES_MAX} queries")));
     }
     let results = local_reads::run_queries(replica, queries.len(), move |engine| {
         queries.iter().map(|query| local_reads::answer_query(engine, query)).collect()
     });
-    results.await.ok_or(PeerRefusal::Stopping)
+    LocalQueriesCall::respond(&results.await.ok_or(PeerRefusal::Stopping)?)
 }

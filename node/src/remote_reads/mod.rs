@@ -1,4 +1,4 @@
-//! Forwards reads of a shard that this node does not store, using the peer call [`call_kind::REMOTE_READ`].
+//! Forwards reads of a shard that this node does not store, using the peer call [`RemoteReadCall`].
 //!
 //! If a read method of [`Node`] finds no usable local replica, it sends a [`RemoteRead`] to a node that has
 //! one. There, [`Node::serve_remote_reads`] runs the same method.
@@ -6,6 +6,7 @@
 mod reservation_and_order_pages;
 mod serve;
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,8 +14,9 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::archive::ArchiveFileId;
-use engine::view::{OrderStatus, ReservationStatus};
-use engine::{BuyerId, OrderId, ReservationId, ShardId, SubmitError, UnixMillis, codec};
+use engine::record_lists::{ListCursor, ListPage};
+use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
+use engine::{BuyerId, ConsumerName, OrderId, ReservationId, ShardId, SubmitError, UnixMillis, codec};
 use raft::peer::{PeerPool, PeerRefusal};
 use raft::types::NodeId;
 pub use reservation_and_order_pages::{LocalReservationsAndOrders, PageQuery};
@@ -22,8 +24,13 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
-use crate::order_archive::OrderRef;
-use crate::{Node, call_kind};
+use crate::Node;
+use crate::backup::exports::SnapshotHandle;
+use crate::delivery::ConsumerPosition;
+use crate::event_journal::JournalReadError;
+use crate::event_journal::read::RemoteEventPage;
+use crate::order_archive::{OrderLocation, OrderRef};
+use crate::peer_call::{Call, PerVariant, Reply, call};
 
 /// Timeout for a read that needs a few disk accesses. It must be shorter than the client's timeout. This node
 /// learns to avoid a hung replica only when this timeout expires, not when the client gives up.
@@ -31,41 +38,33 @@ pub(crate) const REMOTE_READ_TIMEOUT: Duration = Duration::from_secs(3);
 /// The limit on queued reads. The same limit applies separately to reads in progress.
 const PENDING_READS_MAX: usize = 1_024;
 
-/// A read that another node executes. Variant order is part of the peer protocol: add new variants at the
-/// end. [`serve`] shows the response type of each variant.
+// Reads reservations, orders, events or backup files from a node that has a replica of the shard.
+call!(pub(crate) RemoteReadCall = 30: RemoteReadRequest => PerVariant);
+
+pub(crate) type JournalReply<T> = Reply<Result<T, JournalReadError>>;
+/// A file's bytes, or `None` if the file is outdated.
+pub(crate) type FileReply = Reply<Option<Vec<u8>>>;
+
+/// A read that another node executes. Variant order is part of the peer protocol: add new variants at the end.
 #[derive(Encode, Decode)]
 pub(crate) enum RemoteRead {
-    Events {
-        after_sequence: u64,
-        limit: usize,
-    },
-    AppliedEventSequence,
-    OldestEventCursor,
-    EventCursorAt(UnixMillis),
-    EventConsumerPositions,
-    LocateOrder {
-        target: OrderRef,
-        /// The replica answers only if at least this many commands have changed its order archive.
-        archive_generation_min: u64,
-    },
-    RestoreErasedOrders(BuyerId),
-    ReservationPageCursor(ReservationId),
-    OrderPageCursor(OrderId),
-    Reservations(PageQuery<ReservationStatus>),
-    Orders(PageQuery<OrderStatus>),
-    EventJournalPage {
-        after_sequence: u64,
-        through_sequence: u64,
-    },
-    ArchiveFile {
-        id: ArchiveFileId,
-        log_index: u64,
-    },
-    OpenBackupSnapshot,
-    /// A backup request. It goes to a specific node, which need not store the shard.
+    Events { after_sequence: u64, limit: usize, reply: JournalReply<RemoteEventPage> },
+    AppliedEventSequence(JournalReply<u64>),
+    OldestEventCursor(JournalReply<u64>),
+    EventCursorAt(UnixMillis, JournalReply<u64>),
+    EventConsumerPositions(Reply<(u64, BTreeMap<ConsumerName, ConsumerPosition>)>),
+    LocateOrder { target: OrderRef, archive_generation_min: u64, reply: Reply<(u64, OrderLocation)> },
+    RestoreErasedOrders(BuyerId, Reply<()>),
+    ReservationPageCursor(ReservationId, Reply<ListCursor>),
+    OrderPageCursor(OrderId, Reply<ListCursor>),
+    Reservations(PageQuery<ReservationStatus>, Reply<ListPage<ReservationView>>),
+    Orders(PageQuery<OrderStatus>, Reply<ListPage<OrderView>>),
+    EventJournalPage { after_sequence: u64, through_sequence: u64, reply: FileReply },
+    ArchiveFile { id: ArchiveFileId, log_index: u64, reply: FileReply },
+    OpenBackupSnapshot(Reply<SnapshotHandle>),
+    // These two go to a specific node, which need not store the shard.
     Backup(BackupRequest),
-    /// Compacts the log of a specific node, which need not store the shard.
-    CompactLog,
+    CompactLog(Reply<Result<(), String>>),
 }
 
 /// A request about the snapshots that one node keeps for a backup. `id` identifies a download or a cut.
@@ -74,24 +73,12 @@ pub(crate) enum RemoteRead {
 /// over those shards. Stock transfers between lanes are paused while a cut is taken.
 #[derive(Encode, Decode)]
 pub(crate) enum BackupRequest {
-    PauseLaneTransfers {
-        id: u64,
-    },
-    TakeCutSnapshot {
-        id: u64,
-    },
-    /// Ends the pause that `PauseLaneTransfers` started. If the cut is incomplete, also drops its snapshots.
-    EndCut {
-        id: u64,
-        is_complete: bool,
-    },
-    OpenCutSnapshot {
-        id: u64,
-    },
-    ReadChunk {
-        id: u64,
-        offset: u64,
-    },
+    PauseLaneTransfers { id: u64, reply: Reply<()> },
+    TakeCutSnapshot { id: u64, reply: Reply<()> },
+    // Ends the pause that `PauseLaneTransfers` started. If the cut is incomplete, also drops its snapshots.
+    EndCut { id: u64, is_complete: bool, reply: Reply<()> },
+    OpenCutSnapshot { id: u64, reply: Reply<Option<SnapshotHandle>> },
+    ReadChunk { id: u64, offset: u64, reply: Reply<Vec<u8>> },
 }
 
 #[derive(Encode, Decode)]
@@ -106,7 +93,7 @@ impl RemoteReadRequest {
     fn to_bytes(read: RemoteRead, sequence_min: u64, deadline: Instant) -> Bytes {
         let timeout = deadline.saturating_duration_since(Instant::now());
         let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
-        codec::encode(&RemoteReadRequest { sequence_min, timeout_ms, read }).into()
+        RemoteReadCall::body(&RemoteReadRequest { sequence_min, timeout_ms, read })
     }
 }
 
@@ -138,9 +125,9 @@ impl RemoteReadState {
         }
     }
 
-    /// Handles [`call_kind::REMOTE_READ`].
+    /// Handles [`RemoteReadCall`].
     pub(crate) async fn handle_call(&self, shard: ShardId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let request = codec::decode(body).map_err(PeerRefusal::failed)?;
+        let request = RemoteReadCall::request(body)?;
         let (reply, response) = oneshot::channel();
         self.queue_sender.try_send(QueuedRead { shard, request, reply }).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => PeerRefusal::Busy,
@@ -162,27 +149,27 @@ pub(crate) struct BackupPeerClient {
 impl BackupPeerClient {
     /// Sends `request` and decodes the response. The error is a message for logging.
     pub(crate) async fn call<T: Decode<()>>(
-        &self,
+        self,
         shard: ShardId,
-        request: BackupRequest,
+        request: impl FnOnce(Reply<T>) -> BackupRequest,
         deadline: Instant,
     ) -> Result<T, String> {
-        self.send(shard, RemoteRead::Backup(request), deadline).await
+        self.send(shard, |reply| RemoteRead::Backup(request(reply)), deadline).await
     }
 
     /// Like [`BackupPeerClient::call`], for any request that goes to a specific node.
     pub(crate) async fn send<T: Decode<()>>(
         &self,
         shard: ShardId,
-        read: RemoteRead,
+        read: impl FnOnce(Reply<T>) -> RemoteRead,
         deadline: Instant,
     ) -> Result<T, String> {
-        let body = RemoteReadRequest::to_bytes(read, 0, deadline);
+        let body = RemoteReadRequest::to_bytes(read(Reply::new()), 0, deadline);
         let response = if self.is_local {
             let response = timeout_at(deadline, self.remote_reads.handle_call(shard, &body)).await;
             response.unwrap_or(Err(PeerRefusal::Expired)).map_err(|refusal| refusal.to_string())?
         } else {
-            let response = self.peers.call(self.node, shard.0, call_kind::REMOTE_READ, body, deadline).await;
+            let response = self.peers.call(self.node, shard.0, RemoteReadCall::KIND, body, deadline).await;
             response.map_err(|error| error.to_string())?
         };
         codec::decode(&response).map_err(|error| error.to_string())
@@ -201,7 +188,7 @@ impl Node {
     pub(crate) async fn read_remote<T: Decode<()>>(
         &self,
         shard: ShardId,
-        read: RemoteRead,
+        read: impl FnOnce(Reply<T>) -> RemoteRead,
         timeout: Duration,
     ) -> Result<T, SubmitError> {
         let sequence_min = self
@@ -210,10 +197,11 @@ impl Node {
             .get(usize::from(shard.0))
             .ok_or(SubmitError::Unavailable)?;
         let deadline = Instant::now() + timeout;
-        let body = RemoteReadRequest::to_bytes(read, sequence_min.load(Ordering::Relaxed), deadline);
+        let body =
+            RemoteReadRequest::to_bytes(read(Reply::new()), sequence_min.load(Ordering::Relaxed), deadline);
         // Boxed so that this path does not enlarge the futures of local reads.
         let response =
-            Box::pin(self.cluster_view.call_replica(shard, call_kind::REMOTE_READ, body, deadline)).await?;
+            Box::pin(self.cluster_view.call_replica(shard, RemoteReadCall::KIND, body, deadline)).await?;
         codec::decode(&response).map_err(|error| {
             debug!(%shard, %error, "cannot decode the response to a remote read");
             SubmitError::Unavailable

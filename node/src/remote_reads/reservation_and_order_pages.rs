@@ -43,7 +43,7 @@ impl Node {
         shard: ShardId,
         query: PageQuery<ReservationStatus>,
     ) -> Result<ListPage<ReservationView>, SubmitError> {
-        self.read_remote(shard, RemoteRead::Reservations(query), REMOTE_READ_TIMEOUT).await
+        self.read_remote(shard, |reply| RemoteRead::Reservations(query, reply), REMOTE_READ_TIMEOUT).await
     }
 
     /// Fetches a page of a shard's orders from another node. Refuses a search until every member of the shard
@@ -56,7 +56,7 @@ impl Node {
         if query.filter.search.is_some() && !self.has(Feature::OrderSearch, shard) {
             return Err(SubmitError::Unavailable);
         }
-        self.read_remote(shard, RemoteRead::Orders(query), REMOTE_READ_TIMEOUT).await
+        self.read_remote(shard, |reply| RemoteRead::Orders(query, reply), REMOTE_READ_TIMEOUT).await
     }
 
     /// Returns the pagination cursor of a reservation. If the reservation is unknown, the cursor is estimated
@@ -64,7 +64,8 @@ impl Node {
     pub async fn reservation_cursor(&self, id: ReservationId) -> Result<ListCursor, SubmitError> {
         let shard = ShardId(id.shard().0 % self.config.shard_count);
         if !self.serves_shard(shard) {
-            return self.read_remote(shard, RemoteRead::ReservationPageCursor(id), REMOTE_READ_TIMEOUT).await;
+            let read = |reply| RemoteRead::ReservationPageCursor(id, reply);
+            return self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await;
         }
         self.inspect_shard(shard, move |state| state.reservation_cursor(id))
             .await

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bincode::Encode;
 use bytes::Bytes;
-use engine::{ShardId, codec};
+use engine::ShardId;
 use futures_util::StreamExt;
 use futures_util::stream::poll_fn;
 use raft::peer::PeerRefusal;
@@ -16,6 +16,8 @@ use crate::Node;
 use crate::backup::BackupReadError;
 use crate::backup::exports::SnapshotExports;
 use crate::event_journal::JournalReadError;
+use crate::peer_call::Reply;
+use crate::remote_reads::{FileReply, JournalReply};
 
 /// How long a read waits for a lagging replica to catch up. The caller then tries another replica.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
@@ -52,48 +54,50 @@ impl Node {
         RemoteReadRequest { sequence_min, timeout_ms, read }: RemoteReadRequest,
     ) -> Result<Bytes, PeerRefusal> {
         let deadline = Instant::now() + Duration::from_millis(timeout_ms.into());
-        if !matches!(read, RemoteRead::Backup(_) | RemoteRead::CompactLog) {
+        if !matches!(read, RemoteRead::Backup(_) | RemoteRead::CompactLog(_)) {
             self.wait_until_event_applied(shard, sequence_min).await?;
         }
         match read {
-            RemoteRead::Events { after_sequence, limit } => {
-                encode_journal_response(self.read_event_page(shard, after_sequence, limit).await)
+            RemoteRead::Events { after_sequence, limit, reply } => {
+                respond_from_journal(reply, self.read_event_page(shard, after_sequence, limit).await)
             }
-            RemoteRead::AppliedEventSequence => {
-                encode_journal_response(self.applied_event_sequence(shard).await)
+            RemoteRead::AppliedEventSequence(reply) => {
+                respond_from_journal(reply, self.applied_event_sequence(shard).await)
             }
-            RemoteRead::OldestEventCursor => {
-                encode_journal_response(self.oldest_cluster_wide_event_cursor(shard).await)
+            RemoteRead::OldestEventCursor(reply) => {
+                respond_from_journal(reply, self.oldest_cluster_wide_event_cursor(shard).await)
             }
-            RemoteRead::EventCursorAt(time) => {
-                encode_journal_response(self.event_cursor_at(shard, time).await)
+            RemoteRead::EventCursorAt(time, reply) => {
+                respond_from_journal(reply, self.event_cursor_at(shard, time).await)
             }
-            RemoteRead::EventConsumerPositions => encode_response(self.consumer_positions(shard).await),
-            RemoteRead::LocateOrder { target, archive_generation_min } => {
-                encode_response(self.locate_order(shard, &target, archive_generation_min).await)
+            RemoteRead::EventConsumerPositions(reply) => respond(reply, self.consumer_positions(shard).await),
+            RemoteRead::LocateOrder { target, archive_generation_min, reply } => {
+                respond(reply, self.locate_order(shard, &target, archive_generation_min).await)
             }
-            RemoteRead::RestoreErasedOrders(buyer) => {
-                encode_response(self.restore_erased_orders(shard, &buyer, deadline).await.ok())
+            RemoteRead::RestoreErasedOrders(buyer, reply) => {
+                respond(reply, self.restore_erased_orders(shard, &buyer, deadline).await.ok())
             }
-            RemoteRead::ReservationPageCursor(id) => encode_response(self.reservation_cursor(id).await.ok()),
-            RemoteRead::OrderPageCursor(id) => encode_response(self.order_cursor(id).await.ok()),
-            RemoteRead::Reservations(query) => {
-                encode_response(local_records.shard_reservations(shard, sequence_min, query).await)
+            RemoteRead::ReservationPageCursor(id, reply) => {
+                respond(reply, self.reservation_cursor(id).await.ok())
             }
-            RemoteRead::Orders(query) => {
-                encode_response(local_records.shard_orders(shard, sequence_min, query).await)
+            RemoteRead::OrderPageCursor(id, reply) => respond(reply, self.order_cursor(id).await.ok()),
+            RemoteRead::Reservations(query, reply) => {
+                respond(reply, local_records.shard_reservations(shard, sequence_min, query).await)
             }
-            RemoteRead::EventJournalPage { after_sequence, through_sequence } => {
-                encode_file_response(self.journal_page(shard, after_sequence, through_sequence).await)
+            RemoteRead::Orders(query, reply) => {
+                respond(reply, local_records.shard_orders(shard, sequence_min, query).await)
             }
-            RemoteRead::ArchiveFile { id, log_index } => {
-                encode_file_response(self.archive_file_for_backup(shard, id, log_index).await)
+            RemoteRead::EventJournalPage { after_sequence, through_sequence, reply } => {
+                respond_with_file(reply, self.journal_page(shard, after_sequence, through_sequence).await)
             }
-            RemoteRead::OpenBackupSnapshot => {
+            RemoteRead::ArchiveFile { id, log_index, reply } => {
+                respond_with_file(reply, self.archive_file_for_backup(shard, id, log_index).await)
+            }
+            RemoteRead::OpenBackupSnapshot(reply) => {
                 let file = self.take_backup_snapshot(shard, deadline).await.ok();
-                encode_response(file.map(|file| snapshot_exports.export_file(self.config.node, shard, file)))
+                respond(reply, file.map(|file| snapshot_exports.export_file(self.config.node, shard, file)))
             }
-            RemoteRead::CompactLog => encode_response(Some(Box::pin(self.compact_local_log(deadline)).await)),
+            RemoteRead::CompactLog(reply) => reply.with(&Box::pin(self.compact_local_log(deadline)).await),
             RemoteRead::Backup(request) => {
                 snapshot_exports.handle_request(self, shard, request, deadline).await
             }
@@ -110,20 +114,23 @@ impl Node {
 }
 
 /// Encodes `response`. For `None`, returns a refusal that makes the caller try another replica.
-fn encode_response<T: Encode>(response: Option<T>) -> Result<Bytes, PeerRefusal> {
-    Ok(codec::encode(&response.ok_or(PeerRefusal::UnknownShard)?).into())
+fn respond<T: Encode>(reply: Reply<T>, response: Option<T>) -> Result<Bytes, PeerRefusal> {
+    reply.with(&response.ok_or(PeerRefusal::UnknownShard)?)
 }
 
-fn encode_journal_response<T: Encode>(result: Result<T, JournalReadError>) -> Result<Bytes, PeerRefusal> {
-    encode_response(Some(result).filter(|result| !matches!(result, Err(JournalReadError::Unavailable))))
+fn respond_from_journal<T: Encode>(
+    reply: JournalReply<T>,
+    result: Result<T, JournalReadError>,
+) -> Result<Bytes, PeerRefusal> {
+    respond(reply, Some(result).filter(|result| !matches!(result, Err(JournalReadError::Unavailable))))
 }
 
 /// Encodes a file's bytes as `Some`. Encodes `None` for an outdated archive file: either a newer version has
 /// replaced it, or it still holds data that must be removed, such as that of an erased buyer.
-fn encode_file_response(result: Result<Bytes, BackupReadError>) -> Result<Bytes, PeerRefusal> {
+fn respond_with_file(reply: FileReply, result: Result<Bytes, BackupReadError>) -> Result<Bytes, PeerRefusal> {
     match result {
-        Ok(bytes) => encode_response(Some(Some(&bytes[..]))),
-        Err(BackupReadError::FileOutdated) => encode_response(Some(None::<&[u8]>)),
+        Ok(bytes) => reply.with(&Some(bytes.into())),
+        Err(BackupReadError::FileOutdated) => reply.with(&None),
         Err(BackupReadError::UnknownShard | BackupReadError::Unavailable(_)) => {
             Err(PeerRefusal::UnknownShard)
         }

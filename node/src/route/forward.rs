@@ -19,12 +19,13 @@ use tokio::time::Instant;
 use super::leader_cache::LeaderCache;
 use super::parkable::{ParkableCalls, QueueKey};
 use super::refuser::Refuser;
+use crate::log_entry;
+use crate::peer_call::{Call, call};
 use crate::replicas::ReplicaSlot;
 use crate::shard::leader_info::LeaderInfoResponse;
 use crate::shard::reply::ReplyTo;
 use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
 use crate::shard::stats::ShardStats;
-use crate::{call_kind, log_entry};
 
 /// Capacity of each shard's forwarding queue. By default, a node handles up to 40,000 reservation or purchase
 /// requests at a time: 20,000 sent individually and 20,000 sent in HTTP batch requests. The remaining
@@ -47,6 +48,9 @@ const TYPICAL_REQUEST_BYTES: usize = 128;
 pub(super) const CONCURRENT_CALLS_MAX: usize = 8;
 /// Extra time to wait after a deadline, so that the leader's own timeout reply can arrive.
 pub(super) const RESPONSE_GRACE: Duration = Duration::from_millis(200);
+
+// Forwards a batch of requests, with their trace contexts, to a shard's leader.
+call!(pub(crate) ForwardCall = 1: ForwardRequest => ForwardResponse);
 
 /// A batch of forwarded requests, all addressed to the same leader term.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
@@ -324,15 +328,15 @@ impl LeaderClient {
         let call = self.peers.call(
             leader_term.node,
             self.shard.0,
-            call_kind::FORWARD_REQUESTS,
+            ForwardCall::KIND,
             body,
             latest_deadline + RESPONSE_GRACE,
         );
         let response = tokio::select! {
-            response = call => response.map_err(|error| error.is_outcome_unknown()),
+            response = call => ForwardCall::response(leader_term.node, response).map_err(|error| error.is_outcome_unknown()),
             () = wait_for_new_leader(&mut self.leader_rx, leader_term.node) => Err(true),
         };
-        let replies = response.and_then(|response| self.decode_response(&response, request_count));
+        let replies = response.and_then(|response| self.take_replies(response, request_count));
         let has_reason =
             |replies: &[LeaderReply], reason| replies.contains(&LeaderReply::NotExecuted(reason));
         match &replies {
@@ -358,8 +362,11 @@ impl LeaderClient {
 
     /// Returns the replies. On failure it returns `Err(true)`, which means that the requests may have taken
     /// effect.
-    fn decode_response(&self, response: &[u8], request_count: usize) -> Result<Vec<LeaderReply>, bool> {
-        let response = codec::decode::<ForwardResponse>(response).map_err(|_| true)?;
+    fn take_replies(
+        &self,
+        response: ForwardResponse,
+        request_count: usize,
+    ) -> Result<Vec<LeaderReply>, bool> {
         if let Some(leader_info) = response.leader_info {
             self.leader_cache.update(leader_info);
         }

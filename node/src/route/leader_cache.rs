@@ -4,14 +4,13 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
-use engine::{DurationMillis, ShardId, UnixMillis, codec};
+use engine::{DurationMillis, ShardId, UnixMillis};
 use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::call_kind;
+use crate::peer_call::{Call, call};
 use crate::shard::clock::ClockReading;
 use crate::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
 use crate::shard::request::{LeaderTerm, ShardSecret};
@@ -26,6 +25,9 @@ const FETCH_BACKOFF: Duration = Duration::from_millis(10);
 /// have been sent before the first try was refused. The leader would then reject the retry as a delayed
 /// duplicate (see [`crate::shard::idempotency_key_fence`]).
 const CACHED_LEADER_TTL_MS: u64 = 50_000;
+
+// Fetches a leader's term, its shard's current time and the secret for hashing idempotency keys.
+call!(pub LeaderInfoCall = 2: () => Option<LeaderInfoResponse>);
 
 /// A leader's term and secret, and the data to compute a lower bound on its log time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,12 +118,7 @@ impl LeaderCache {
 
     async fn fetch(&self, leader: NodeId) -> Option<CachedLeader> {
         let deadline = Instant::now() + FETCH_TIMEOUT;
-        let response = self
-            .peers
-            .call(leader, self.shard.0, call_kind::LEADER_INFO, Bytes::new(), deadline)
-            .await
-            .ok()?;
-        self.update(codec::decode::<Option<LeaderInfoResponse>>(&response).ok()??);
+        self.update(LeaderInfoCall::send(&self.peers, leader, self.shard, &(), deadline).await.ok()??);
         self.get(leader, ClockReading::now())
     }
 

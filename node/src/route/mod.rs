@@ -6,15 +6,16 @@ mod leader_cache;
 mod parkable;
 mod pause_detector;
 mod refusal_counts;
-pub(crate) mod refuser;
+pub mod refuser;
 mod router;
 mod send;
 mod short_path;
 mod stock_lane_redirect;
 
 pub use attempts::AttemptOptions;
+pub(crate) use forward::ForwardCall;
 pub use forward::{ForwardRequest, ForwardResponse, Forwarder};
-pub use leader_cache::LeaderCache;
+pub use leader_cache::{LeaderCache, LeaderInfoCall};
 pub use pause_detector::PauseDetector;
 pub use router::ShardRouter;
 pub use send::ShardRoute;

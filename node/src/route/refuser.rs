@@ -13,13 +13,13 @@ use bytes::Bytes;
 use engine::{ProductId, ProductStatus, ShardId, codec};
 use raft::log::ShardLog;
 use raft::members::SharedMembership;
-use raft::peer::{CallKind, PeerPool, PeerRefusal};
+use raft::peer::{PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 
 use super::leader_cache::LeaderCache;
-use crate::call_kind;
+use crate::peer_call::{Call, call};
 use crate::product_cache::ProductCache;
 use crate::replica::Replica;
 use crate::replicas::ReplicaSlot;
@@ -45,8 +45,14 @@ const SPREAD_RATE_MIN: usize = 2_000;
 /// Keeps a stalled follower from using up the shard's concurrent calls.
 const CALLS_PER_FOLLOWER_MAX: usize = 3;
 
+// Asks a shard's leader to confirm the refusals that the calling follower has drafted.
+call!(pub RefusalRoundCall = 40: RefusalRound => RoundResponse);
+
+// Asks a follower to refuse those of a batch of attempts that it can. It executes none of them.
+call!(pub(crate) RefuseCall = 41: Vec<LeaderRequest> => Refusals);
+
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct RoundResponse {
+pub struct RoundResponse {
     /// As in [`ForwardResponse`](super::ForwardResponse).
     pub(crate) leader_info: Option<LeaderInfoResponse>,
     /// Whether each draft is confirmed.
@@ -143,7 +149,7 @@ impl Refuser {
             return (requests, Vec::new());
         };
         let body = codec::encode(&requests.iter().map(T::as_ref).collect::<Vec<&LeaderRequest>>());
-        let refusals: Refusals = self.call(follower, call_kind::REFUSE, body).await.unwrap_or_default();
+        let refusals = self.call::<RefuseCall>(follower, body.into()).await.unwrap_or_default();
         if refusals.iter().all(Option::is_none) {
             self.pause(follower, PAUSE_AFTER_DECLINE);
         }
@@ -180,7 +186,7 @@ impl Refuser {
             round_trip_us: self.round_trip_us.load(Ordering::Relaxed),
             drafts,
         };
-        let response = self.call(leader.node, call_kind::REFUSAL_ROUND, codec::encode(&round)).await;
+        let response = self.call::<RefusalRoundCall>(leader.node, RefusalRoundCall::body(&round)).await;
         let Some(RoundResponse { leader_info, confirmed }) = response else { return (requests, Vec::new()) };
         let round_trip = started_at.elapsed() + detour;
         self.round_trip_us.store(round_trip.as_micros().try_into().unwrap_or(0), Ordering::Relaxed);
@@ -214,9 +220,9 @@ impl Refuser {
         Some((node, permit.ok()?))
     }
 
-    async fn call<T: Decode<()>>(&self, node: NodeId, kind: CallKind, body: Vec<u8>) -> Option<T> {
-        let call = self.peers.call(node, self.shard.0, kind, body.into(), Instant::now() + CALL_TIMEOUT);
-        let response = call.await.ok().and_then(|bytes| codec::decode(&bytes).ok());
+    async fn call<C: Call>(&self, node: NodeId, body: Bytes) -> Option<C::Response> {
+        let call = self.peers.call(node, self.shard.0, C::KIND, body, Instant::now() + CALL_TIMEOUT);
+        let response = C::response(node, call.await).ok();
         if response.is_none() {
             self.pause(node, PAUSE_AFTER_FAILURE);
         }
@@ -232,14 +238,14 @@ impl Refuser {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Handles [`call_kind::REFUSE`] on the node with the id `node`.
+    /// Handles [`RefuseCall`] on the node with the id `node`.
     pub(crate) async fn handle_refuse_call(&self, node: NodeId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let requests: Vec<LeaderRequest> = codec::decode(body).map_err(PeerRefusal::failed)?;
+        let requests = RefuseCall::request(body)?;
         let refusals = match requests.first().map(|request| request.leader_term) {
             Some(leader) if leader.node != node => self.run_round(leader, requests, None).await.1,
             _ => Vec::new(),
         };
-        Ok(codec::encode(&refusals).into())
+        RefuseCall::respond(&refusals)
     }
 }
 
@@ -278,17 +284,17 @@ impl State {
     }
 }
 
-/// Handles [`call_kind::REFUSAL_ROUND`].
+/// Handles [`RefusalRoundCall`].
 pub(crate) async fn handle_round_call(
     replica: &Replica,
     from: NodeId,
     body: &[u8],
 ) -> Result<Bytes, PeerRefusal> {
-    let round: RefusalRound = codec::decode(body).map_err(PeerRefusal::failed)?;
+    let round = RefusalRoundCall::request(body)?;
     let check = &replica.leadership_check;
     let is_leader = (round.sender_votes_for_leader && check.is_confirmed_by(from, round.leader_term))
         || Box::pin(check.confirm(round.leader_term)).await;
     let confirmed = if is_leader { replica.inbox.confirm_refusals(round).await } else { Vec::new() };
     let leader_info = replica.leader_info.borrow().as_ref().map(|info| info.to_response(ClockReading::now()));
-    Ok(codec::encode(&RoundResponse { leader_info, confirmed }).into())
+    RefusalRoundCall::respond(&RoundResponse { leader_info, confirmed })
 }

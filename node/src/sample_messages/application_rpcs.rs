@@ -10,24 +10,31 @@ use engine::{
     ScopedIdempotencyKey, ShardId, ShardResponse, Stock, UnixMillis,
 };
 use raft::members::Members;
-use raft::peer::FrameKind;
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::sample_messages::FrameSample;
 
+use super::{call, empty_call};
+use crate::audit::consistency_check::StateHashesCall;
+use crate::audit::log_loss_check::MatchIndexCall;
 use crate::audit::pagination::{AuditContinuation, AuditPageRequest};
-use crate::audit::replica_report::{ReportRequest, ReportResponse};
+use crate::audit::replica_report::{ReplicaReportCall, ReplicaReportPageCall, ReportRequest, ReportResponse};
+use crate::failover::fast_failover::IsLeaderSilentCall;
+use crate::failover::leadership::CanLeadCall;
+use crate::membership::replace::{ReplacementHistoryCall, ReplacementStepCall};
 use crate::membership::replica_change::{MembershipChangeRequest, NewNodeState};
-use crate::membership::status::{PeerShardStatus, PeerStatus, StatusRequest};
-use crate::reservation_attempt_counts::AttemptCounts;
-use crate::route::refuser::RoundResponse;
-use crate::route::{ForwardRequest, ForwardResponse};
+use crate::membership::state_machine_upgrade::StateMachineVersionCall;
+use crate::membership::status::{NodeStatusCall, PeerShardStatus, PeerStatus, StatusRequest};
+use crate::reservation_attempt_counts::{AttemptCounts, AttemptCountsCall};
+use crate::route::refuser::{RefusalRoundCall, RefuseCall, RoundResponse};
+use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall};
 use crate::shard::clock::{LogTimeEstimate, NodeClockReport};
+use crate::shard::clock_poller::NodeTimeCall;
 use crate::shard::leader_info::LeaderInfoResponse;
 use crate::shard::refusal_round::{DraftRefusal, RefusalRound};
 use crate::shard::request::{
     LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp, ShardSecret,
 };
-use crate::{AuditResult, ReplicaChangeStage, ReplicaReport, call_kind};
+use crate::{AuditResult, ReplicaChangeStage, ReplicaReport};
 
 const NOW: UnixMillis = UnixMillis(1_795_737_600_000);
 const LEADER_TERM: LeaderTerm = LeaderTerm { term: 4, node: 300 };
@@ -43,8 +50,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
         idempotency_hash_secret: SHARD_SECRET,
     });
     vec![
-        FrameSample::call(
-            call_kind::FORWARD_REQUESTS,
+        call::<ForwardCall>(
             "call: forward",
             ForwardRequest {
                 requests: forwarded_requests(),
@@ -55,8 +61,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("answer to forwarding", forward_response(leader_info)),
         FrameSample::response("answer to forwarding: leads no more", forward_response(None)),
         FrameSample::response("answer to forwarding: settled", key_fenced_response()),
-        FrameSample::call(
-            call_kind::REFUSAL_ROUND,
+        call::<RefusalRoundCall>(
             "call: refusal round",
             RefusalRound {
                 leader_term: LEADER_TERM,
@@ -74,10 +79,9 @@ pub(super) fn samples() -> Vec<FrameSample> {
             "answer to a refusal round",
             RoundResponse { leader_info, confirmed: vec![true] },
         ),
-        FrameSample::call(call_kind::REFUSE, "call: refuse", forwarded_requests()),
+        call::<RefuseCall>("call: refuse", forwarded_requests()),
         FrameSample::response("answer with refusals", vec![None, Some(SOLD_OUT)]),
-        FrameSample::call(
-            call_kind::REFUSE,
+        call::<RefuseCall>(
             "call: refuse a minimal request",
             vec![LeaderRequest {
                 is_minimal: engine::OmittedIfDefault(true),
@@ -92,39 +96,33 @@ pub(super) fn samples() -> Vec<FrameSample> {
             ]
             .map(ShardResponse::Grant),
         ),
-        FrameSample::call(call_kind::IS_LEADER_SILENT, "call: is the leader silent", 300_u64),
-        FrameSample::raw(FrameKind::Call, "call: standing", &[call_kind::LEADER_INFO.0]),
+        call::<IsLeaderSilentCall>("call: is the leader silent", 300_u64),
+        empty_call::<LeaderInfoCall>("call: standing"),
         FrameSample::response("answer about standing: leads", leader_info),
         FrameSample::response("answer about standing: does not", None::<LeaderInfoResponse>),
-        FrameSample::call(call_kind::REPLICA_REPORT, "call: report", report_request()),
+        call::<ReplicaReportCall>("call: report", report_request()),
         FrameSample::response("answer with a report", report_response(None)),
         FrameSample::response("answer with a recount", report_response(Some(audit_result()))),
-        FrameSample::call(
-            call_kind::REPLICA_REPORT_PAGE,
+        call::<ReplicaReportPageCall>(
             "call: page of a recount",
             AuditPageRequest { audit_id: 7, offset: 16_384 },
         ),
         FrameSample::response("answer with a page of a recount", audit_result().products),
-        FrameSample::call(call_kind::STATE_HASHES, "call: hashes", vec![90_001_u64, 90_000, 89_984]),
+        call::<StateHashesCall>("call: hashes", vec![90_001_u64, 90_000, 89_984]),
         FrameSample::response("answer with hashes", vec![(90_000_u64, u64::MAX), (89_984, 7)]),
-        FrameSample::raw(FrameKind::Call, "call: room", &[call_kind::CAN_LEAD.0]),
+        empty_call::<CanLeadCall>("call: room"),
         FrameSample::response("answer about room", true),
-        FrameSample::raw(FrameKind::Call, "call: rules", &[call_kind::STATE_MACHINE_VERSION.0]),
+        empty_call::<StateMachineVersionCall>("call: rules"),
         FrameSample::response("answer about rules", 300_u16),
-        FrameSample::call(
-            call_kind::NODE_STATUS,
-            "call: about",
-            StatusRequest { include_hash_secrets: true },
-        ),
+        call::<NodeStatusCall>("call: about", StatusRequest { include_hash_secrets: true }),
         FrameSample::response("answer about a node", node_status()),
-        FrameSample::call(call_kind::REPLACEMENT_STEP, "call: swap", membership_change_request()),
+        call::<ReplacementStepCall>("call: swap", membership_change_request()),
         FrameSample::response("answer to a swap", ReplicaChangeStage::CatchingUp(Some(90_000))),
         FrameSample::response(
             "answer to a swap: waits",
             ReplicaChangeStage::Waiting("node 3 is not connected".into()),
         ),
-        FrameSample::call(
-            call_kind::REPLACEMENT_HISTORY,
+        call::<ReplacementHistoryCall>(
             "call: turnover",
             ReplacementUpdate { history: replacement_history(), started_pair: Some((300, 4)) },
         ),
@@ -133,15 +131,15 @@ pub(super) fn samples() -> Vec<FrameSample> {
             "answer to a turnover: not now",
             Some("node 5 is taking the place of node 3".to_owned()),
         ),
-        FrameSample::raw(FrameKind::Call, "call: acknowledged", &[call_kind::MATCH_INDEX.0]),
+        empty_call::<MatchIndexCall>("call: acknowledged"),
         FrameSample::response("answer about what was acknowledged", Some((LEADER_TERM, 90_001_u64))),
-        FrameSample::raw(FrameKind::Call, "call: estimate", &[call_kind::NODE_TIME.0]),
+        empty_call::<NodeTimeCall>("call: estimate"),
         FrameSample::response(
             "answer to an estimate",
             NodeClockReport { estimate: Some(LOG_TIME_ESTIMATE), wall: UnixMillis(NOW.0 + 3) },
         ),
         FrameSample::response("answer to an estimate: unled", NodeClockReport { estimate: None, wall: NOW }),
-        FrameSample::raw(FrameKind::Call, "call: attempt counts", &[call_kind::RESERVATION_ATTEMPT_COUNTS.0]),
+        empty_call::<AttemptCountsCall>("call: attempt counts"),
         FrameSample::response("answer with attempt counts", attempt_counts()),
     ]
 }

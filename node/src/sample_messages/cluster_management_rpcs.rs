@@ -8,15 +8,18 @@ use std::collections::BTreeMap;
 
 use engine::ShardId;
 use raft::members::Members;
-use raft::peer::FrameKind;
 use raft::replacement_history::ReplacementHistory;
 use raft::sample_messages::FrameSample;
 
+use super::{call, empty_call};
+use crate::cluster_view::peer_polling::PollClusterViewCall;
 use crate::cluster_view::report_feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
+use crate::cluster_view::shard_rpc::ConfirmedMembersCall;
+use crate::membership::coordinator::{AdvanceReplicaMoveCall, ReplicaMoveProgressCall};
 use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
-use crate::membership::node_reports::NodeReport;
+use crate::membership::node_reports::{NodeReport, NodeReportCall};
 use crate::shard::request::LeaderTerm;
-use crate::{ReplicaChangeStage, Role, call_kind};
+use crate::{ReplicaChangeStage, Role};
 
 const VIEW_FEED_CURSOR: FeedCursor = FeedCursor { epoch: 90_000, report_number: 7 };
 
@@ -27,7 +30,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
     let replica_change_stages =
         BTreeMap::from([(0_u16, ReplicaChangeStage::Done), (513, ReplicaChangeStage::Swapping)]);
     vec![
-        FrameSample::call(call_kind::POLL_CLUSTER_VIEW, "call: directory", request),
+        call::<PollClusterViewCall>("call: directory", request),
         FrameSample::response("directory update: add", cluster_view_update(add_node_change)),
         FrameSample::response(
             "directory update: remove",
@@ -37,13 +40,13 @@ pub(super) fn samples() -> Vec<FrameSample> {
             "directory update: rebalance",
             cluster_view_update(ClusterChange::Rebalance { replica_count: None }),
         ),
-        FrameSample::raw(FrameKind::Call, "call: confirmed members", &[call_kind::CONFIRMED_MEMBERS.0]),
+        empty_call::<ConfirmedMembersCall>("call: confirmed members"),
         FrameSample::response("confirmed members", Some(members())),
-        FrameSample::raw(FrameKind::Call, "call: node report", &[call_kind::NODE_REPORT.0]),
+        empty_call::<NodeReportCall>("call: node report"),
         FrameSample::response("node report", node_report()),
-        FrameSample::raw(FrameKind::Call, "call: move step", &[call_kind::ADVANCE_REPLICA_MOVE.0]),
+        empty_call::<AdvanceReplicaMoveCall>("call: move step"),
         FrameSample::response("move step", ReplicaChangeStage::TransferringLeadership),
-        FrameSample::raw(FrameKind::Call, "call: move stages", &[call_kind::REPLICA_MOVE_PROGRESS.0]),
+        empty_call::<ReplicaMoveProgressCall>("call: move stages"),
         FrameSample::response("move stages", (300_u64, replica_change_stages)),
     ]
 }

@@ -7,14 +7,27 @@ mod application_rpcs;
 mod cluster_management_rpcs;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
+use std::fmt::{Debug, Write};
 use std::path::{Path, PathBuf};
 
 use raft::peer::FrameKind;
 use raft::sample_messages::FrameSample;
 
+use crate::peer_call::Call;
+
 pub(crate) fn encoded_samples() -> Vec<Vec<u8>> {
     all_frame_samples().iter().map(FrameSample::encode).collect()
+}
+
+fn call<C: Call<Request: Debug + PartialEq + 'static>>(
+    name: &'static str,
+    request: C::Request,
+) -> FrameSample {
+    FrameSample::call(C::KIND, name, request)
+}
+
+fn empty_call<C: Call<Request = ()>>(name: &'static str) -> FrameSample {
+    FrameSample::raw(FrameKind::Call, name, [&[C::KIND.0], &C::body(&())[..]].concat().leak())
 }
 
 fn all_frame_samples() -> Vec<FrameSample> {

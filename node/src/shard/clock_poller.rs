@@ -4,8 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::Bytes;
-use engine::{DurationMillis, ShardId, UnixMillis, codec};
+use engine::{DurationMillis, ShardId, UnixMillis};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft::members::SharedMembership;
@@ -15,7 +14,7 @@ use tokio::time::Instant;
 
 use super::clock::{ClockReading, NodeClockReport};
 use super::request::LeaderTerm;
-use crate::call_kind;
+use crate::peer_call::{Call, call};
 
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(300);
 /// Extra wait for the remaining nodes once a quorum has responded. The leader steers log time toward the
@@ -24,6 +23,9 @@ const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(30);
 
 /// A response with a longer round-trip time is discarded, because its clock readings may be too stale.
 const RTT_MAX: DurationMillis = DurationMillis(300);
+
+// Fetches the node's wall clock, and its estimate of the clock with which the leader timestamps log entries.
+call!(pub(crate) NodeTimeCall = 3: () => NodeClockReport);
 
 /// Client that reads the clocks of a shard's voters.
 #[derive(Clone, Debug)]
@@ -96,11 +98,10 @@ impl ClockPoller {
 
     async fn fetch_node_time(&self, node: NodeId, deadline: Instant) -> Option<NodeClockReport> {
         let sent_at = ClockReading::now();
-        let response =
-            self.peers.call(node, self.shard.0, call_kind::NODE_TIME, Bytes::new(), deadline).await.ok()?;
+        let response = NodeTimeCall::send(&self.peers, node, self.shard, &(), deadline).await.ok()?;
         let received_at = ClockReading::now();
         adjust_for_rtt(
-            codec::decode(&response).ok()?,
+            response,
             DurationMillis(received_at.since_boot_ms.saturating_sub(sent_at.since_boot_ms)),
             UnixMillis(received_at.wall_ms),
         )

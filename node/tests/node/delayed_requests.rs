@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use engine::command::AdjustStock;
-use engine::{
-    AdjustmentId, Command, CommandResult, Query, Refusal, ScopedIdempotencyKey, SubmitError, codec,
-};
-use node::call_kind;
+use engine::{AdjustmentId, Command, CommandResult, Query, Refusal, ScopedIdempotencyKey, SubmitError};
+use node::peer_call::Call;
+use node::route::LeaderInfoCall;
+use node::route::refuser::RefusalRoundCall;
 use node::shard::clock::ClockReading;
-use node::shard::leader_info::LeaderInfoResponse;
 use node::shard::refusal_round::{DraftRefusal, RefusalRound};
 use node::shard::request::ShardOp;
 use tokio::time::Instant;
@@ -61,12 +60,9 @@ async fn own_requests_wait_for_the_followers_round_trip_after_a_restock() {
         matches!(result, Ok(CommandResult::Done { .. }))
     })
     .await;
-    let call = async |kind, body: Vec<u8>| {
-        let leader = cluster.leader.config().node;
-        cluster.followers[0].peers().call(leader, SHARD.0, kind, body.into(), deadline).await.unwrap()
-    };
-    let info: Option<LeaderInfoResponse> =
-        codec::decode(&call(call_kind::LEADER_INFO, Vec::new()).await).unwrap();
+    let leader = cluster.leader.config().node;
+    let peers = cluster.followers[0].peers();
+    let info = LeaderInfoCall::send(peers, leader, SHARD, &(), deadline).await.unwrap();
     let refusal = Refusal::SoldOut { available: 0, may_become_available: false };
     let round = RefusalRound {
         leader_term: info.unwrap().leader_term,
@@ -77,7 +73,7 @@ async fn own_requests_wait_for_the_followers_round_trip_after_a_restock() {
     };
 
     let started_at = Instant::now();
-    call(call_kind::REFUSAL_ROUND, codec::encode(&round)).await;
+    RefusalRoundCall::send(peers, leader, SHARD, &round, deadline).await.unwrap();
     let (id, reason) = (AdjustmentId::new(SHARD, 2, 2), "delivery".parse().unwrap());
     let restock = AdjustStock { id, product: product.clone(), delta: 1, reason };
     run(ShardOp::Command(Command::AdjustStock(restock), None)).await;

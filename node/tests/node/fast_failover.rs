@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use node::peer_call::Call;
 use node::{Node, NodeEnvironment, RaftTiming};
 use raft::peer::{Direction, FrameKind, SplitStream, TcpTransport, Transport};
 use tokio::io::{copy, duplex, split};
@@ -190,7 +191,7 @@ async fn silent_leader_is_replaced_only_when_a_quorum_misses_it() {
             let counters = cluster.followers[1].peers().counters();
             let pre_votes = counters.frames(Direction::Out, FrameKind::PreVote);
             wait_until("node 3 has asked node 2 repeatedly", async || {
-                counters.calls(node::call_kind::IS_LEADER_SILENT) > 8
+                counters.calls(node::IsLeaderSilentCall::KIND) > 8
             })
             .await;
             assert_eq!(counters.frames(Direction::Out, FrameKind::PreVote), pre_votes);
