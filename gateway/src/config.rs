@@ -6,12 +6,12 @@ use std::time::Duration;
 use engine::Language;
 
 use crate::handler::bot_challenge::BotChallengeConfig;
+use crate::handler::sale_page_config::SalePageConfig;
 use crate::http::assets::Assets;
 use crate::http::cors::CorsPolicy;
 use crate::http::identity::{ApiTokens, BuyerAuth, EmailSignInConfig};
 use crate::http::limits::LimiterConfig;
 use crate::http::server::ConnectionConfig;
-use crate::sale_page::SalePageConfig;
 
 #[derive(Clone, Debug)]
 pub struct Config {

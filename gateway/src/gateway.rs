@@ -21,6 +21,7 @@ use crate::handler::context::{DrainFlag, HandlerContext, HandlerState};
 use crate::handler::download::Downloads;
 use crate::handler::group_status_cache::GroupStatusCache;
 use crate::handler::route_table::RouteSet;
+use crate::handler::storefront::LocalStorefront;
 use crate::handler::stream_ticket::StreamTicketKeys;
 use crate::handler::streams::StreamHub;
 use crate::http::cors::CorsPolicy;
@@ -32,7 +33,6 @@ use crate::reservations::attempt_counters::ReservationAttemptCounters;
 use crate::reservations::webhooks::CONCURRENT_WEBHOOKS_MAX;
 use crate::sale_page::SalePageState;
 use crate::storefront::brand::DefaultBrand;
-use crate::storefront::local::LocalStorefront;
 
 /// How often a node updates its copies of what shard 0 holds for the whole cluster.
 const COPY_INTERVAL: Duration = Duration::from_millis(500);

@@ -30,6 +30,10 @@ pub use events::json::{EventType, UnknownEventType, event_body, webhook_body};
 pub use gateway::Gateway;
 pub use handler::bot_challenge::BotChallengeConfig;
 pub use handler::context::DrainFlag;
+pub use handler::sale_page_config::{
+    CaptchaService, CaptchaWidget, ContactDetails, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
+    format_color,
+};
 pub use http::assets::Assets;
 pub use http::cors::{CorsPolicy, InvalidOrigin};
 pub use http::identity::{ApiTokens, BuyerAuth, EmailSignInConfig, Role, SignInTokens, TokenError, jwt};
@@ -39,7 +43,4 @@ pub use http::request_id::RequestId;
 pub use http::server::{ConnectionConfig, HttpsAcceptor};
 pub use products::import_preview::{ImportPreview, ImportRow, ImportWarning, InvalidImportRow};
 pub use reservations::attempt_counters::ReservationAttemptCounters;
-pub use sale_page::{
-    CaptchaService, CaptchaWidget, ContactDetails, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
-};
-pub use storefront::brand::{format_color, parse_color};
+pub use storefront::brand::parse_color;

@@ -7,9 +7,9 @@ use engine::storefront::Brand;
 use serde_json::json;
 
 use crate::handler::context::HandlerContext;
+use crate::handler::sale_page_config::SalePageConfig;
 use crate::http::assets::Assets;
 use crate::http::html::{self, HtmlPage, PageHead};
-use crate::sale_page::SalePageConfig;
 
 /// The texts that the waiting page uses.
 const MESSAGE_PREFIXES: [&str; 7] = ["gate.", "captcha.", "code.", "legal.", "page.", "queue.", "time."];

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa::openapi::Object;
 
-use super::{ContactDetails, ShopProfile};
+use crate::handler::sale_page_config::{ContactDetails, ShopProfile};
 use crate::handler::shared_fields::validate_metadata;
 use crate::http::body::json_body::{FieldSpec, JsonBody};
 use crate::http::json::Timestamp;

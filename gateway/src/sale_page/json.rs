@@ -14,9 +14,11 @@ use engine::view::ProductView;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::{CaptchaWidget, Messages, PaymentFormKind, SalePageConfig, ShopProfile};
 use crate::handler::context::HandlerContext;
 use crate::handler::queue_progress::queue_status_json;
+use crate::handler::sale_page_config::{
+    CaptchaWidget, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
+};
 use crate::http::html::LinkPreview;
 use crate::http::identity::BuyerAuth;
 use crate::http::time;

@@ -2,7 +2,6 @@
 //! public data. Browsers poll that data without a rate limit, so the cache must limit each group to a few
 //! backend reads per second, however many buyers poll it.
 
-mod config;
 mod contact_body;
 mod front_page;
 mod json;
@@ -14,9 +13,6 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-pub use config::{
-    CaptchaService, CaptchaWidget, ContactDetails, Messages, PaymentFormKind, SalePageConfig, ShopProfile,
-};
 use engine::view::ProductView;
 use engine::{GroupId, ProductFilter, ProductId, ProductStatus};
 use json::{SalePageJson, page_stock_json};
@@ -24,6 +20,7 @@ use json::{SalePageJson, page_stock_json};
 use crate::backend_api::SubmitError;
 use crate::handler::context::HandlerContext;
 use crate::handler::group_status_cache::PublicGroupStatus;
+use crate::handler::sale_page_config::SalePageConfig;
 use crate::http::assets::Assets;
 use crate::http::html::{self, ContentSecurityPolicy, HtmlPage, PageHead};
 use crate::http::json::to_json_bytes;

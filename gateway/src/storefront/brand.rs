@@ -13,6 +13,7 @@ use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, get, patch};
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::handler::sale_page_config::format_color;
 use crate::handler::shared_fields::deserialize_some;
 use crate::http::body::{FieldSpec, JsonBody};
 use crate::http::identity::Role;
@@ -91,10 +92,6 @@ fn brand_response(context: &HandlerContext, Brand { logo, color }: Brand) -> Res
         default_color: default.color,
     };
     json_response(StatusCode::OK, &brand)
-}
-
-pub fn format_color(channels: [u8; 3]) -> String {
-    format!("#{}", hex::encode(channels))
 }
 
 /// Reads `#rrggbb` or `#rgb`, with or without `#`, or `rgb(r, g, b)`.

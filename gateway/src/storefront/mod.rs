@@ -1,5 +1,4 @@
 //! Uploaded images, and the photos and brand that use them.
 
 pub(crate) mod brand;
-pub(crate) mod local;
 pub(crate) mod photos;

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::http::html::ContentSecurityPolicy;
-use crate::storefront::brand::format_color;
 
 #[derive(Clone, Debug, Default)]
 pub struct SalePageConfig {
@@ -176,4 +175,8 @@ impl SalePageConfig {
             csp.allow(directive, hosts)
         })
     }
+}
+
+pub fn format_color(channels: [u8; 3]) -> String {
+    format!("#{}", hex::encode(channels))
 }

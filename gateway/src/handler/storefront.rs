@@ -13,8 +13,8 @@ use engine::storefront::{ImageId, StorefrontCommand, StorefrontView};
 use engine::{Command, Feature, Query, ShardResponse};
 use futures_util::stream;
 
+use super::context::HandlerContext;
 use crate::backend_api::{OPERATOR_SHARD, SubmitError};
-use crate::handler::context::HandlerContext;
 use crate::http::problem::Problem;
 
 /// How often a node whose images take memory of their own asks whether a replica could share it.
@@ -59,7 +59,7 @@ impl HandlerContext {
     }
 
     /// Returns the storefront with every acknowledged change.
-    pub(super) async fn current_storefront(&self, deadline: Instant) -> Result<Arc<StorefrontView>, Problem> {
+    pub(crate) async fn current_storefront(&self, deadline: Instant) -> Result<Arc<StorefrontView>, Problem> {
         if self.has(Feature::Storefront, OPERATOR_SHARD) {
             let query = Query::Storefront(self.storefront().revision);
             self.adopt_storefront(self.query(OPERATOR_SHARD, query, deadline).await?);
@@ -67,7 +67,7 @@ impl HandlerContext {
         Ok(self.storefront())
     }
 
-    pub(super) async fn change_storefront(&self, command: StorefrontCommand) -> Result<(), Problem> {
+    pub(crate) async fn change_storefront(&self, command: StorefrontCommand) -> Result<(), Problem> {
         let deadline = Instant::now() + self.request_timeout;
         self.submit(OPERATOR_SHARD, Command::Storefront(Box::new(command)), None, deadline).await.map(drop)
     }
