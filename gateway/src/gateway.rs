@@ -3,7 +3,6 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use axum::http::Extensions;
 use futures_util::future::BoxFuture;
 use prometheus_client::registry::Registry;
 use tokio::sync::Semaphore;
@@ -15,13 +14,11 @@ use crate::backend_api::backend::Backend;
 use crate::config::{Config, OperatorListener};
 use crate::gates::local::LocalGates;
 use crate::gates::sync;
-use crate::gates::waiting_page::WaitingPages;
 use crate::handler::bot_challenge::ChallengeEnforcer;
 use crate::handler::context::{DrainFlag, HandlerContext, HandlerState};
 use crate::handler::download::Downloads;
 use crate::handler::group_status_cache::GroupStatusCache;
 use crate::handler::route_table::RouteSet;
-use crate::handler::storefront::LocalStorefront;
 use crate::handler::stream_ticket::StreamTicketKeys;
 use crate::handler::streams::StreamHub;
 use crate::http::cors::CorsPolicy;
@@ -32,7 +29,6 @@ use crate::http::server::ConnectionConfig;
 use crate::reservations::attempt_counters::ReservationAttemptCounters;
 use crate::reservations::webhooks::CONCURRENT_WEBHOOKS_MAX;
 use crate::sale_page::SalePageState;
-use crate::storefront::brand::DefaultBrand;
 
 /// How often a node updates its copies of what shard 0 holds for the whole cluster.
 const COPY_INTERVAL: Duration = Duration::from_millis(500);
@@ -40,6 +36,8 @@ const COPY_INTERVAL: Duration = Duration::from_millis(500);
 /// The HTTP API of a node.
 pub struct Gateway {
     context: HandlerContext,
+    gates: Arc<LocalGates>,
+    sale_pages: Arc<SalePageState>,
     operator_listener: OperatorListener,
     in_flight_requests_max: usize,
     cors: CorsPolicy,
@@ -61,21 +59,15 @@ impl Gateway {
             backend.shard_client.shard_count(),
             &metrics,
         ));
-        let has_sale_page = config.sale_page.is_some();
-        let mut resources = Extensions::new();
-        resources.insert(Arc::new(LocalGates::default()));
-        let profile = &config.waiting_page.profile;
-        resources.insert(DefaultBrand { logo_url: profile.logo_url.clone(), color: profile.color.clone() });
-        resources.insert(Arc::new(Mutex::new(LocalStorefront::default())));
-        resources.insert(Arc::new(WaitingPages::new(config.waiting_page)));
-        resources.insert(Arc::new(SalePageState::new(config.sale_page, &config.assets)));
+        let sale_pages = Arc::new(SalePageState::new(config.sale_page.as_ref(), &config.assets));
         let context = HandlerContext::new(HandlerState {
             cluster_name: config.cluster_name,
             stream_ticket_keys: StreamTicketKeys::new(backend.shard_client.shard_count()),
             streams: StreamHub::new(config.streams_max, metrics.streams.clone()),
             group_status_cache: GroupStatusCache::default(),
-            has_sale_page,
-            resources,
+            sale_page: config.sale_page,
+            waiting_page: config.waiting_page,
+            storefront: Mutex::default(),
             backend,
             assets: config.assets,
             is_tls: config.connection_config.tls.is_some(),
@@ -102,7 +94,16 @@ impl Gateway {
         let Config {
             operator_listener, in_flight_max: in_flight_requests_max, cors, connection_config, ..
         } = config;
-        Gateway { context, operator_listener, in_flight_requests_max, cors, connection_config }
+        let gates = Arc::default();
+        Gateway {
+            context,
+            gates,
+            sale_pages,
+            operator_listener,
+            in_flight_requests_max,
+            cors,
+            connection_config,
+        }
     }
 
     pub fn public_app(&self) -> App {
@@ -134,6 +135,7 @@ impl Gateway {
     /// is renewed or ends.
     pub fn follow_shards(&self) -> BoxFuture<'static, ()> {
         let context = self.context.clone();
+        let gates = Arc::clone(&self.gates);
         Box::pin(async move {
             let storefront = async {
                 loop {
@@ -147,7 +149,7 @@ impl Gateway {
                     tokio::time::sleep(COPY_INTERVAL).await;
                 }
             };
-            tokio::join!(sync::follow_gates(&context), storefront, staff_tokens);
+            tokio::join!(sync::follow_gates(&context, &gates), storefront, staff_tokens);
         })
     }
 
@@ -163,8 +165,8 @@ impl Gateway {
     fn build_app(&self, route_set: RouteSet, listener_name: &'static str, cors: CorsPolicy) -> App {
         let is_public = route_set != RouteSet::Admin;
         App::new(AppState {
-            router: router(&self.context, route_set),
-            fast_path: is_public.then(|| FastPath::new(self.context.clone())),
+            router: router(&self.context, &self.gates, &self.sale_pages, route_set),
+            fast_path: is_public.then(|| FastPath::new(self.context.clone(), Arc::clone(&self.gates))),
             rate_limiter: is_public.then(|| Arc::clone(&self.context.limiter)),
             metrics: self.context.metrics.clone(),
             in_flight: self.context.metrics.in_flight_gauge(listener_name),

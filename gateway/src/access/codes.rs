@@ -129,7 +129,7 @@ async fn check_code(
     let code = request.parse_body::<CodeCheckBody>().await?.validate()?;
     // A link shows its products before the buyer has signed in.
     let has_api_token = match context.authenticator.authorize_catalog_read(&request.headers) {
-        Err(_) if context.sale_page().check_group_has_page(&group).is_ok() => false,
+        Err(_) if context.check_group_has_page(&group).is_ok() => false,
         result => result?,
     };
     let buyer = context.authenticator.authorize_buyer(&request.headers).ok();

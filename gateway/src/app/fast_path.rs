@@ -15,6 +15,7 @@ use futures_util::FutureExt;
 
 use crate::access::queue;
 use crate::gates::check::{CHECK_PATH, check_from_memory};
+use crate::gates::local::LocalGates;
 use crate::handler::api_request::{ApiRequest, RouteGuard};
 use crate::handler::context::HandlerContext;
 use crate::handler::openapi::AuthRequirement;
@@ -28,6 +29,7 @@ use crate::reservations::holds::{CREATE_RESERVATION_PATH, reserve};
 /// Handlers that behave like the router's, and record the same latency metrics.
 pub(crate) struct FastPath {
     context: HandlerContext,
+    gates: Arc<LocalGates>,
     reserve_metrics: Arc<RouteMetrics>,
     join_metrics: Arc<RouteMetrics>,
     poll_metrics: Arc<RouteMetrics>,
@@ -40,13 +42,14 @@ const QUEUE_PATH_PARTS: (&str, &str) = split_at_parameter(queue::QUEUE_PATH);
 const CHECK_PATH_PARTS: (&str, &str) = split_at_parameter(CHECK_PATH);
 
 impl FastPath {
-    pub(crate) fn new(context: HandlerContext) -> FastPath {
+    pub(crate) fn new(context: HandlerContext, gates: Arc<LocalGates>) -> FastPath {
         FastPath {
             reserve_metrics: context.metrics.route_metrics("POST", CREATE_RESERVATION_PATH),
             join_metrics: context.metrics.route_metrics("POST", queue::QUEUE_PATH),
             poll_metrics: context.metrics.route_metrics("GET", queue::QUEUE_PATH),
             check_metrics: context.metrics.route_metrics("GET", CHECK_PATH),
             context,
+            gates,
         }
     }
 
@@ -73,7 +76,7 @@ impl FastPath {
     pub(crate) fn check_gate(&self, head: &Parts) -> Option<Response> {
         let name = parameter(head, CHECK_PATH_PARTS)?;
         let started_at = Instant::now();
-        let response = check_from_memory(&self.context, name, &head.headers, head.uri.query())?;
+        let response = check_from_memory(&self.gates, name, &head.headers, head.uri.query())?;
         self.check_metrics.observe(response.status(), started_at.elapsed());
         Some(response)
     }

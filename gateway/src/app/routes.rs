@@ -1,16 +1,25 @@
 //! The API's routes. Each module's `declare_routes` function states a route's method, path, description and
 //! handler together, so the router and the OpenAPI document cannot disagree.
 
+use std::sync::Arc;
+
 use axum::Router;
 
+use crate::gates::local::LocalGates;
 use crate::handler::context::HandlerContext;
 use crate::handler::route_table::{RouteSet, RouteTable};
+use crate::sale_page::SalePageState;
 use crate::{
     access, accounts, cluster, events, gates, groups, orders, products, reservations, sale_page, storefront,
 };
 
 /// Builds the router for a set of routes.
-pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
+pub(crate) fn router(
+    context: &HandlerContext,
+    gates: &Arc<LocalGates>,
+    sale_pages: &Arc<SalePageState>,
+    route_set: RouteSet,
+) -> Router {
     let mut table = RouteTable::new(context.clone(), route_set);
     table.start_section(
         "Products",
@@ -59,16 +68,16 @@ pub(crate) fn router(context: &HandlerContext, route_set: RouteSet) -> Router {
         "Gates",
         "A gate is a queue in front of any site. The site's proxy asks it about each request.",
     );
-    gates::routes::declare_routes(&mut table);
-    gates::check::declare_routes(&mut table);
-    gates::visitors::declare_routes(&mut table);
+    gates::routes::declare_routes(&mut table, gates);
+    gates::check::declare_routes(&mut table, gates);
+    gates::visitors::declare_routes(&mut table, gates);
 
     table.start_section(
         "Sale page",
         "A hosted page on which buyers can buy the products of a group. These routes return 404 unless \
          `shop.enabled` is true.",
     );
-    sale_page::routes::declare_routes(&mut table);
+    sale_page::routes::declare_routes(&mut table, sale_pages);
 
     table.start_section(
         "Payments",

@@ -1,5 +1,7 @@
 //! Forward authentication: a proxy asks whether a request may reach its site.
 
+use std::sync::Arc;
+
 use api_model::schemas;
 use axum::extract::RawQuery;
 use axum::http::header::{CACHE_CONTROL, LOCATION, RETRY_AFTER};
@@ -8,11 +10,11 @@ use axum::response::{IntoResponse, Response};
 use engine::GroupId;
 use utoipa::openapi;
 
-use super::local::LocalGate;
+use super::local::{LocalGate, LocalGates};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{get, parameters};
-use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::handler::route_table::{RouteCategory, RouteTable, with_state};
 use crate::http::header::single_header_value;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
@@ -23,7 +25,7 @@ static URI_HEADER: HeaderName = HeaderName::from_static("x-forwarded-uri");
 /// Proxies refuse longer URLs. A visitor who asked for one returns to the home page.
 const ENCODED_RETURN_BYTES_MAX: usize = 8_000;
 
-pub(crate) fn declare_routes(table: &mut RouteTable) {
+pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
     let header =
         |name, description| parameters::optional_header(name, schemas::string().build(), description);
     get(CHECK_PATH, "check_gate", "Check a request for a proxy")
@@ -47,26 +49,25 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .response(307, openapi::Response::new("The same, for a `POST`."))
         .response(401, openapi::Response::new("A refusal, whose status is in `Flashsale-Status`."))
         .error_codes(&[ErrorCode::RateLimited, ErrorCode::Unavailable])
-        .register(table, RouteCategory::Shop, check_new_gate);
+        .register(table, RouteCategory::Shop, with_state(gates, check_new_gate));
 }
 
 async fn check_new_gate(
-    context: HandlerContext,
-    PathId(name): PathId<GroupId>,
-    RawQuery(query): RawQuery,
+    gates: Arc<LocalGates>,
+    (context, PathId(name), RawQuery(query)): (HandlerContext, PathId<GroupId>, RawQuery),
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    check(&*context.gate(&name, request.deadline).await?, &request.headers, query.as_deref())
+    check(&*gates.gate(&context, &name, request.deadline).await?, &request.headers, query.as_deref())
 }
 
 /// Returns `None` if this node has no copy of the gate yet.
 pub(crate) fn check_from_memory(
-    context: &HandlerContext,
+    gates: &LocalGates,
     name: &str,
     headers: &HeaderMap,
     query: Option<&str>,
 ) -> Option<Response> {
-    Some(check(&*context.gates().get(name)?, headers, query).into_response())
+    Some(check(&*gates.get(name)?, headers, query).into_response())
 }
 
 fn check(gate: &LocalGate, headers: &HeaderMap, query: Option<&str>) -> Result<Response, Problem> {

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::cookie::{CookieSigner, Pass, Visitor, VisitorId};
 use super::paths::PathRules;
+use super::waiting_page::WaitingPages;
 use crate::backend_api::SubmitError;
 use crate::handler::context::HandlerContext;
 use crate::http::problem::{ErrorCode, Problem};
@@ -27,7 +28,10 @@ const TRACKED_PASSES_MAX: usize = 4 * PASSES_MAX as usize;
 const RATE_PERIOD: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
-pub(crate) struct LocalGates(RwLock<BTreeMap<GroupId, Arc<LocalGate>>>);
+pub(crate) struct LocalGates {
+    by_name: RwLock<BTreeMap<GroupId, Arc<LocalGate>>>,
+    pub(super) waiting_pages: WaitingPages,
+}
 
 /// One reading of a gate.
 pub(super) struct LocalGate {
@@ -57,49 +61,47 @@ struct PassUsage {
     refilled_at: Instant,
 }
 
-impl LocalGates {
-    pub(super) fn get(&self, name: &str) -> Option<Arc<LocalGate>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
-    }
-
-    pub(super) fn names(&self) -> Vec<GroupId> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
-    }
-}
-
 pub(super) fn no_such_gate() -> Problem {
     Problem::not_found().with_detail("no gate has this name; create it with `flashsale gate set`")
 }
 
-impl HandlerContext {
-    pub(super) fn gates(&self) -> &LocalGates {
-        self.resources.get::<Arc<LocalGates>>().expect("the gateway has added it")
+impl LocalGates {
+    pub(super) fn get(&self, name: &str) -> Option<Arc<LocalGate>> {
+        self.by_name.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
+    }
+
+    pub(super) fn names(&self) -> Vec<GroupId> {
+        self.by_name.read().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
     }
 
     /// Returns this node's copy. Only a new gate needs the leader.
     pub(super) async fn gate(
         &self,
+        context: &HandlerContext,
         name: &GroupId,
         deadline: std::time::Instant,
     ) -> Result<Arc<LocalGate>, Problem> {
-        if let Some(gate) = self.gates().get(name) {
+        if let Some(gate) = self.get(name) {
             return Ok(gate);
         }
-        let _permit =
-            self.limiter.poll_limits.acquire_leader_query_permit(self.shard_of(&ProductId::from(name)))?;
-        self.read_gate(name, deadline).await
+        let _permit = context
+            .limiter
+            .poll_limits
+            .acquire_leader_query_permit(context.shard_of(&ProductId::from(name)))?;
+        self.read_gate(context, name, deadline).await
     }
 
     /// Reads a gate linearizably, and replaces this node's copy.
     pub(super) async fn read_gate(
         &self,
+        context: &HandlerContext,
         name: &GroupId,
         deadline: std::time::Instant,
     ) -> Result<Arc<LocalGate>, Problem> {
-        let shard = self.shard_of(&ProductId::from(name));
+        let shard = context.shard_of(&ProductId::from(name));
         let requested_at = Instant::now();
-        let gates = || self.gates().0.write().unwrap_or_else(PoisonError::into_inner);
-        let (view, mut passes) = match self.query(shard, Query::Gate(name.clone()), deadline).await {
+        let gates = || self.by_name.write().unwrap_or_else(PoisonError::into_inner);
+        let (view, mut passes) = match context.query(shard, Query::Gate(name.clone()), deadline).await {
             Ok(ShardResponse::Gate(view, passes)) => (*view, passes),
             Ok(response) => return Err(Problem::unexpected_response(&response)),
             Err(problem) if problem.code() == ErrorCode::NotFound => {
@@ -109,7 +111,7 @@ impl HandlerContext {
             Err(problem) => return Err(problem),
         };
         passes.sort_unstable();
-        let key = self.backend.shard_client.access_code_key(shard).ok_or(SubmitError::Unavailable)?;
+        let key = context.backend.shard_client.access_code_key(shard).ok_or(SubmitError::Unavailable)?;
         let paths = PathRules::new(&view.settings);
         let cookie = CookieSigner::new(name, &key);
 

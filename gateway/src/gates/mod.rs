@@ -8,4 +8,4 @@ pub(crate) mod routes;
 mod settings_body;
 pub(crate) mod sync;
 pub(crate) mod visitors;
-pub(crate) mod waiting_page;
+mod waiting_page;

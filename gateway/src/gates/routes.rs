@@ -1,5 +1,7 @@
 //! The routes with which an operator reads and changes gates.
 
+use std::sync::Arc;
+
 use api_model::{GateJson, GateListJson};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -8,13 +10,13 @@ use engine::types::gate::GateAction;
 use engine::{Command, GroupId, ProductId, Query, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
 
-use super::local::no_such_gate;
+use super::local::{LocalGates, no_such_gate};
 use super::settings_body::GateBody;
 use crate::groups::changes::submit_group_command;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, delete, get, put};
 use crate::handler::responses::{json_response, with_replayed_header};
-use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::handler::route_table::{RouteCategory, RouteTable, with_state};
 use crate::http::body::json_body::JsonBody;
 use crate::http::identity::Role;
 use crate::http::path_id::PathId;
@@ -24,7 +26,7 @@ const PATH: &str = "/v1/gates/{name}";
 /// Fits the longest lists.
 const BODY_BYTES_MAX: usize = 256 * 1024;
 
-pub(crate) fn declare_routes(table: &mut RouteTable) {
+pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
     get("/v1/gates", "list_gates", "List gates")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<GateListJson>(200, "Returns all gates, by name.")
@@ -32,7 +34,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     get(PATH, "get_gate", "Retrieve a gate")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<GateJson>(200, "Returns the gate.")
-        .register(table, RouteCategory::Operator, get_gate);
+        .register(table, RouteCategory::Operator, with_state(gates, get_gate));
     put(PATH, "put_gate", "Create or replace a gate")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .accepts_idempotency_key()
@@ -42,13 +44,13 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .request_body::<GateBody>()
         .json_response::<GateJson>(200, "Returns the gate.")
         .error_codes(&[ErrorCode::BuyersWaiting, ErrorCode::PreconditionFailed])
-        .register(table, RouteCategory::Operator, put_gate);
+        .register(table, RouteCategory::Operator, with_state(gates, put_gate));
     delete(PATH, "delete_gate", "Delete a gate")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .accepts_idempotency_key()
         .description("Opens the site to everyone, including those who wait.")
         .json_response::<GateJson>(200, "Returns the deleted gate.")
-        .register(table, RouteCategory::Operator, delete_gate);
+        .register(table, RouteCategory::Operator, with_state(gates, delete_gate));
 }
 
 impl ResponseObject for GateJson {}
@@ -69,8 +71,12 @@ async fn list_gates(request: ApiRequest) -> Result<Response, Problem> {
     Ok(json_response(StatusCode::OK, &GateListJson { data }))
 }
 
-async fn get_gate(PathId(name): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
-    let gate = request.authorize()?.read_gate(&name, request.deadline).await?;
+async fn get_gate(
+    gates: Arc<LocalGates>,
+    PathId(name): PathId<GroupId>,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
+    let gate = gates.read_gate(&request.authorize()?, &name, request.deadline).await?;
     if gate.view.is_deleted {
         Err(no_such_gate())
     } else {
@@ -78,7 +84,11 @@ async fn get_gate(PathId(name): PathId<GroupId>, request: ApiRequest) -> Result<
     }
 }
 
-async fn put_gate(PathId(name): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
+async fn put_gate(
+    gates: Arc<LocalGates>,
+    PathId(name): PathId<GroupId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
     request.raise_body_limit(BODY_BYTES_MAX);
     let action = request.parse_body::<GateBody>().await?.validate()?;
     let context = request.authorize()?;
@@ -91,14 +101,23 @@ async fn put_gate(PathId(name): PathId<GroupId>, mut request: ApiRequest) -> Res
             if problem.code() == ErrorCode::NotFound { GateBody::invalid_field("group") } else { problem }
         })?;
     }
-    change(name, action, request).await
+    change(&gates, name, action, request).await
 }
 
-async fn delete_gate(PathId(name): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
-    change(name, GateAction::Delete, request).await
+async fn delete_gate(
+    gates: Arc<LocalGates>,
+    PathId(name): PathId<GroupId>,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
+    change(&gates, name, GateAction::Delete, request).await
 }
 
-async fn change(name: GroupId, action: GateAction, request: ApiRequest) -> Result<Response, Problem> {
+async fn change(
+    gates: &LocalGates,
+    name: GroupId,
+    action: GateAction,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
     let context = request.authorize()?;
     let deadline = request.deadline;
     let command = Command::Access(Box::new(AccessCommand::Gate(name.clone(), action)));
@@ -119,6 +138,6 @@ async fn change(name: GroupId, action: GateAction, request: ApiRequest) -> Resul
         return Err(Problem::unexpected_response(&output.response));
     };
     // If this fails, the node follows within a second, like the others.
-    _ = context.read_gate(&name, deadline).await;
+    _ = gates.read_gate(&context, &name, deadline).await;
     Ok(with_replayed_header(json_response(StatusCode::OK, &GateJson::from(&**view)), output.replayed))
 }

@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep};
 
-use super::local::LocalGate;
+use super::local::{LocalGate, LocalGates};
 use crate::handler::context::{HandlerContext, with_deadline};
 use crate::http::problem::ErrorCode;
 
@@ -28,12 +28,12 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const FOLLOWED_PRODUCTS_MAX: usize = 10_000;
 
 /// Runs until it is dropped. Each gate has its own loop, so that a shard without a quorum delays no other.
-pub(crate) async fn follow_gates(context: &HandlerContext) {
+pub(crate) async fn follow_gates(context: &HandlerContext, gates: &LocalGates) {
     let discovery = async {
         loop {
             join_all(
                 (0..context.backend.shard_client.shard_count())
-                    .map(|shard| discover(context, ShardId(shard))),
+                    .map(|shard| discover(context, gates, ShardId(shard))),
             )
             .await;
             sleep(DISCOVERY_INTERVAL).await;
@@ -43,8 +43,8 @@ pub(crate) async fn follow_gates(context: &HandlerContext) {
         let mut followed = BTreeSet::new();
         let mut loops = FuturesUnordered::new();
         loop {
-            let new = context.gates().names().into_iter().filter(|name| followed.insert(name.clone()));
-            loops.extend(new.map(|name| follow(context, name)));
+            let new = gates.names().into_iter().filter(|name| followed.insert(name.clone()));
+            loops.extend(new.map(|name| follow(context, gates, name)));
             tokio::select! {
                 Some(name) = loops.next() => drop(followed.remove(&name)),
                 () = sleep(INTERVAL) => {}
@@ -58,12 +58,12 @@ fn deadline() -> std::time::Instant {
     (Instant::now() + TIMEOUT).into_std()
 }
 
-async fn discover(context: &HandlerContext, shard: ShardId) {
+async fn discover(context: &HandlerContext, gates: &LocalGates, shard: ShardId) {
     if context.has(Feature::Gates, shard)
-        && let Some(ShardResponse::Gates(gates)) = local_query(context, shard, Query::Gates).await
+        && let Some(ShardResponse::Gates(views)) = local_query(context, shard, Query::Gates).await
     {
-        for gate in gates {
-            _ = context.gate(&gate.name, deadline()).await;
+        for view in views {
+            _ = gates.gate(context, &view.name, deadline()).await;
         }
     }
 }
@@ -73,10 +73,10 @@ async fn local_query(context: &HandlerContext, shard: ShardId, query: Query) -> 
 }
 
 /// Returns `name` once the shard has forgotten the gate.
-async fn follow(context: &HandlerContext, name: GroupId) -> GroupId {
-    while context.gates().get(&name).is_some() {
+async fn follow(context: &HandlerContext, gates: &LocalGates, name: GroupId) -> GroupId {
+    while gates.get(&name).is_some() {
         let round = async {
-            if let Ok(gate) = context.read_gate(&name, deadline()).await {
+            if let Ok(gate) = gates.read_gate(context, &name, deadline()).await {
                 context.metrics.set_gate_visitors(&gate.view);
                 report(context, &gate).await;
             }

@@ -20,7 +20,7 @@ use utoipa::{ToSchema, openapi};
 
 use super::check::{NO_STORE, redirect, waiting_url};
 use super::cookie::{Pass, Visitor, VisitorId};
-use super::local::LocalGate;
+use super::local::{LocalGate, LocalGates};
 use crate::access::polls::query_replica_or_leader;
 use crate::backend_api::SubmitError;
 use crate::cluster::assets::{asset_operation, asset_response};
@@ -30,7 +30,7 @@ use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{ResponseObject, get, parameters, post};
 use crate::handler::queue_progress::poll_after_secs;
 use crate::handler::responses::json_response;
-use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::handler::route_table::{RouteCategory, RouteTable, with_state};
 use crate::http::body::json_body::{FieldSpec, JsonBody};
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::limits::Guesser;
@@ -42,7 +42,7 @@ use crate::reservations::steps::challenge_solution_header;
 const WAIT_PATH: &str = "/v1/gates/{name}/_flashsale/wait";
 const PLACE_PATH: &str = "/v1/gates/{name}/_flashsale/place";
 
-pub(crate) fn declare_routes(table: &mut RouteTable) {
+pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
     let target =
         || [parameters::optional_query_parameter("to", schemas::string().build(), "The path to return to.")];
     let onward = || openapi::Response::new("Sets the cookie, or returns an admitted visitor to the site.");
@@ -51,20 +51,20 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .raw_response("text/html", "Returns the waiting page.")
         .response(302, onward())
         .error_codes(&[ErrorCode::Unavailable])
-        .register(table, RouteCategory::Shop, enter);
+        .register(table, RouteCategory::Shop, with_state(gates, enter));
     post(WAIT_PATH, "enter_gate_with_form", "Enter a site with a form")
         .description("Ignores the body. A visitor who must wait gets the waiting page with status 429.")
         .parameters(target())
         .response(307, onward())
         .error_codes(&[ErrorCode::Unavailable])
-        .register(table, RouteCategory::Shop, enter);
+        .register(table, RouteCategory::Shop, with_state(gates, enter));
     get(PLACE_PATH, "get_gate_place", "Retrieve a visitor's place")
         .json_response::<PlaceJson>(
             200,
             "Returns the place. Once the visitor is admitted, it sets their pass.",
         )
         .error_codes(&[ErrorCode::Forbidden, ErrorCode::Unavailable])
-        .register(table, RouteCategory::Shop, get_place);
+        .register(table, RouteCategory::Shop, with_state(gates, get_place));
     post(PLACE_PATH, "join_gate", "Join a gate's queue")
         .description("Requires a solved challenge. A visitor who has a place keeps it.")
         .parameters([challenge_solution_header()])
@@ -79,7 +79,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
             ErrorCode::Unavailable,
             ErrorCode::OutcomeUnknown,
         ])
-        .register(table, RouteCategory::Shop, join);
+        .register(table, RouteCategory::Shop, with_state(gates, join));
     asset_operation(
         "/v1/gates/{name}/_flashsale/assets/{file}",
         "get_gate_asset",
@@ -103,14 +103,13 @@ struct VisitorRequest {
 }
 
 async fn enter(
-    context: HandlerContext,
-    PathId(name): PathId<GroupId>,
-    method: Method,
+    gates: Arc<LocalGates>,
+    (context, PathId(name), method): (HandlerContext, PathId<GroupId>, Method),
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     // Some proxies fail if the answer comes while they are sending a form's upload.
     request.discard_body().await;
-    let gate = context.gate(&name, request.deadline).await?;
+    let gate = gates.gate(&context, &name, request.deadline).await?;
     let is_form = method == Method::POST;
     let origin = gate.origin(&request.headers);
     // After an origin and a slash, no text can name another host.
@@ -123,7 +122,8 @@ async fn enter(
 
     // The sender of a form or a callback must not take the page for a success.
     let status = if is_form { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::OK };
-    let page = (status, [NO_STORE], [("x-robots-tag", "noindex")], context.waiting_page(is_form));
+    let page =
+        (status, [NO_STORE], [("x-robots-tag", "noindex")], gates.waiting_pages.get(&context, is_form));
     if gate.is_off() {
         return Ok(to_site);
     }
@@ -149,11 +149,11 @@ async fn enter(
 }
 
 async fn get_place(
-    context: HandlerContext,
-    PathId(name): PathId<GroupId>,
+    gates: Arc<LocalGates>,
+    (context, PathId(name)): (HandlerContext, PathId<GroupId>),
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let mut visitor = VisitorRequest::new(context, &name, request).await?;
+    let mut visitor = VisitorRequest::new(context, &gates, &name, request).await?;
     if let Some(response) = visitor.answer_without_shard() {
         return Ok(response);
     }
@@ -165,13 +165,13 @@ async fn get_place(
 }
 
 async fn join(
-    context: HandlerContext,
-    PathId(name): PathId<GroupId>,
+    gates: Arc<LocalGates>,
+    (context, PathId(name)): (HandlerContext, PathId<GroupId>),
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let code = request.parse_optional_body::<JoinBody>().await?.access_code;
     let code = JoinBody::parse_optional_field("access_code", code.as_deref())?;
-    let mut visitor = VisitorRequest::new(context.clone(), &name, request).await?;
+    let mut visitor = VisitorRequest::new(context.clone(), &gates, &name, request).await?;
     if let Some(response) = visitor.answer_without_shard() {
         return Ok(response);
     }
@@ -221,10 +221,11 @@ fn expect_place(response: ShardResponse) -> Result<Box<GatePlace>, Problem> {
 impl VisitorRequest {
     async fn new(
         context: HandlerContext,
+        gates: &LocalGates,
         name: &GroupId,
         request: ApiRequest,
     ) -> Result<VisitorRequest, Problem> {
-        let gate = context.gate(name, request.deadline).await?;
+        let gate = gates.gate(&context, name, request.deadline).await?;
         let Some(Visitor { id, .. }) = gate.cookie.read(&request.headers) else {
             let reason = ProblemExtension::Reason(Box::new(("no_cookie".to_owned(), Vec::new())));
             return Err(Problem::new(

@@ -1,44 +1,33 @@
 //! The HTML of the waiting page, which all gates share.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 use engine::storefront::Brand;
 use serde_json::json;
 
 use crate::handler::context::HandlerContext;
-use crate::handler::sale_page_config::SalePageConfig;
-use crate::http::assets::Assets;
 use crate::http::html::{self, HtmlPage, PageHead};
 
 /// The texts that the waiting page uses.
 const MESSAGE_PREFIXES: [&str; 7] = ["gate.", "captcha.", "code.", "legal.", "page.", "queue.", "time."];
 
-pub(crate) struct WaitingPages {
-    config: SalePageConfig,
-    /// The page after a link and after a form.
-    rendered: Mutex<Option<(Brand, [HtmlPage; 2])>>,
-}
+/// The page after a link and after a form.
+#[derive(Default)]
+pub(super) struct WaitingPages(Mutex<Option<(Brand, [HtmlPage; 2])>>);
 
 impl WaitingPages {
-    pub(crate) fn new(config: SalePageConfig) -> WaitingPages {
-        WaitingPages { config, rendered: Mutex::default() }
-    }
-}
-
-impl HandlerContext {
-    pub(super) fn waiting_page(&self, has_unsent_form: bool) -> HtmlPage {
-        let WaitingPages { config, rendered } =
-            &**self.resources.get::<Arc<WaitingPages>>().expect("the gateway adds it");
-        let brand = self.storefront().brand;
-        let mut rendered = rendered.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(super) fn get(&self, context: &HandlerContext, has_unsent_form: bool) -> HtmlPage {
+        let brand = context.storefront().brand;
+        let mut rendered = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         rendered.take_if(|(old, _)| *old != brand);
-        let (_, pages) = rendered.get_or_insert_with(|| (brand, render(config, brand, &self.assets)));
+        let (_, pages) = rendered.get_or_insert_with(|| (brand, render(context, brand)));
         pages[usize::from(has_unsent_form)].clone()
     }
 }
 
-fn render(config: &SalePageConfig, brand: Brand, assets: &Assets) -> [HtmlPage; 2] {
+fn render(context: &HandlerContext, brand: Brand) -> [HtmlPage; 2] {
+    let config = &context.waiting_page;
     let (language, messages) = config.messages(None);
     let messages = BTreeMap::from_iter(
         messages.iter().filter(|(key, _)| MESSAGE_PREFIXES.iter().any(|it| key.starts_with(it))),
@@ -57,6 +46,6 @@ fn render(config: &SalePageConfig, brand: Brand, assets: &Assets) -> [HtmlPage; 
             language,
             preview: None,
         };
-        html::render_proxied_app(assets, &head, "gate", &data.to_string(), &policy)
+        html::render_proxied_app(&context.assets, &head, "gate", &data.to_string(), &policy)
     })
 }

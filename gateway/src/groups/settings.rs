@@ -84,9 +84,9 @@ async fn update_settings(
 }
 
 fn settings_json(context: &HandlerContext, sale: &SaleView) -> SaleJson {
-    let page = context.sale_page();
-    let has_page = page.check_group_has_page(&sale.group).is_ok();
-    SaleJson { page_url: has_page.then(|| format!("{}/shop/{}", page.origin(), sale.group)), ..sale.into() }
+    let has_page = context.check_group_has_page(&sale.group).is_ok();
+    let page_url = has_page.then(|| format!("{}/shop/{}", context.sale_page_origin(), sale.group));
+    SaleJson { page_url, ..sale.into() }
 }
 
 async fn read_settings(

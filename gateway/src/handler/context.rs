@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use axum::http::{Extensions, HeaderMap};
+use axum::http::HeaderMap;
 use engine::lanes::lane_shard;
 use engine::limits::PRODUCTS_PER_SHARD;
 use engine::{
@@ -22,6 +22,8 @@ use super::bot_challenge::ChallengeEnforcer;
 use super::download::Downloads;
 use super::group_status_cache::GroupStatusCache;
 use super::operator_change;
+use super::sale_page_config::SalePageConfig;
+use super::storefront::LocalStorefront;
 use super::stream_ticket::{StreamTicketKeys, StreamUrlSigner};
 use super::streams::StreamHub;
 use crate::backend_api::backend::Backend;
@@ -64,9 +66,11 @@ pub(crate) struct HandlerState {
     pub(crate) downloads: Downloads,
     /// The public state of each product group's queue or draw.
     pub(crate) group_status_cache: GroupStatusCache,
-    pub(crate) has_sale_page: bool,
-    /// The state that belongs to one resource, by its type.
-    pub(crate) resources: Extensions,
+    /// `None` if the sale page is off.
+    pub(crate) sale_page: Option<SalePageConfig>,
+    /// Its profile is the default brand, because it is set even if the sale page is off.
+    pub(crate) waiting_page: SalePageConfig,
+    pub(crate) storefront: Mutex<LocalStorefront>,
     /// Each shard's key for signing the access tickets in the URLs of server-sent event streams.
     pub(crate) stream_ticket_keys: StreamTicketKeys,
     pub(crate) request_timeout: Duration,

@@ -245,9 +245,7 @@ impl HandlerContext {
     /// Returns the settings, and whether the group has access codes. Returns `None` on any failure, because a shard
     /// has neither during a rolling upgrade, and its sale must go on.
     async fn read_sale(&self, group: &GroupId, deadline: Instant) -> Option<(SaleView, bool)> {
-        if !self.has_sale_page {
-            return None;
-        }
+        self.sale_page.as_ref()?;
         let shard = self.shard_of(&ProductId::from(group));
         let sale =
             expect_sale(self.query_nearest(shard, Query::Sale(group.clone()), deadline).await.ok()?).ok()?;

@@ -17,7 +17,7 @@ use utoipa::openapi::tag::TagBuilder;
 use utoipa::openapi::{HttpMethod, Tag};
 use utoipa_axum::router::OpenApiRouter;
 
-use super::api_request::RouteGuard;
+use super::api_request::{ApiRequest, RouteGuard};
 use super::context::HandlerContext;
 use super::docs::{self, DocsPages, HomePageRoute};
 use super::openapi::{self, ApiOperation, AuthRequirement};
@@ -96,6 +96,15 @@ impl ApiOperation {
         });
         table.add_timed(self, category, handler);
     }
+}
+
+/// Gives a handler its resource's state, whose type this layer cannot name. `E` is an extractor or a tuple of them.
+pub(crate) fn with_state<S, E, F>(
+    state: &Arc<S>,
+    handler: fn(Arc<S>, E, ApiRequest) -> F,
+) -> impl Fn(E, ApiRequest) -> F + Clone + use<S, E, F> {
+    let state = Arc::clone(state);
+    move |extracted, request| handler(Arc::clone(&state), extracted, request)
 }
 
 impl RouteTable {

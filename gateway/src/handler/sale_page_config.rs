@@ -9,7 +9,9 @@ use engine::{GroupId, Language};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::context::HandlerContext;
 use crate::http::html::ContentSecurityPolicy;
+use crate::http::problem::Problem;
 
 #[derive(Clone, Debug, Default)]
 pub struct SalePageConfig {
@@ -179,4 +181,35 @@ impl SalePageConfig {
 
 pub fn format_color(channels: [u8; 3]) -> String {
     format!("#{}", hex::encode(channels))
+}
+
+impl HandlerContext {
+    /// Returns the settings, or `not_found` if the sale page is off.
+    pub(crate) fn sale_page_config(&self) -> Result<&SalePageConfig, Problem> {
+        let detail = "the sale page is off; set `shop.enabled = true` in the configuration";
+        self.sale_page.as_ref().ok_or_else(|| Problem::not_found().with_detail(detail))
+    }
+
+    /// Returns `not_found` if the sale page is off, or if the settings list the allowed groups and omit
+    /// `group`.
+    pub(crate) fn check_group_has_page(&self, group: &str) -> Result<(), Problem> {
+        let groups = self.sale_page_config()?.product_groups.as_ref();
+        let is_listed =
+            groups.is_none_or(|groups| group.parse().is_ok_and(|id: GroupId| groups.contains(&id)));
+        if is_listed { Ok(()) } else { Err(no_sale_page_problem()) }
+    }
+
+    /// Returns `shop.url`, or an empty text if it is not set.
+    pub(crate) fn sale_page_origin(&self) -> &str {
+        self.sale_page.as_ref().and_then(|config| config.url.as_deref()).unwrap_or_default()
+    }
+}
+
+/// Returns the error for a group without a sale page. The error is the same for every cause, so that it does
+/// not reveal whether an unlisted group exists.
+pub(crate) fn no_sale_page_problem() -> Problem {
+    Problem::not_found().with_detail(
+        "this group has no sale page; it needs a product that is not archived, and an entry in `shop.groups` \
+         if that is set",
+    )
 }

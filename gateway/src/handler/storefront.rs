@@ -2,7 +2,7 @@
 //! replica, the copy shares the images' memory with it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -49,8 +49,7 @@ impl LocalStorefront {
 
 impl HandlerContext {
     fn local_storefront(&self) -> MutexGuard<'_, LocalStorefront> {
-        let local = self.resources.get::<Arc<Mutex<LocalStorefront>>>().expect("the gateway adds it");
-        local.lock().unwrap_or_else(PoisonError::into_inner)
+        self.storefront.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The result can be about a second out of date.

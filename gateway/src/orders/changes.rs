@@ -107,7 +107,7 @@ async fn check_correction(
 /// An order does not store its origin, so this looks for the traces of the page. In any other order, the shop decides
 /// what the metadata means.
 fn is_from_sale_page(context: &HandlerContext, order: &OrderView) -> bool {
-    let has_page = context.sale_page().check_group_has_page(order.product.group()).is_ok();
+    let has_page = context.check_group_has_page(order.product.group()).is_ok();
     let has_consent = CONSENT_KEYS.iter().all(|key| order.metadata.get(key).is_some());
     has_page && order.reference.is_none() && (has_consent || is_signed_in(context, order))
 }

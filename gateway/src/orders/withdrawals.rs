@@ -42,7 +42,7 @@ async fn request_withdrawal(
     request.expect_empty_body().await?;
     let (context, requester) = BuyerOrShop::authorize(&request)?;
     let shard = context.check_shard_exists(id.shard())?;
-    let is_offered = context.sale_page().config().is_ok_and(|config| config.profile.withdrawal_url.is_some());
+    let is_offered = context.sale_page_config().is_ok_and(|config| config.profile.withdrawal_url.is_some());
     if requester.direct_buyer().is_some() && !is_offered {
         return Err(Problem::not_found()
             .with_detail("this shop takes no withdrawals here; it needs `shop.withdrawal_url`"));

@@ -8,6 +8,7 @@ use futures_util::future::try_join_all;
 use tokio::sync::Mutex;
 use tokio::time::timeout_at;
 
+use super::SalePageState;
 use super::json::{FrontPageJson, ListedSaleJson};
 use crate::backend_api::SubmitError;
 use crate::handler::context::HandlerContext;
@@ -20,9 +21,13 @@ const CACHE_TTL: Duration = Duration::from_secs(1);
 pub(super) type FrontPageCache = Mutex<Option<(tokio::time::Instant, Result<Bytes, Problem>)>>;
 
 impl HandlerContext {
-    pub(crate) async fn front_page_json(&self, deadline: Instant) -> Result<Bytes, Problem> {
-        self.sale_page().config()?;
-        let cache = timeout_at(deadline.into(), self.sale_page().front_page.lock()).await;
+    pub(super) async fn front_page_json(
+        &self,
+        pages: &SalePageState,
+        deadline: Instant,
+    ) -> Result<Bytes, Problem> {
+        self.sale_page_config()?;
+        let cache = timeout_at(deadline.into(), pages.front_page.lock()).await;
         let mut cache = cache.map_err(|_| SubmitError::Unavailable)?;
         if let Some((_, result)) = cache.as_ref().filter(|(read_at, _)| read_at.elapsed() < CACHE_TTL) {
             return result.clone();
@@ -39,12 +44,12 @@ impl HandlerContext {
                 other => Err(Problem::unexpected_response(&other)),
             });
         let mut sales = try_join_all(reads).await?.concat();
-        sales.retain(|sale| self.sale_page().check_group_has_page(&sale.group).is_ok());
+        sales.retain(|sale| self.check_group_has_page(&sale.group).is_ok());
         sales.sort_by(|a, b| a.group.cmp(&b.group));
         let sales = sales
             .iter()
             .filter_map(|sale| ListedSaleJson::new(self, sale, &self.products_on_page(&sale.group).ok()?.0));
-        let config = self.sale_page().config()?;
+        let config = self.sale_page_config()?;
         let (language, messages) = config.messages(None);
         let shop = config.profile.with_brand(self.storefront().brand, "");
         to_json_bytes(&FrontPageJson { shop, language, messages, sales: sales.collect() })

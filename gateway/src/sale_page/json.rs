@@ -187,7 +187,7 @@ pub(super) fn link_preview<'a>(
     let first = products.first().copied();
     let photos = GroupPhotos::new(context, &sale.group);
     // A messenger needs an absolute URL.
-    let origin = context.sale_page().origin();
+    let origin = context.sale_page_origin();
     let image_of = |product: &Arc<ProductView>| match photos.of(product).first() {
         Some(photo) => Some(format!("{origin}{}", image_path(photo))),
         None => product.details.image_url.as_deref().map(String::from),

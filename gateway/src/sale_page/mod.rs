@@ -20,7 +20,7 @@ use json::{SalePageJson, page_stock_json};
 use crate::backend_api::SubmitError;
 use crate::handler::context::HandlerContext;
 use crate::handler::group_status_cache::PublicGroupStatus;
-use crate::handler::sale_page_config::SalePageConfig;
+use crate::handler::sale_page_config::{SalePageConfig, no_sale_page_problem};
 use crate::http::assets::Assets;
 use crate::http::html::{self, ContentSecurityPolicy, HtmlPage, PageHead};
 use crate::http::json::to_json_bytes;
@@ -38,8 +38,6 @@ const PAGE_PRODUCTS_MAX: usize = 500;
 const PRODUCTS_READ_MAX: usize = 10 * PAGE_PRODUCTS_MAX;
 
 pub(crate) struct SalePageState {
-    /// `None` if the sale page is off.
-    config: Option<SalePageConfig>,
     /// The HTML of the front page, and of a group that cannot be loaded. Its script reads the group from the URL.
     pub(crate) page: HtmlPage,
     csp: ContentSecurityPolicy,
@@ -65,38 +63,17 @@ pub(crate) struct SalePageData {
 }
 
 impl SalePageState {
-    pub(crate) fn new(config: Option<SalePageConfig>, assets: &Assets) -> SalePageState {
-        let title = config.as_ref().and_then(|config| config.profile.name.as_deref()).unwrap_or("Sale");
-        let csp = config.as_ref().map(SalePageConfig::content_security_policy).unwrap_or_default();
-        let language = config.as_ref().map_or("en", |config| config.messages(None).0);
+    pub(crate) fn new(config: Option<&SalePageConfig>, assets: &Assets) -> SalePageState {
+        let title = config.and_then(|config| config.profile.name.as_deref()).unwrap_or("Sale");
+        let csp = config.map(SalePageConfig::content_security_policy).unwrap_or_default();
+        let language = config.map_or("en", |config| config.messages(None).0);
         SalePageState {
             page: html::render_app_shell(assets, PageHead { title, language, preview: None }, "shop", &csp),
             csp,
             front_page: front_page::FrontPageCache::default(),
             crowd: pace::Crowd::default(),
-            config,
             data_by_group: RwLock::default(),
         }
-    }
-
-    /// Returns the settings, or `not_found` if the sale page is off.
-    pub(crate) fn config(&self) -> Result<&SalePageConfig, Problem> {
-        let detail = "the sale page is off; set `shop.enabled = true` in the configuration";
-        self.config.as_ref().ok_or_else(|| Problem::not_found().with_detail(detail))
-    }
-
-    /// Returns `not_found` if the sale page is off, or if the settings list the allowed groups and omit
-    /// `group`.
-    pub(crate) fn check_group_has_page(&self, group: &str) -> Result<(), Problem> {
-        let groups = self.config()?.product_groups.as_ref();
-        let is_listed =
-            groups.is_none_or(|groups| group.parse().is_ok_and(|id: GroupId| groups.contains(&id)));
-        if is_listed { Ok(()) } else { Err(no_sale_page_problem()) }
-    }
-
-    /// Returns `shop.url`, or an empty text if it is not set.
-    pub(crate) fn origin(&self) -> &str {
-        self.config.as_ref().and_then(|config| config.url.as_deref()).unwrap_or_default()
     }
 
     /// Counts a page's poll, and returns the response body.
@@ -122,15 +99,6 @@ impl SalePageState {
     }
 }
 
-/// Returns the error for a group without a sale page. The error is the same for every cause, so that it does
-/// not reveal whether an unlisted group exists.
-fn no_sale_page_problem() -> Problem {
-    Problem::not_found().with_detail(
-        "this group has no sale page; it needs a product that is not archived, and an entry in `shop.groups` \
-         if that is set",
-    )
-}
-
 impl SalePageData {
     fn is_fresh(&self) -> bool {
         self.read_at.elapsed() < CACHE_TTL
@@ -138,47 +106,45 @@ impl SalePageData {
 }
 
 impl HandlerContext {
-    pub(crate) fn sale_page(&self) -> &SalePageState {
-        self.resources.get::<Arc<SalePageState>>().expect("the gateway adds it")
-    }
-
     /// Returns the data of a group's page, which can be about a second out of date.
     pub(crate) async fn sale_page_data(
         &self,
+        pages: &SalePageState,
         group: &GroupId,
         deadline: Instant,
     ) -> Result<Arc<SalePageData>, Problem> {
         // A group whose products are all archived has no page. Its empty data is still cached, because
         // browsers that already show the page keep polling.
-        let page_data = self.get_or_refresh_page_data(group, deadline).await?;
+        let page_data = self.get_or_refresh_page_data(pages, group, deadline).await?;
         if page_data.has_products { Ok(page_data) } else { Err(no_sale_page_problem()) }
     }
 
     async fn get_or_refresh_page_data(
         &self,
+        pages: &SalePageState,
         group: &GroupId,
         deadline: Instant,
     ) -> Result<Arc<SalePageData>, Problem> {
-        if let Some(page_data) = self.sale_page().cached_data(group).filter(|cached| cached.is_fresh()) {
+        if let Some(page_data) = pages.cached_data(group).filter(|cached| cached.is_fresh()) {
             return Ok(page_data);
         }
-        self.sale_page().check_group_has_page(group)?;
+        self.check_group_has_page(group)?;
         // Boxed, so that the future of a cache hit stays small.
         let group_status = Box::pin(self.public_group_status(group, deadline)).await;
         let is_unknown = |problem: &Problem| problem.code() == ErrorCode::NotFound;
         let group_status = group_status
             .map_err(|problem| if is_unknown(&problem) { no_sale_page_problem() } else { problem })?;
         // Another request may have refreshed the cache during the `await` above.
-        match self.sale_page().cached_data(group) {
+        match pages.cached_data(group) {
             Some(page_data) if page_data.is_fresh() => Ok(page_data),
-            previous_data => Ok(self
-                .sale_page()
-                .store(group, self.build_page_data(group, &group_status, previous_data.as_deref())?)),
+            previous_data => Ok(pages
+                .store(group, self.build_page_data(pages, group, &group_status, previous_data.as_deref())?)),
         }
     }
 
     fn build_page_data(
         &self,
+        pages: &SalePageState,
         group: &GroupId,
         PublicGroupStatus { access, sale, has_codes, .. }: &PublicGroupStatus,
         previous_data: Option<&SalePageData>,
@@ -197,7 +163,7 @@ impl HandlerContext {
         let (catalog, page) = match previous_data.filter(is_current) {
             Some(old) => (Ok(old.catalog_json.clone()), old.page.clone()),
             None => {
-                let config = self.sale_page().config()?;
+                let config = self.sale_page_config()?;
                 let head = PageHead {
                     title: sale
                         .settings
@@ -208,13 +174,12 @@ impl HandlerContext {
                     language: config.messages(sale.settings.language.as_ref()).0,
                     preview: Some(json::link_preview(self, sale, &products)),
                 };
-                let page = html::render_app_shell(&self.assets, head, "shop", &self.sale_page().csp);
+                let page = html::render_app_shell(&self.assets, head, "shop", &pages.csp);
                 (to_json_bytes(&SalePageJson::new(sale, config, self, &products)), page)
             }
         };
         let now = crate::http::time::now();
-        let poll_after_secs =
-            pace::poll_after_secs(access, &products, self.sale_page().crowd.page_count(now), now);
+        let poll_after_secs = pace::poll_after_secs(access, &products, pages.crowd.page_count(now), now);
         let unsold_units = if access.queue.is_some() { self.unsold_units(group) } else { 0 };
         let mut stock = page_stock_json((access, unsold_units), sale.revision, &products, poll_after_secs);
         stock.has_codes = has_codes.then_some(true);

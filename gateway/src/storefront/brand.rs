@@ -19,13 +19,6 @@ use crate::http::body::{FieldSpec, JsonBody};
 use crate::http::identity::Role;
 use crate::http::problem::{ErrorCode, Problem};
 
-/// The logo and color in the node's configuration.
-#[derive(Clone)]
-pub(crate) struct DefaultBrand {
-    pub(crate) logo_url: Option<String>,
-    pub(crate) color: Option<String>,
-}
-
 pub(crate) fn declare_routes(table: &mut RouteTable) {
     get("/v1/brand", "get_brand", "Retrieve the logo and color")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
@@ -84,12 +77,12 @@ async fn update_brand(mut request: ApiRequest) -> Result<Response, Problem> {
 }
 
 fn brand_response(context: &HandlerContext, Brand { logo, color }: Brand) -> Response {
-    let default = context.resources.get::<DefaultBrand>().expect("the gateway adds it").clone();
+    let default = &context.waiting_page.profile;
     let brand = BrandJson {
         logo: logo.map(|id| id.to_string()),
         color: color.map(format_color),
-        default_logo_url: default.logo_url,
-        default_color: default.color,
+        default_logo_url: default.logo_url.clone(),
+        default_color: default.color.clone(),
     };
     json_response(StatusCode::OK, &brand)
 }
