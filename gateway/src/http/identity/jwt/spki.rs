@@ -1,7 +1,8 @@
-//! Parser for the `SubjectPublicKeyInfo` (RFC 5280, section 4.1.2.7) of RSA, P-256 and Ed25519 keys, alone or
-//! in a certificate.
+//! Reads the `SubjectPublicKeyInfo` (RFC 5280, section 4.1.2.7) of RSA, P-256 and Ed25519 keys, alone or
+//! in a certificate. x509-parser's own types would refuse usable keys, such as one with a padded modulus.
 
 use jsonwebtoken::{Algorithm, DecodingKey};
+use x509_parser::asn1_rs::{Any, FromDer};
 
 /// Fixed DER prefix of a P-256 key (RFC 5480).
 const P256_PREFIX: &[u8] = b"\x30\x59\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07\x03\x42\x00";
@@ -59,17 +60,6 @@ fn parse_rsa(der: &[u8]) -> Option<(&'static [Algorithm], DecodingKey)> {
 
 /// Splits `der` into the content of its first element and the remaining bytes, if that element has `tag`.
 fn split_element(der: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
-    let rest = der.strip_prefix(&[tag])?;
-    let (&first_length_byte, rest) = rest.split_first()?;
-    // DER encodes a length of 128 or more in extra bytes. Two such bytes are enough for every supported key
-    // and certificate.
-    let (length, rest) = match first_length_byte {
-        ..=0x7f => (usize::from(first_length_byte), rest),
-        0x81 | 0x82 => {
-            let (length, rest) = rest.split_at_checked(usize::from(first_length_byte - 0x80))?;
-            (length.iter().fold(0, |length, &byte| length << 8 | usize::from(byte)), rest)
-        }
-        _ => return None,
-    };
-    rest.split_at_checked(length)
+    let (rest, element) = Any::from_der(der).ok()?;
+    der.starts_with(&[tag]).then_some((element.data, rest))
 }
