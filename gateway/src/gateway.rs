@@ -91,18 +91,14 @@ impl Gateway {
             webhook_permits: Semaphore::new(CONCURRENT_WEBHOOKS_MAX),
             import_permit: Arc::new(Semaphore::new(1)),
         });
-        let Config {
-            operator_listener, in_flight_max: in_flight_requests_max, cors, connection_config, ..
-        } = config;
-        let gates = Arc::default();
         Gateway {
             context,
-            gates,
+            gates: Arc::default(),
             sale_pages,
-            operator_listener,
-            in_flight_requests_max,
-            cors,
-            connection_config,
+            operator_listener: config.operator_listener,
+            in_flight_requests_max: config.in_flight_max,
+            cors: config.cors,
+            connection_config: config.connection_config,
         }
     }
 
