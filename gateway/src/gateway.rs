@@ -59,6 +59,7 @@ impl Gateway {
             backend.shard_client.shard_count(),
             &metrics,
         ));
+
         let sale_pages = Arc::new(SalePageState::new(config.sale_page.as_ref(), &config.assets));
         let context = HandlerContext::new(HandlerState {
             cluster_name: config.cluster_name,
@@ -91,6 +92,7 @@ impl Gateway {
             webhook_permits: Semaphore::new(CONCURRENT_WEBHOOKS_MAX),
             import_permit: Arc::new(Semaphore::new(1)),
         });
+
         Gateway {
             context,
             gates: Arc::default(),

@@ -54,6 +54,7 @@ impl XlsxWriter {
         if self.next_row == self.sheet_rows_max {
             self.add_sheet()?;
         }
+
         let row = self.next_row;
         let last_sheet = self.workbook.worksheets().len() - 1;
         let sheet = self.workbook.worksheet_from_index(last_sheet)?;
@@ -85,6 +86,7 @@ impl XlsxWriter {
                 }
             };
         }
+
         self.next_row += 1;
         Ok(())
     }

@@ -56,6 +56,7 @@ impl CancellationJson {
         for lane in lanes.iter() {
             stats.add(&lane.stats);
         }
+
         let holds = stats.reservation_count(ReservationStatus::Held)
             + stats.reservation_count(ReservationStatus::Paying);
         let unrefunded =
@@ -71,6 +72,7 @@ impl CancellationJson {
         } else {
             CancellationStatus::Finished
         };
+
         let amounts = stats.revenues().iter().map(|revenue| AmountsJson {
             currency: revenue.currency.to_string(),
             paid_amount: revenue.ordered_amount,

@@ -92,6 +92,7 @@ impl ClusterChangeStatus {
                 (ClusterChangeType::Rebalance, Vec::new(), None, replicas_per_shard)
             }
         };
+
         ClusterChangeStatus {
             kind: kind.into(),
             nodes,

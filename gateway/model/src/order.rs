@@ -164,6 +164,7 @@ impl From<&OrderView> for OrderJson {
             created_at,
             refunded_units: _,
         } = order;
+
         OrderJson {
             id: id.to_string(),
             reservation_id: reservation.to_string(),

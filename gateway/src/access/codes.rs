@@ -28,6 +28,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<CodeSetListJson>(200, "Returns all sets, by name.")
         .register(table, RouteCategory::Operator, list_sets);
+
     put(SET_PATH, "put_code_set", "Create a set of access codes, or replace its terms")
         .accepts_idempotency_key()
         .requires_auth(admin())
@@ -36,12 +37,14 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .json_response::<CodeSetJson>(200, "Returns the set.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, put_set);
+
     delete(SET_PATH, "delete_code_set", "Delete a set and its access codes")
         .accepts_idempotency_key()
         .requires_auth(admin())
         .description("Holds and orders that were made with the codes stay.")
         .json_response::<CodeSetJson>(200, "Returns the deleted set.")
         .register(table, RouteCategory::Operator, delete_set);
+
     post("/v1/groups/{group}/code-sets/{name}/codes", "add_codes", "Add access codes to a set")
         .accepts_idempotency_key()
         .requires_auth(admin())
@@ -50,6 +53,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .json_response::<CodeChangeJson>(200, "Returns the number of new codes.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, add_codes);
+
     post("/v1/groups/{group}/codes/revoke", "revoke_codes", "Revoke access codes")
         .accepts_idempotency_key()
         .requires_auth(admin())
@@ -57,6 +61,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .request_body::<CodeListBody>()
         .json_response::<CodeChangeJson>(200, "Returns the number of codes that were not revoked before.")
         .register(table, RouteCategory::Operator, revoke_codes);
+
     post("/v1/groups/{group}/codes/check", "check_code", "Check an access code")
         .description(
             "Takes no use. It needs no credentials if the group has a sale page, and otherwise those for reading \

@@ -93,6 +93,7 @@ async fn get_draw_proof(
             confirmed => group_status = confirmed?,
         }
     }
+
     let draw = group_status.draw_view_and_json.as_ref().ok_or_else(no_draw_problem)?.0.clone();
     let (etag_suffix, cache_control) = match draw.progress.phase {
         DrawPhase::Purged => {
@@ -103,6 +104,7 @@ async fn get_draw_proof(
         _ => ("committed", CACHE_FOR_A_SECOND),
     };
     let etag = format!("\"{}-{etag_suffix}\"", hex::encode(require_commitment(&draw)?));
+
     let mut response = if matches_etag(&request.headers, &etag) {
         (StatusCode::NOT_MODIFIED, [(header::CACHE_CONTROL, cache_control)]).into_response()
     } else {
@@ -131,6 +133,7 @@ async fn submit_beacon_signature(
 ) -> Result<Response, Problem> {
     let (signature, round) = request.parse_body::<BeaconSignatureBody>().await?.validate()?;
     let context = request.authorize()?;
+
     let mut access =
         context.access_from_leader(&group, request.deadline).await.map_err(map_not_found_to_no_draw)?;
     let draw = access.draw.as_ref().ok_or_else(no_draw_problem)?;
@@ -142,6 +145,7 @@ async fn submit_beacon_signature(
             &format!("{}, the round of this draw", beacon_round.round),
         ));
     }
+
     let is_recorded = |draw: &DrawView| draw.progress.signature == Some(signature);
     if !is_recorded(draw) {
         let verification = with_deadline(
@@ -164,6 +168,7 @@ async fn submit_beacon_signature(
             Err(problem) => return Err(problem),
         };
     }
+
     Ok(json_response(StatusCode::OK, &AccessModeJson::new(&access, None)))
 }
 

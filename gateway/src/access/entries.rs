@@ -109,6 +109,7 @@ async fn submit_join(
     };
     let key =
         IdempotencyKey::scoped_from_optional_header(headers, &buyer, format_args!("join {route} {target}"))?;
+
     if context.challenge_enforcer.is_required(&challenged_product_or_group, admission.suspicion_level) {
         // A buyer who is already in the queue and reloads the page need not solve another anti-bot challenge.
         if let JoinRequest::Queue(group) = &request
@@ -123,6 +124,7 @@ async fn submit_join(
                 return Ok((entry, false));
             }
         }
+
         let idempotency_key = IdempotencyKey::derive_for_request("join", None);
         let scope = ChallengeScope {
             route,
@@ -139,6 +141,7 @@ async fn submit_join(
         ))
         .await?;
     }
+
     let is_queue = matches!(request, JoinRequest::Queue(_));
     let _permit = context.limiter.acquire_shard_permit(shard, || shard_client.queue_delay(shard))?;
     let command = Command::Access(Box::new(AccessCommand::Join(buyer, request)));

@@ -31,6 +31,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<AccessModeJson>(200, "Returns the mode, and the state of the queue or draw.")
         .register(table, RouteCategory::Operator, get_access_mode);
+
     put(ACCESS_MODE_PATH, "put_access", "Set a group's access mode")
         .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
@@ -44,6 +45,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .json_response::<AccessModeJson>(200, "Returns the new mode and settings.")
         .error_codes(&[ErrorCode::Conflict, ErrorCode::BuyersWaiting])
         .register(table, RouteCategory::Operator, set_access_mode);
+
     patch(ACCESS_MODE_PATH, "update_queue", "Change a queue's settings")
         .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
@@ -51,6 +53,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .json_response::<AccessModeJson>(200, "Returns the new settings.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, update_queue);
+
     post("/v1/groups/{group}/queue/admissions", "admit_buyers", "Admit buyers without waiting")
         .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))
@@ -62,6 +65,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .json_response::<AccessModeJson>(200, "The buyers are admitted.")
         .error_codes(&[ErrorCode::Conflict, ErrorCode::QueueFull, ErrorCode::SalePaused])
         .register(table, RouteCategory::Operator, admit_buyers);
+
     delete("/v1/groups/{group}/queue/buyers/{buyer_id}", "remove_from_queue", "Remove a buyer from a queue")
         .accepts_idempotency_key()
         .requires_auth(AuthRequirement::Role(Role::Admin))

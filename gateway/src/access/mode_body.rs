@@ -104,6 +104,7 @@ impl AccessModeBody {
         self.check_fields_apply_to(kind)?;
         let opens_at = parse_time::<Self>("opens_at", self.opens_at.as_deref())?;
         let message = parse_message(self.message.as_deref())?;
+
         let mode = match kind {
             AccessModeKind::Open => AccessMode::Open,
             AccessModeKind::Queue => AccessMode::Queue(QueueSettings {

@@ -33,6 +33,7 @@ const MAIL_WAIT_MAX: Duration = Duration::from_secs(600);
 pub(crate) fn declare_routes(table: &mut RouteTable) {
     let shard_errors =
         &[ErrorCode::NotFound, ErrorCode::Forbidden, ErrorCode::Unavailable, ErrorCode::OutcomeUnknown];
+
     post(START_PATH, "start_sign_in", "Start a sign-in by email")
         .description("Mails a code and a link. Returns 404 unless `auth.email.enabled` is true.")
         .accepts_idempotency_key()
@@ -42,6 +43,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .error_codes(shard_errors)
         .error_codes(&[ErrorCode::ChallengeRequired])
         .register(table, RouteCategory::Shop, start);
+
     post("/v1/sign-in/verify", "verify_sign_in", "Complete a sign-in by email")
         .description(
             "A wrong code gets 401, and after too many of them 403. An expired or used sign-in gets 404, unless the \
@@ -53,6 +55,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .error_codes(shard_errors)
         .error_codes(&[ErrorCode::Unauthenticated])
         .register(table, RouteCategory::Shop, verify);
+
     post("/v1/sign-in/revoke", "revoke_sign_ins", "Sign out all buyers")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -109,6 +112,7 @@ async fn start(context: HandlerContext, mut request: ApiRequest) -> Result<Respo
             "this shop does not accept addresses at this domain; use another address",
         ));
     }
+
     let BuyerAddress { buyer, address } = address;
     let limit = context.sign_in_limit.as_ref().zip(request.client_ip);
     let suspicion_level = limit.map_or(Ok(0), |(limit, client)| limit.admit(client))?;
@@ -123,6 +127,7 @@ async fn start(context: HandlerContext, mut request: ApiRequest) -> Result<Respo
     let challenge = |level| context.challenge_enforcer.enforce_always(shard_client, headers, scope, level);
     let suspicion_level = suspicion_level.max(ChallengeEnforcer::has_solution(headers).into());
     challenge(suspicion_level).await?;
+
     let _permit =
         context.limiter.acquire_shard_permit(SIGN_IN_SHARD, || shard_client.queue_delay(SIGN_IN_SHARD))?;
     let buyer = context.resolve_buyer(buyer, request.deadline).await?;
@@ -132,6 +137,7 @@ async fn start(context: HandlerContext, mut request: ApiRequest) -> Result<Respo
     let (high, low) =
         config.tokens.keyed_hash(&format!("{period} {buyer} {}", key_or_random(key.as_ref())))?;
     let id = SignInId::new(SIGN_IN_SHARD, high >> 16, low);
+
     let mail_period = context.mail_interval.unwrap_or_default();
     let unmailed_max =
         u32::try_from(MAIL_WAIT_MAX.as_micros() / mail_period.as_micros().max(1)).unwrap_or(u32::MAX);
@@ -144,6 +150,7 @@ async fn start(context: HandlerContext, mut request: ApiRequest) -> Result<Respo
         unmailed_max: share(unmailed_max.max(1)),
     };
     let outcome = submit(&context, command, request.deadline).await;
+
     if can_be_challenged && outcome.as_ref().is_err_and(|problem| problem.names_limit(SIGN_IN_TOTAL_LIMIT)) {
         challenge(1).await?;
     }

@@ -33,6 +33,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
             description,
         ))]
     };
+
     post(SESSION_PATH, "create_session", "Sign in")
         .description(
             "Exchanges an API token for a cookie that every node accepts for 12 hours. A request with the \
@@ -44,11 +45,13 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .response_headers(&[("Set-Cookie", "The session cookie. Scripts cannot read it.")])
         .error_codes(&[ErrorCode::Unauthenticated, ErrorCode::Forbidden])
         .register(table, RouteCategory::Operator, sign_in);
+
     get(SESSION_PATH, "get_session", "Retrieve the current session")
         .parameters(session_header())
         .json_response::<SessionJson<'_>>(200, "Returns the session of the request's cookie.")
         .error_codes(&[ErrorCode::Unauthenticated])
         .register(table, RouteCategory::Operator, get_session);
+
     delete(SESSION_PATH, "delete_session", "Sign out")
         .description(
             "Ends the session on every node, and deletes the cookie. After an error, the session may still be valid, \

@@ -72,6 +72,7 @@ async fn serve_until_drained(
     );
     let mut watermark_tasks = JoinSet::new();
     let workers = start_workers(&app.connection_config().worker_runtimes, &mut watermark_tasks);
+
     // A runtime polls its main future out of turn, so the accept loop has a watermark of its own, which is
     // polled right after the loop.
     let watermark = Watermark::default();
@@ -83,6 +84,7 @@ async fn serve_until_drained(
         () = backlog.track(accepting.as_mut()) => {}
         () = tokio::task::coop::unconstrained(watermark.run()) => {}
     }
+
     drop(accepting);
     drop(listener);
     stop.cancel();
@@ -140,6 +142,7 @@ async fn accept_loop(
     // more kinds of connection, and clients that have waited too long are refused.
     let mut waiting_client_timer = tokio::time::interval(WAITING_CLIENT_CHECK_INTERVAL);
     waiting_client_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
     loop {
         tokio::select! {
             biased;
@@ -165,6 +168,7 @@ async fn accept_loop(
                 Err(error) => handle_accept_error(error).await,
             },
         }
+
         while let Some((client, activity)) = slots.admit_next(connections.len()) {
             retry_after_backoff.record_served();
             let worker = workers.next().expect("there is at least one worker");

@@ -72,6 +72,7 @@ pub(super) async fn run(
         stop,
         has_received_request: AtomicBool::new(false),
     };
+
     match &connection.app.connection_config().tls {
         None => {
             let streaming = StreamingFlag::default();
@@ -82,6 +83,7 @@ pub(super) async fn run(
         // Boxed, so that the future of a plaintext connection does not include the TLS state.
         Some(tls) => connection.dates.input.track(Box::pin(connection.serve_tls(stream, tls)).as_mut()).await,
     }
+
     if connection.activity.was_evicted() {
         connection.app.metrics().connections_evicted.inc();
     }
@@ -140,6 +142,7 @@ impl Connection {
             let is_last_request = self.should_close_after(&request);
             let date_us = self.dates.date_request();
             let (head, body) = request.into_parts();
+
             // Boxed, because hyper reserves space for this future for the lifetime of the connection, and
             // most connections are idle or streaming. Allocating first saves a copy of the whole future.
             let future = Box::write(Box::new_uninit(), async move {
@@ -158,6 +161,7 @@ impl Connection {
             });
             BoxFuture::from(future as Box<dyn Future<Output = _> + Send>)
         });
+
         let config = self.app.connection_config();
         let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity), Arc::clone(&self.dates));
         let io = TokioIo::new(timer.wrap_stream(io, socket_of));
@@ -184,6 +188,7 @@ impl Connection {
             let request_connection_state = connection_state.start_request();
             let date_us = self.dates.date_request();
             let dates = Arc::clone(&self.dates);
+
             async move {
                 if let Some(fetch) = fetch_missing_jwt_key(&app, request.headers()) {
                     fetch.await;
@@ -195,11 +200,13 @@ impl Connection {
                 Ok::<_, Infallible>(request_connection_state.finish_request(response))
             }
         });
+
         let config = self.app.connection_config();
         let (executor, _cancel_guard) = RequestExecutor::new();
         let connection = Box::pin(
             http2::connection_builder(config, executor).serve_connection(TokioIo::new(stream), service),
         );
+
         let idle_timeout = async {
             tokio::time::sleep(config.header_read_timeout.min(config.idle_timeout)).await;
             while has_recent_request.swap(false, Ordering::Relaxed) {
@@ -213,6 +220,7 @@ impl Connection {
                 () = connection_state.wait_for_close() => {}
             }
         };
+
         tokio::select! {
             () = self.drive(connection, should_close) => {}
             () = connection_state.unread_responses.wait_for_stall(config.stalled_response_timeout) => {

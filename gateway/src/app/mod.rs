@@ -138,6 +138,7 @@ impl App {
             let request_id = RequestId::of_request(&headers);
             let origin = self.0.cors.allowed_origin(&head.headers);
             let log_line = tracing::enabled!(tracing::Level::DEBUG).then(|| Box::new(LogLine::new(&head)));
+
             let mut response;
             match self.admit(peer, is_http1, &head, &headers, &request_id) {
                 Err(early_response) => {
@@ -177,6 +178,7 @@ impl App {
                     }
                 }
             }
+
             if let Some(log_line) = log_line {
                 request_id.sync_scope(|| log_line.write(&response));
             }
@@ -199,6 +201,7 @@ impl App {
         if is_http1 && let Err(problem) = check_head(head.version, headers) {
             return Err(([(CONNECTION, HeaderValue::from_static("close"))], problem).into_response().into());
         }
+
         // A check is as cheap as shedding it, and the waiting crowd must not lock out those who are admitted.
         if head.method == http::Method::GET
             && let Some(response) = self.0.fast_path.as_ref().and_then(|it| it.check_gate(head))
@@ -208,6 +211,7 @@ impl App {
         if let Some(response) = self.0.cors.preflight_response(head) {
             return Err(response.into());
         }
+
         let AdmittedRequest { client, quota, may_request_trace } =
             self.apply_rate_limits(peer, head, headers).map_err(Problem::into_response)?;
         let span = start_span(head, request_id, may_request_trace);

@@ -59,10 +59,12 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .json_response::<AuditReport>(200, "Returns the audit report.")
         .error_codes(&[ErrorCode::NotFound])
         .register(table, RouteCategory::Operator, run_audit);
+
     get("/v1/cluster", "get_cluster", "Retrieve the cluster status")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<ClusterStatus>(200, "Returns the nodes, shards and leaders as seen by this node.")
         .register(table, RouteCategory::Operator, get_cluster_status);
+
     post("/v1/cluster/resume", "resume_cluster", "Resume a restored cluster")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -71,6 +73,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         )
         .json_response::<ClusterStatus>(200, "Every shard has resumed. Returns the cluster status.")
         .register(table, RouteCategory::Operator, resume_cluster);
+
     put("/v1/cluster/change", "change_cluster", "Start or abort a cluster change")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -81,6 +84,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .json_response::<ClusterChangeStatus>(200, "Returns the progress of the change.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, change_cluster);
+
     put("/v1/cluster/nodes/{id}/replacement", "replace_node", "Replace a node")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -96,6 +100,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .json_response::<ReplacementStatus>(200, "Returns the progress of the replacement.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, replace_node);
+
     get("/v1/cluster/shards/{id}/snapshot", "get_snapshot", "Download a shard snapshot")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -105,6 +110,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .raw_response(BINARY_MEDIA_TYPE, "Returns the snapshot file, which includes checksums.")
         .response_headers(&[("Log-Index", "The last log index that the snapshot includes.")])
         .register(table, RouteCategory::Operator, download_snapshot);
+
     post("/v1/cluster/cuts", "create_cut", "Capture the shards that have lanes")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -115,6 +121,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         )
         .json_response::<ConsistentCut>(200, "Returns the name of each shard's capture.")
         .register(table, RouteCategory::Operator, create_consistent_cut);
+
     get("/v1/cluster/shards/{id}/capture", "get_capture", "Download a shard's snapshot from a cut")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -129,6 +136,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .raw_response(BINARY_MEDIA_TYPE, "Returns the snapshot file, which includes checksums.")
         .response_headers(&[("Log-Index", "The last log index that the snapshot includes.")])
         .register(table, RouteCategory::Operator, download_cut_snapshot);
+
     let position_parameter = |name, description| {
         parameters::make_required(parameters::optional_query_parameter(
             name,
@@ -155,6 +163,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
             "Returns about 1 MiB of events, or the end of a gap, with a checksum.",
         )
         .register(table, RouteCategory::Operator, download_journal_page);
+
     get("/v1/cluster/shards/{id}/archive", "get_archive_file", "Download an archive file")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -173,6 +182,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .raw_response(BINARY_MEDIA_TYPE, "Returns the file. Its name includes its checksum.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, download_archive_file);
+
     let operation = get("/metrics", "get_metrics", "Retrieve node metrics")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .description(

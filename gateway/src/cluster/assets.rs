@@ -78,6 +78,7 @@ pub(crate) async fn asset_response(
     }
     let asset = name.and_then(|name| context.assets.get(name));
     let asset = asset.ok_or_else(|| Problem::not_found().with_detail("no asset has this name"))?;
+
     // During a rolling upgrade, a page can request an asset version that this node does not have. The node
     // then serves its own version, and caches must not keep that file under the requested URL.
     let is_current = form_urlencoded::parse(query.unwrap_or_default().as_bytes())
@@ -95,6 +96,7 @@ pub(crate) async fn asset_response(
     if is_cached {
         return Ok((StatusCode::NOT_MODIFIED, cache_headers).into_response());
     }
+
     let body = match accepts_gzip(headers) {
         true => ([(header::CONTENT_ENCODING, "gzip")], asset.gzipped).into_response(),
         false => asset.decompressed().ok_or_else(Problem::internal)?.into_response(),

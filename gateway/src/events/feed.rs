@@ -139,6 +139,7 @@ async fn scan_shards(
     // Read one event more than the page holds, to learn whether more follow. Further, larger reads are needed
     // only if the `types` filter drops events.
     let read_sizes = successors(Some(limit + 1), |count| Some((count * 2).min(EVENTS_PER_READ_MAX)));
+
     let mut first_key_beyond_page = None;
     for read_size in read_sizes.take(READS_PER_SHARD_MAX) {
         // Skip a shard whose scan is already past the last event that fits this page. Any further events from
@@ -153,11 +154,13 @@ async fn scan_shards(
         if try_join_all(reads).await?.is_empty() || tokio::time::Instant::now() >= stop_at {
             break;
         }
+
         let mut keys = Vec::new();
         for scan in &*scans {
             keys.extend(scan.matches.iter().map(|event| feed_sort_key(scan.shard, event)));
         }
         first_key_beyond_page = (keys.len() > limit).then(|| *keys.select_nth_unstable(limit).1);
+
         // A read that is served from memory never yields, so yield here to let other requests use this
         // thread.
         tokio::task::yield_now().await;

@@ -109,6 +109,7 @@ impl GateBody {
         let duration =
             |name, secs| within(name, secs, 10..=86_400).map(|secs| DurationMillis::from_secs(secs.into()));
         let paths = |name, texts: Vec<String>| parse_list(name, &texts, EXPECTED_PATH, parse_path);
+
         Self::check_field("origins", !self.origins.is_empty())?;
         let settings = Box::new(GateSettings {
             origins: parse_list("origins", &self.origins, EXPECTED_ORIGIN, parse_origin)?,
@@ -125,6 +126,7 @@ impl GateBody {
             visitors_per_unit: within("visitors_per_unit", self.visitors_per_unit.unwrap_or(2), 1..=1_000)?,
             fails_open: self.fail_open == Some(true),
         });
+
         // `/` is easily mistaken for the home page alone, but matches every path.
         for (name, paths) in [("bypass", &settings.bypassed_paths), ("exit", &settings.exit_paths)] {
             if let Some(index) = paths.iter().position(|path| path.trim_matches(['/', '*', '?']).is_empty()) {
@@ -141,6 +143,7 @@ impl GateBody {
                 "a path that is not in `protect`",
             ));
         }
+
         let queue = QueueSettings {
             max_active: within("max_active", self.max_active, 1..=PASSES_MAX)?,
             admit_per_minute: validate_admit_per_minute(self.admit_per_minute)?,

@@ -46,18 +46,21 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
     let target =
         || [parameters::optional_query_parameter("to", schemas::string().build(), "The path to return to.")];
     let onward = || openapi::Response::new("Sets the cookie, or returns an admitted visitor to the site.");
+
     get(WAIT_PATH, "enter_gate", "Enter a site or wait")
         .parameters(target())
         .raw_response("text/html", "Returns the waiting page.")
         .response(302, onward())
         .error_codes(&[ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, with_state(gates, enter));
+
     post(WAIT_PATH, "enter_gate_with_form", "Enter a site with a form")
         .description("Ignores the body. A visitor who must wait gets the waiting page with status 429.")
         .parameters(target())
         .response(307, onward())
         .error_codes(&[ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, with_state(gates, enter));
+
     get(PLACE_PATH, "get_gate_place", "Retrieve a visitor's place")
         .json_response::<PlaceJson>(
             200,
@@ -65,6 +68,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
         )
         .error_codes(&[ErrorCode::Forbidden, ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, with_state(gates, get_place));
+
     post(PLACE_PATH, "join_gate", "Join a gate's queue")
         .description("Requires a solved challenge. A visitor who has a place keeps it.")
         .parameters([challenge_solution_header()])
@@ -80,6 +84,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
             ErrorCode::OutcomeUnknown,
         ])
         .register(table, RouteCategory::Shop, with_state(gates, join));
+
     asset_operation(
         "/v1/gates/{name}/_flashsale/assets/{file}",
         "get_gate_asset",

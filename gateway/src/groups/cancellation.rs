@@ -29,6 +29,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<CancellationJson>(200, "Returns the progress, or what a cancellation would cover.")
         .register(table, RouteCategory::Operator, get_cancellation);
+
     post(PATH, "cancel_sale", "Cancel a sale")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
@@ -45,6 +46,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .json_response::<CancellationJson>(202, "Returns the progress.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, cancel_sale);
+
     get(
         "/v1/groups/{group}/cancellation/orders",
         "list_cancellation_orders",
@@ -110,6 +112,7 @@ async fn list_orders(PathId(group): PathId<GroupId>, request: ApiRequest) -> Res
     let limit = params.limit()?;
     let after = params.after_cursor()?;
     let context = request.authorize()?;
+
     // One more than the limit shows whether there is another page.
     let query = Query::OrdersNeedingAttention {
         group: group.clone(),
@@ -125,6 +128,7 @@ async fn list_orders(PathId(group): PathId<GroupId>, request: ApiRequest) -> Res
         };
         orders.extend(page);
     }
+
     orders.sort_by_key(|(_, order)| order.id);
     let has_more = orders.len() > limit;
     orders.truncate(limit);

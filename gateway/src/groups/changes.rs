@@ -74,6 +74,7 @@ async fn submit_group_change(
     let (context, operator) = request.authorize_operator()?;
     let scoped_key = idempotency_key
         .into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/groups/{group}/{action}"));
+
     let shard = context.shard_of(&ProductId::from(&group));
     let command = Command::ChangeGroup(ChangeGroup { group: group.clone(), change });
     let output = context
@@ -85,6 +86,7 @@ async fn submit_group_change(
     else {
         return Err(Problem::unexpected_response(&output.response));
     };
+
     // If a product's stock is split over several shards (lanes), wait until they all have the change.
     if *has_lanes {
         context.sync_group_lanes(&request.headers, &group, request.deadline).await?;
@@ -97,6 +99,7 @@ async fn submit_group_change(
     } else {
         Vec::new()
     };
+
     let response = json_response(
         StatusCode::OK,
         &ProductGroupChangeJson {

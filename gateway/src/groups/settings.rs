@@ -57,6 +57,7 @@ async fn update_settings(
     let patch = request.parse_body::<SalePatch>().await?;
     reject_preconditions(&request.headers)?;
     let context = request.authorize()?;
+
     let shard = context.shard_of(&ProductId::from(&group));
     let deadline = request.deadline;
     context.catch_up_shards(vec![shard], deadline).await?;
@@ -69,6 +70,7 @@ async fn update_settings(
             context.backend.payment_provider.amount_limits(currency).map_or(1, |limits| limits.step);
         let settings =
             patch.apply(settings, &SaleContext { languages: &context.languages, currency, amount_step })?;
+
         let command =
             Command::SetSale(Box::new(SetSale { group: group.clone(), settings, if_revision: revision }));
         match context.submit(shard, command, None, deadline).await {
@@ -80,6 +82,7 @@ async fn update_settings(
             }
         }
     }
+
     Err(Problem::new(ErrorCode::Conflict, "other requests keep changing these settings; repeat the request"))
 }
 

@@ -217,6 +217,7 @@ impl SalePatch {
             is_tax_included: false,
             tax_country: Default::default(),
         });
+
         merge("shipping", &self.shipping, &mut rates.shipping, |value| {
             let amount = deserialize_integer::<_, u64>(value).ok().filter(|&amount| amount <= UNIT_PRICE_MAX);
             match amount.ok_or(EXPECTED_AMOUNT)? {
@@ -232,6 +233,7 @@ impl SalePatch {
         if let Some(pickup) = &self.pickup {
             rates.pickup = pickup.as_ref().map(|JsonObject(pickup)| pickup.validate()).transpose()?;
         }
+
         rates.free_shipping_from = match self.free_shipping_from {
             Some(Some(_)) if rates.shipping.is_empty() => {
                 return Err(Problem::invalid_request(
@@ -244,6 +246,7 @@ impl SalePatch {
         // Neither default is safe: one overcharges buyers, and the other loses the tax.
         rates.is_tax_included = !rates.tax.is_empty()
             && self.tax_included.or(was_tax_included).ok_or_else(|| Self::invalid_field("tax_included"))?;
+
         let is_empty = rates.shipping.is_empty() && rates.tax.is_empty() && rates.pickup.is_none();
         Ok((!is_empty).then_some(rates))
     }
@@ -296,6 +299,7 @@ fn merge<T: Copy>(
         }
         Some(Some(ByCountry(entries))) => entries,
     };
+
     // A country's own entry overrides `EU`, wherever it stands.
     let (unions, countries): (Vec<_>, Vec<_>) =
         entries.iter().partition(|(key, _)| key.trim().eq_ignore_ascii_case("EU"));
@@ -310,6 +314,7 @@ fn merge<T: Copy>(
         if !seen.insert(countries.clone()) {
             return Err(Problem::invalid_request(format!("`{name}` was sent twice; send each country once")));
         }
+
         let value = (!value.is_null()).then(|| parse(value)).transpose();
         let value = value.map_err(|expected| Problem::invalid_field(&name, &expected))?;
         for country in countries {

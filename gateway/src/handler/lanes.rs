@@ -201,6 +201,7 @@ impl HandlerContext {
         if lane_count == 1 {
             return self.submit(shard, command, Some(scoped_key), deadline).await;
         }
+
         let arrived_at = self.arrival_time(deadline);
         let mut claimed_arrival = arrived_at;
         let mut date_us = crate::http::server::request_date_us();
@@ -220,6 +221,7 @@ impl HandlerContext {
                 let refusal = Refusal::StockCommitted { held: stock.held, sold: stock.sold };
                 return Err(if has_enough_units { reduction_contended_problem() } else { refusal.into() });
             }
+
             if has_enough_units && units_to_remove > 0 {
                 // Lane 0 also gets its share of the remaining units, because its buyers keep reserving in the
                 // meantime.
@@ -227,6 +229,7 @@ impl HandlerContext {
                 let gathered = with_deadline(deadline, shard_client.gather_units(id, units, deadline)).await;
                 gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
             }
+
             match self.submit_dated(shard, (command.clone(), scoped_key.clone()), date_us, deadline).await {
                 Err(problem) if has_enough_units && problem.code() == ErrorCode::StockCommitted => {}
                 // After this node's process was suspended, the node treats requests as if they had arrived
@@ -235,6 +238,7 @@ impl HandlerContext {
                 Err(problem) if claimed_arrival > arrived_at && problem.code() == ErrorCode::Unavailable => {}
                 result => return result,
             }
+
             tokio::time::sleep(REDUCTION_RETRY_PAUSE).await;
             claimed_arrival = Instant::now();
             date_us = platform::micros_since_boot();

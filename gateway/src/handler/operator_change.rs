@@ -65,6 +65,7 @@ impl Action {
             return handler(request, context).await;
         };
         context.refresh_revocations().await;
+
         let params = request.extract_parts::<RawPathParams>().await.ok().filter(|_| self.has_object);
         let activity = Activity {
             id: ActivityId::new(OPERATOR_SHARD, time::now().0, rand::random()),
@@ -80,11 +81,13 @@ impl Action {
             needs_record: Cell::new(!READING_OPERATIONS.contains(&self.id)),
             detail: Cell::new(None),
         };
+
         let handling = async {
             let response = handler(request, context.clone()).await;
             (response, CHANGE.with(|change| (change.needs_record.get(), change.detail.get())))
         };
         let (response, (needs_record, detail)) = CHANGE.scope(change, handling).await;
+
         if needs_record && response.status().is_success() {
             let activity = Activity { detail: detail.and_then(text), ..activity };
             let command = Command::RecordActivity(Box::new(activity.clone()));

@@ -183,6 +183,7 @@ impl StreamTicketKeys {
                 (id.shard(), b"reservation ", &text)
             }
         };
+
         let sign = |parts: &[&[u8]]| {
             if payload[0] & SIPHASH_FLAG == 0 {
                 return self.mac(shard, parts)?.as_ref().first_chunk().copied();
@@ -193,6 +194,7 @@ impl StreamTicketKeys {
             }
             Some(hasher.finish128().as_bytes())
         };
+
         match credential {
             Credential::Irrevocable => sign(&[payload, kind, id]),
             Credential::ApiToken(hash) => sign(&[payload, kind, id, b" token ", &hash]),

@@ -104,6 +104,7 @@ impl Metrics {
             register_new(registry, "challenges", "Challenges issued and verified, by outcome");
         let gate_visitors = register_new(registry, "gate_visitors", "Visitors of a gate, by status");
         let gate_failed_open = register_new(registry, "gate_failed_open", "Passes issued without a quorum");
+
         let http = registry.sub_registry_with_prefix("http");
         let latency: LatencyFamily = Family::new_with_constructor(|| Histogram::new(BucketLayout::LATENCY));
         let help = "Time from receiving a request's headers to its response";
@@ -151,6 +152,7 @@ impl Metrics {
                 "Failed TLS handshakes, by reason",
             ),
         };
+
         for outcome in ["taken", "unknown", "ignored", "refused", "unavailable"] {
             metrics.webhook_outcomes.get_or_create_owned(&OutcomeLabels { outcome });
         }

@@ -42,6 +42,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, update_order);
+
     post("/v1/orders/{id}/confirmation", "resend_confirmation", "Send an order's confirmation again")
         .requires_auth(AuthRequirement::Role(Role::Support))
         .description(
@@ -54,6 +55,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, resend_confirmation);
+
     post("/v1/orders/{id}/cancel", "cancel_order", "Cancel a free order")
         .requires_auth(AuthRequirement::BuyerOrService)
         .description(
@@ -154,6 +156,7 @@ async fn resend_confirmation(
         operator.role.idempotency_namespace(),
         format_args!("POST /v1/orders/{id}/confirmation"),
     )?;
+
     let shard = context.check_shard_exists(id.shard())?;
     let response = context.query(shard, Query::Order(id, None), request.deadline).await?;
     let ShardResponse::Order(order) = response else { return Err(Problem::unexpected_response(&response)) };
@@ -171,6 +174,7 @@ async fn resend_confirmation(
             "the order has no email address; set its `metadata.email` first",
         ));
     }
+
     match context.submit_for_order(shard, Command::ResendConfirmation(id), key, request.deadline).await {
         Err(problem) if problem.code() == ErrorCode::Conflict => Err(problem.with_detail(
             "an order has no confirmation while its capture is pending, or after it is refunded in full or it or its \

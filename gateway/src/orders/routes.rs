@@ -35,14 +35,17 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         ])
         .list_response::<OrderJson>(schemas::uuid())
         .register(table, RouteCategory::SharedRead, list_for_buyer::<OrderView>);
+
     get("/v1/orders/{id}", "get_order", "Retrieve an order")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .json_response::<OrderJson>(200, "Returns the order.")
         .register(table, RouteCategory::SharedRead, get_order);
+
     get("/v1/orders/{id}/refunds", "list_refunds", "List an order's refunds, newest first")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .list_response::<RefundJson>(schemas::uuid())
         .register(table, RouteCategory::Operator, list_refunds);
+
     post("/v1/orders/{id}/refunds", "refund_order", "Create a refund")
         .requires_auth(AuthRequirement::SupportOrService)
         .description(
@@ -55,10 +58,12 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .response_headers(&[("Location", "The path of the refund."), REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::SharedChange, create_refund);
+
     get("/v1/refunds/{id}", "get_refund", "Retrieve a refund")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<RefundJson>(200, "Returns the refund.")
         .register(table, RouteCategory::Operator, get_refund);
+
     post("/v1/orders/{id}/returns", "return_units", "Return units of an order")
         .requires_auth(AuthRequirement::SupportOrService)
         .requires_idempotency_key()
@@ -68,6 +73,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .response_headers(&[REPLAYED_HEADER_DOC])
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::SharedChange, create_return);
+
     post("/v1/orders/{id}/sync", "sync_order", "Sync an order with the payment provider")
         .requires_auth(AuthRequirement::Role(Role::Support))
         .description(

@@ -107,10 +107,12 @@ async fn put_product(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> 
         (Precondition::None, Some(revision)) => Precondition::RevisionIn(vec![revision]),
         (precondition, _) => precondition,
     };
+
     let context = request.authorize()?;
     context.check_lane_count(validated_product.terms.lane_count)?;
     validated_product.total_min =
         check_price(&context, &id, &validated_product.terms, request.deadline).await?;
+
     let stock = validated_product.terms.stock;
     let lane_count = validated_product.terms.lane_count;
     let result = if validated_product.has_only_terms() || precondition == Precondition::MustNotExist {
@@ -129,6 +131,7 @@ async fn put_product(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> 
         })
         .await
     };
+
     match result {
         Err(problem) if problem.code() == ErrorCode::Conflict && problem.has_current_status() => {
             let stored = context.read_lane(&id, 0, request.deadline).await?;
@@ -193,6 +196,7 @@ async fn change_status(
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let precondition = Precondition::from_headers(&request.headers)?;
     let (context, operator) = request.authorize_operator()?;
+
     let action = match change {
         StatusChange::Pause => "pause",
         StatusChange::Resume => "resume",
@@ -200,6 +204,7 @@ async fn change_status(
     };
     let scoped_key = key
         .into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/products/{product}/{action}"));
+
     let id = product.clone();
     let command =
         match (required_revision(&context, &product, request.deadline, &precondition).await?, change) {
@@ -209,6 +214,7 @@ async fn change_status(
             (None, StatusChange::Archive) => Command::ArchiveProduct(product),
         };
     let output = context.submit_product_edit(&id, command, Some(scoped_key), request.deadline).await?;
+
     let (product, _) = responses::expect_product(output.response)?;
     Ok(responses::with_replayed_header(
         responses::product_response(

@@ -111,6 +111,7 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
         "group",
         "sku_ids",
     ])?;
+
     // An HTML form also sends the fields that were left blank. Treat them as omitted.
     let text = |name| query.get(name).filter(|value| !value.trim().is_empty()).map(str::to_owned);
     let lines = |name| {
@@ -119,6 +120,7 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
     };
     let stock = text("stock").map(|stock| stock.trim().parse()).transpose();
     let sku_ids = text("sku_ids").map_or(Ok(false), |value| value.trim().parse());
+
     Ok(ImportOptions {
         currency: text("currency"),
         payment_mode: text("payment"),
@@ -142,6 +144,7 @@ async fn preview_import(mut request: ApiRequest) -> Result<Response, Problem> {
     // Unlike other routes, this one authorizes before reading the body, so that an unauthorized client cannot
     // make the node buffer a large file.
     let context = request.authorize()?;
+
     let permit = with_deadline(request.deadline, Arc::clone(&context.import_permit).acquire_owned()).await;
     let _permit = permit.and_then(Result::ok).ok_or_else(|| {
         Problem::from(SubmitError::Overloaded)
@@ -150,6 +153,7 @@ async fn preview_import(mut request: ApiRequest) -> Result<Response, Problem> {
     request.deadline = Instant::now() + UPLOAD_TIMEOUT;
     let too_large = "the file is larger than 16 MiB; split it, or use `flashsale product import`";
     let file_bytes = request.read_upload(FILE_BYTES_MAX, too_large).await?;
+
     // Bring the product cache up to date. A stale cache could miss a SKU, and the import would then create a
     // duplicate product.
     context.catch_up_product_group(&request.headers, None, Instant::now() + context.request_timeout).await?;
@@ -159,6 +163,7 @@ async fn preview_import(mut request: ApiRequest) -> Result<Response, Problem> {
         shard_count: NonZeroU16::new(context.backend.shard_client.shard_count()).unwrap_or(NonZeroU16::MIN),
         has_payment_provider: context.backend.payment_provider.is_configured(),
     };
+
     let plan =
         context.backend.import_planner.plan(file_bytes, options, target, product_pages(&context)).await;
     match plan {

@@ -55,6 +55,7 @@ async fn list_products(request: ApiRequest) -> Result<Response, Problem> {
     let consistent = query.wants_consistent_read()?;
     let search = ProductSearch::parse(&request, &query)?;
     let (context, sees_hidden) = request.authorize_catalog_read()?;
+
     if consistent {
         context
             .catch_up_product_group(
@@ -64,6 +65,7 @@ async fn list_products(request: ApiRequest) -> Result<Response, Problem> {
             )
             .await?;
     }
+
     // Fetch one extra product to learn whether there is another page.
     let mut products = Vec::new();
     let step = if search.is_some() { SEARCH_STEP } else { limit };
@@ -79,6 +81,7 @@ async fn list_products(request: ApiRequest) -> Result<Response, Problem> {
     }
     let has_more = products.len() > limit;
     products.truncate(limit);
+
     for product in &products {
         context.load_stream_url_key(context.shard_of(&product.id)).await;
     }

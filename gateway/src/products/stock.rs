@@ -71,6 +71,7 @@ async fn adjust_stock(
         operator.role.idempotency_namespace(),
         format!("POST /v1/products/{product}/stock-adjustments"),
     );
+
     let if_revision = required_revision(&context, &product, request.deadline, &precondition).await?;
     let id = ids::new_adjustment_id(context.shard_of(&product));
     let command = match (change, expected_sold, if_revision) {
@@ -89,6 +90,7 @@ async fn adjust_stock(
             if_revision,
         })),
     };
+
     let output =
         context.submit_stock_adjustment(&product, change, (command, scoped_key), request.deadline).await?;
     let ShardResponse::Adjustment(adjustment) = output.response else {

@@ -54,6 +54,7 @@ impl BatchResultsJson {
         let mut json = Vec::with_capacity((self.results.len() + 1) * TYPICAL_RESULT_BYTES);
         let mut ranges = Vec::<Range<usize>>::with_capacity(self.results.len());
         let mut last_deadline = None;
+
         json.extend_from_slice(br#"{"results":["#);
         for result in &self.results {
             if !ranges.is_empty() {
@@ -80,6 +81,7 @@ impl BatchResultsJson {
             }
             ranges.push(start..json.len());
         }
+
         json.extend_from_slice(b"]}");
         Ok(json)
     }

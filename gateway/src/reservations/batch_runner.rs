@@ -175,6 +175,7 @@ impl BatchRunner<'_> {
         let mut by_shard = BTreeMap::new();
         let mut challenged = Vec::new();
         let mut last_product = None;
+
         for (index, item) in attempts.into_iter().enumerate() {
             // The HTTP request has already paid for the first attempt. The limiter counts its refusals itself.
             if index > 0
@@ -183,6 +184,7 @@ impl BatchRunner<'_> {
                 outcomes.set_uncounted(index, problem);
                 continue;
             }
+
             let new_list = || ShardAttempts::with_capacity(count - index);
             // The same steps as below, without the moves of everything that a plain attempt lacks.
             if let BatchItem::Plain(plain) = &item
@@ -210,6 +212,7 @@ impl BatchRunner<'_> {
                 }
                 continue;
             }
+
             match item.into_attempt().and_then(|attempt| self.admit(attempt)) {
                 Err(problem) => outcomes.set(index, Err(problem)),
                 Ok(valid) if self.runs_alone(&valid) => challenged.push((index, valid)),

@@ -65,6 +65,7 @@ async fn submit_cart(
     let lines: Vec<_> =
         [(&product, fields.quantity)].into_iter().chain(more_lines.map(|(id, units)| (id, *units))).collect();
     check_total(context, &lines)?;
+
     let enforcer = &context.challenge_enforcer;
     let challenged =
         lines.iter().map(|&(id, _)| id).find(|id| enforcer.is_required(id, 0)).unwrap_or(&product);
@@ -83,6 +84,7 @@ async fn submit_cart(
             fields.access_code.is_some(),
         )
         .await?;
+
     let mut attempt =
         ReservationAttempt { shard: admission.shard, product, buyer, fields, kind: AttemptKind::Hold };
     attempt.trust_email_from_shop(context, || shop_role(context, &request.headers).is_some());

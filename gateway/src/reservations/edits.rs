@@ -46,6 +46,7 @@ async fn update_reservation(
     let client_idempotency_key = IdempotencyKey::from_optional_header(&request.headers)?;
     let (context, requester) = BuyerOrShop::authorize(&request)?;
     let shard = context.check_shard_exists(reservation.shard())?;
+
     // Every change that a buyer sends directly is rate limited, because each one is written to the Raft log.
     // A change that the shop's backend sends for a buyer is limited only if it sets the quantity. Such a
     // change can reserve more stock, so it is limited like a new reservation.
@@ -54,6 +55,7 @@ async fn update_reservation(
     let admission = rate_limited_buyer
         .map(|buyer| AdmittedBuyerRequest::admit(&context, shard, Some(buyer), request.client_ip))
         .transpose()?;
+
     let credential = context.credential(&request);
     let headers = &request.headers;
     let deadline = request.deadline;
@@ -79,6 +81,7 @@ async fn update_reservation(
                 .enforce_always(shard_client, headers, challenge_scope, admission.suspicion_level)
                 .await?;
         }
+
         let command = Command::EditReservation(Box::new(EditReservation {
             reservation,
             buyer: requester.buyer.clone(),
@@ -89,6 +92,7 @@ async fn update_reservation(
         let scoped_key =
             requester.scoped_key(client_idempotency_key, format!("PATCH /v1/reservations/{reservation}"));
         let output = context.submit(shard, command, scoped_key, deadline).await?;
+
         let hold = responses::expect_reservation(output.response)?;
         let response = reservation_response(
             StatusCode::OK,
@@ -99,6 +103,7 @@ async fn update_reservation(
         Ok(responses::with_replayed_header(response, output.replayed))
     }
     .await;
+
     match admission {
         Some(admission) => Ok(admission.respond_with_quota_headers(result)),
         None => result,

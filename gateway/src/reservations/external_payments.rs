@@ -36,6 +36,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
             .accepts_idempotency_key()
             .error_codes(&[ErrorCode::Conflict, ErrorCode::ReservationExpired])
     };
+
     step_operation("/v1/reservations/{id}/checkout", "checkout_reservation", "Start an external payment")
         .error_codes(&[ErrorCode::SalePaused])
         .requires_empty_body()
@@ -45,6 +46,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         )
         .response_headers(&[REPLAYED_HEADER_DOC])
         .register(table, RouteCategory::Shop, start_checkout);
+
     step_operation("/v1/reservations/{id}/confirm", "confirm_reservation", "Confirm an external payment")
         .description(
             "If the reservation has expired, the request fails with 410 `reservation_expired`. With \
@@ -59,6 +61,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         )
         .response_headers(&[REPLAYED_HEADER_DOC])
         .register(table, RouteCategory::Shop, confirm_payment);
+
     step_operation(
         "/v1/reservations/{id}/release",
         "release_reservation",

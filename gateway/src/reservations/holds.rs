@@ -47,6 +47,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         )
         .response_headers(SUCCESS_HEADER_DOCS)
         .register(table, RouteCategory::Shop, create_reservation);
+
     get("/v1/reservations", "list_reservations", "List reservations, newest first")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .parameters([
@@ -58,10 +59,12 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         ])
         .list_response::<ReservationJson<'_>>(schemas::uuid())
         .register(table, RouteCategory::SharedRead, lists::list_for_buyer::<ReservationView>);
+
     get("/v1/reservations/{id}", "get_reservation", "Retrieve a reservation")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .json_response::<ReservationJson<'_>>(200, "Returns the reservation.")
         .register(table, RouteCategory::SharedRead, get_reservation);
+
     get("/v1/reservations/{id}/stream", "watch_reservation", "Stream a reservation")
         .requires_auth(AuthRequirement::BuyerOrApiToken)
         .description(
@@ -76,6 +79,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
             OpenApiResponse::new("The client has already received the final event and should not reconnect."),
         )
         .register(table, RouteCategory::SharedRead, streams::stream_reservation);
+
     delete("/v1/reservations/{id}", "cancel_reservation", "Cancel a reservation")
         .requires_auth(AuthRequirement::BuyerOrService)
         .description("Releases the held units immediately. Repeating the request returns the same response.")
@@ -107,6 +111,7 @@ pub(crate) async fn reserve(
         Ok(admission) => admission,
         Err(problem) => return record_and_respond(context, credential, Err(problem)).into_response(),
     };
+
     let result = async {
         body::check_json_content_type(headers)?;
         let limits = BodyLimits { bytes_max: context.body_bytes_max, deadline };
@@ -122,6 +127,7 @@ pub(crate) async fn reserve(
         submit_attempt(context, attempt, key, client_ip, deadline).await
     }
     .await;
+
     admission.respond_with_quota_headers(record_and_respond(context, credential, result))
 }
 

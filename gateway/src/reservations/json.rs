@@ -109,6 +109,7 @@ impl<'a> ReservationJson<'a> {
             pay_by: _,
             payment: _,
         } = reservation;
+
         ReservationJson {
             id: SerializeAsString(id),
             product_id: product,
@@ -158,6 +159,7 @@ impl<'a> ReservationJson<'a> {
         if let Some(rate) = &self.tax_rate {
             to_writer(after(json, r#","tax_rate":"#), rate)?;
         }
+
         json.extend_from_slice(br#","lines":["#);
         for (index, line) in self.lines.iter().enumerate() {
             if index > 0 {
@@ -169,6 +171,7 @@ impl<'a> ReservationJson<'a> {
             json.push(b'}');
         }
         json.extend_from_slice(b"]}");
+
         debug_assert!(json[start..] == serde_json::to_vec(self)?, "`write` differs from `Serialize`");
         Ok(())
     }

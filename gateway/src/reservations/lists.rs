@@ -38,6 +38,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
             "Only return this buyer's objects.",
         )
     };
+
     get(
         "/v1/products/{id}/reservations",
         "list_reservations_of_product",
@@ -53,6 +54,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     ])
     .list_response::<ReservationJson<'_>>(schemas::uuid())
     .register(table, RouteCategory::Operator, list_for_product::<ReservationView>);
+
     get("/v1/products/{id}/orders", "list_orders_of_product", "List a product's orders, newest first")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .parameters([
@@ -243,6 +245,7 @@ async fn list_for_product<T: ListItem>(
     let reference = query.merchant_reference()?;
     let consistent = query.wants_consistent_read()?;
     let search = search::parse_order_search(&request, &query)?;
+
     let context = request.authorize()?;
     if !skipped_shards.contains(&context.shard_of(&product)) {
         check_product_exists(&context, &product, request.deadline).await?;
@@ -251,6 +254,7 @@ async fn list_for_product<T: ListItem>(
         catch_up(&context, &request.headers, Some(product.clone()), &skipped_shards, request.deadline)
             .await?;
     }
+
     let filter = ListFilter { product: Some(product), group: None, reference, buyer, status, search };
     let page = read_page::<T>(&context, request.deadline, filter, skipped_shards, after, limit).await?;
     page_response(&context, page, ResponseAudience::Observer, context.credential(&request)).await

@@ -34,6 +34,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         )
         .error_codes(&[ErrorCode::NotFound])
         .register(table, RouteCategory::Shop, get_payment_config);
+
     post("/v1/reservations/{id}/payment", "pay_reservation", "Pay for a reservation")
         .requires_auth(AuthRequirement::Buyer)
         .requires_idempotency_key()
@@ -52,6 +53,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
             ErrorCode::ReservationExpired,
         ])
         .register(table, RouteCategory::Shop, pay_reservation);
+
     delete("/v1/reservations/{id}/payment", "abandon_payment", "Abandon a payment")
         .requires_auth(AuthRequirement::BuyerOrService)
         .accepts_idempotency_key()

@@ -73,6 +73,7 @@ async fn submit_purchase(
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let buyer = buyer?;
     let kind = attempt_kind(context, &request.headers, &product, &buyer, card)?;
+
     let scope = ChallengeScope {
         route: CREATE_PURCHASE_PATH,
         buyer: &buyer,
@@ -89,6 +90,7 @@ async fn submit_purchase(
             reservation_fields.access_code.is_some(),
         )
         .await?;
+
     let mut attempt =
         ReservationAttempt { shard: admission.shard, product, buyer, fields: reservation_fields, kind };
     attempt.trust_email_from_shop(context, || shop_role(context, &request.headers).is_some());

@@ -72,6 +72,7 @@ impl SseSource for ReservationEventSource {
                 self.change_notifications.changed().await.ok()?;
                 self.needs_reread = true;
             }
+
             let deadline = Instant::now() + self.context.request_timeout;
             match read_reservation(
                 &self.context,

@@ -136,6 +136,7 @@ impl Contact {
                 }
             }
         }
+
         if self.accepts_terms {
             let detail =
                 "the shop has no terms; omit `accept_terms`, or set `shop.terms_url` in the configuration";
@@ -147,6 +148,7 @@ impl Contact {
                 ]);
             }
         }
+
         let changes = changes.into_iter().map(|(key, text)| (key.to_owned(), Some(text)));
         validate_metadata(Some(changes.collect())).map(MetadataPatch::Merge)
     }

@@ -153,6 +153,7 @@ impl HandlerContext {
         let storefront_revision = self.storefront().revision;
         let product_revisions: Vec<_> =
             products.iter().map(|product| (product.id.clone(), product.revision)).collect();
+
         // Reuse the serialized catalog if nothing in it has changed. Descriptions can be long, and they rarely
         // change.
         let is_current = |old: &&SalePageData| {
@@ -178,11 +179,13 @@ impl HandlerContext {
                 (to_json_bytes(&SalePageJson::new(sale, config, self, &products)), page)
             }
         };
+
         let now = crate::http::time::now();
         let poll_after_secs = pace::poll_after_secs(access, &products, pages.crowd.page_count(now), now);
         let unsold_units = if access.queue.is_some() { self.unsold_units(group) } else { 0 };
         let mut stock = page_stock_json((access, unsold_units), sale.revision, &products, poll_after_secs);
         stock.has_codes = has_codes.then_some(true);
+
         Ok(SalePageData {
             poll_after_secs,
             page,

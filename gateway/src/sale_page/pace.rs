@@ -59,6 +59,7 @@ pub(super) fn poll_after_secs(
     let live = (page_count.max(entry_count.into()) / POLLS_PER_SEC).clamp(LIVE_SECS, CROWDED_LIVE_SECS_MAX);
     // A page opens by its own clock, and polls only to correct that clock and to notice a new time.
     let approaching = |time: UnixMillis| (time.since(now).0 / 3_000).clamp(live, QUIET_SECS);
+
     match (access.mode, &access.queue, &access.draw) {
         (AccessModeKind::Queue, Some(queue), _) => {
             let opening = queue.settings.opens_at.filter(|&time| time > now);

@@ -30,20 +30,24 @@ pub(crate) fn declare_routes(table: &mut RouteTable, pages: &Arc<SalePageState>)
     let not_found_response = ResponseBuilder::new()
         .description("Returns the same page, which tells the buyer that there is no such sale.")
         .content("text/html", Content::new(Some(Object::with_type(Type::String))));
+
     get("/shop", "get_front_page_html", "Open the shop's front page")
         .raw_response("text/html", "Returns an HTML page.")
         .error_codes(&[ErrorCode::NotFound])
         .register(table, RouteCategory::Shop, with_state(pages, get_front_page_html));
+
     get("/v1/shop", "get_front_page", "List the sales on the front page")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
         .json_response::<FrontPageJson<'_>>(200, "Returns the groups that are `listed`, up to 100 per shard.")
         .error_codes(&[ErrorCode::NotFound, ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, with_state(pages, get_front_page));
+
     get("/shop/{group}", "get_sale_page_html", "Open a group's sale page")
         .description("Link buyers to `/shop/GROUP#token=JWT`.")
         .raw_response("text/html", "Returns an HTML page.")
         .response(404, not_found_response.build())
         .register(table, RouteCategory::Shop, with_state(pages, get_sale_page_html));
+
     get("/v1/shop/{group}", "get_sale_page", "Retrieve a sale page's settings and products")
         .description("The response is the same for every client, and a CDN can cache it for a second.")
         .json_response::<SalePageJson<'_>>(
@@ -52,6 +56,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable, pages: &Arc<SalePageState>)
         )
         .error_codes(&[ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, with_state(pages, get_settings_and_products));
+
     get("/v1/shop/{group}/settings", "get_sale_page_settings", "Retrieve a sale page's settings")
         .description(
             "Responds for any group, so that a buyer can still see an order and pay a hold after the products are \
@@ -59,6 +64,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable, pages: &Arc<SalePageState>)
         )
         .json_response::<SalePageJson<'_>>(200, "Returns the settings, with an empty list of products.")
         .register(table, RouteCategory::Shop, get_settings);
+
     get("/v1/shop/{group}/stock", "get_sale_page_stock", "Retrieve a sale page's stock")
         .description(
             "The response is the same for every client, and a CDN can cache it for a second. Retrieve the \
@@ -70,6 +76,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable, pages: &Arc<SalePageState>)
         )
         .error_codes(&[ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, with_state(pages, get_stock));
+
     put("/v1/reservations/{id}/contact", "put_contact", "Set a reservation's contact details")
         .requires_auth(AuthRequirement::Buyer)
         .description(
@@ -195,6 +202,7 @@ async fn store_contact(
     let query = Query::Reservation(reservation, buyer.clone());
     let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
     context.check_group_has_page(hold.product.group())?;
+
     let group = hold.product.group().parse().map_err(|_| Problem::internal())?;
     let has_rates = context.public_group_status(&group, deadline).await?.sale.settings.rates.is_some();
     let contact = contact.into_patch(&context.sale_page_config()?.profile, has_rates, &hold.metadata)?;
@@ -203,6 +211,7 @@ async fn store_contact(
     if is_unchanged && hold.status == ReservationStatus::Held && (hold.charges.is_some() || !has_rates) {
         return Ok(hold);
     }
+
     let edit = EditReservation {
         reservation,
         buyer,

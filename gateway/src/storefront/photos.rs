@@ -49,14 +49,17 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .json_response::<ImageJson>(200, "Returns the image.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, upload_image);
+
     get(IMAGES_PATH, "list_images", "List the photos of all articles")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<ImageUsageJson>(200, "Returns the photos, also those of archived products.")
         .register(table, RouteCategory::Operator, list_images);
+
     get(PHOTOS_PATH, "get_photos", "Retrieve an article's photos")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<PhotosJson>(200, "Returns the photos of the product's article.")
         .register(table, RouteCategory::Operator, get_photos);
+
     put(PHOTOS_PATH, "put_photos", "Set an article's photos")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(

@@ -113,10 +113,12 @@ impl ChallengeEnforcer {
         {
             return Ok(());
         }
+
         let solution = solution_source.solution()?;
         if let Some(verifier) = &self.config.captcha_verifier {
             return self.enforce_captcha(verifier, solution, scope).await;
         }
+
         let difficulty = suspicion_level.checked_ilog2().unwrap_or(0);
         let proof_of_work = self
             .proof_of_work
@@ -133,6 +135,7 @@ impl ChallengeEnforcer {
                 format!("{error}; {PROOF_OF_WORK_HINT}")
             }
         };
+
         let challenge = Box::new(proof_of_work.new_challenge(scope, difficulty));
         Err(self.challenge_required(detail, BotChallenge::ProofOfWork(challenge)))
     }
@@ -150,11 +153,13 @@ impl ChallengeEnforcer {
         let token_required_problem =
             || self.challenge_required(CAPTCHA_HINT.to_owned(), BotChallenge::Captcha(Arc::clone(verifier)));
         let token = token.ok_or_else(token_required_problem)?;
+
         let verification_id = scope.id_with_captcha_token(token.as_bytes());
         if self.verified_tokens.contains(verification_id) {
             self.metrics.record_challenge("solved");
             return Ok(());
         }
+
         match verifier.verify(token, verification_id).await {
             Some(true) => {
                 self.metrics.record_challenge("solved");

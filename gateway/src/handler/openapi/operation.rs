@@ -252,6 +252,7 @@ impl ApiOperation {
             .description(Some(description))
             .securities(Some(security_requirements))
             .request_body(self.body);
+
         let mut parameters = self.parameters;
         // A buyer's JWT already identifies the buyer, so the buyer id header is optional.
         if matches!(buyer_auth, BuyerAuth::Jwt(_)) {
@@ -264,6 +265,7 @@ impl ApiOperation {
         if !parameters.is_empty() {
             builder = builder.parameters(Some(parameters));
         }
+
         for (status, codes) in codes_by_status {
             let reference = Ref::from_response_name(responses::problem_component_name(&codes));
             builder = builder.response(status.to_string(), reference);
@@ -272,6 +274,7 @@ impl ApiOperation {
             response.links.retain(|operation, _| served_operation_ids.contains(operation.as_str()));
             builder = builder.response(status.to_string(), response);
         }
+
         let mut paths = Paths::new();
         paths.add_path_operation(self.path, vec![self.method], builder);
         (self.schemas, paths, handler)

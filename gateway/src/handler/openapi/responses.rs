@@ -33,6 +33,7 @@ pub(super) fn problem_schema() -> Object {
     let count_schema = |description: &str| {
         ObjectBuilder::from(schemas::integer(0, 1 << 53)).description(Some(description)).build()
     };
+
     let required = [
         ("type", string_schema("Path of a page that documents the error code.")),
         ("title", Object::with_type(Type::String)),
@@ -79,6 +80,7 @@ pub(super) fn problem_schema() -> Object {
         ("revision", count_schema("The product's current revision.")),
         ("amount", count_schema("The total to pay, which differs from `expected_amount`.")),
     ];
+
     let problem = ObjectBuilder::new().description(Some("An error response in RFC 9457 format."));
     let problem = required
         .into_iter()
@@ -185,6 +187,7 @@ pub(super) fn problem_response(codes: &[ErrorCode]) -> Response {
     let mut response = ResponseBuilder::new()
         .description(descriptions.join(" "))
         .content("application/problem+json", content);
+
     if codes.iter().any(|code| RETRY_AFTER_CODES.contains(code)) {
         let seconds = ObjectBuilder::new().schema_type(Type::Integer).minimum(Some(0)).build();
         response = response.header(

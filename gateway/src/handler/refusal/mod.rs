@@ -356,6 +356,7 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
             return Problem::new(ErrorCode::Conflict, detail);
         }
     };
+
     let remedy = match state {
         ConflictingStatus::Reservation(ReservationStatus::Paying) => {
             "; wait for the payment to end, abandon 3-D Secure with DELETE /v1/reservations/{id}/payment, or release an external payment"

@@ -230,6 +230,7 @@ impl Problem {
             map.serialize_entry("type", self.code.docs_page_path())?;
             map.serialize_entry("title", self.code.title())?;
         }
+
         // With these codes, `detail` says nothing that `code` and the extension members do not already say.
         let is_detail_redundant = matches!(
             self.code,
@@ -245,6 +246,7 @@ impl Problem {
         if style == ProblemVerbosity::Full || !is_detail_redundant {
             map.serialize_entry("detail", &self.detail)?;
         }
+
         self.extension.serialize_members(&mut map)?;
         if let Some(seconds) = self.retry_after_secs {
             map.serialize_entry("retry_after", &seconds)?;
