@@ -5,6 +5,7 @@ pub(crate) mod download;
 pub(crate) mod exports;
 pub(crate) mod journal_page;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,13 +13,20 @@ use engine::archive::ArchiveFileId;
 use engine::{BuyerId, ErasedBuyers, EventBlock, EventPayload, Shard, ShardId, codec};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::blocking;
-use raft::snapshot::SnapshotFile;
+use raft::snapshot::{SnapshotFile, SnapshotStore};
 use tokio::time::Instant;
 
 use self::journal_page::JournalPage;
+use crate::cluster_view::ClusterView;
+use crate::event_journal::read::EventReader;
 use crate::event_journal::{EVENT_FEED_CONSUMER, JournalReadError};
-use crate::remote_reads::{FileReply, RemoteRead};
-use crate::{Node, ReplicaReport};
+use crate::lanes::LanesHandle;
+use crate::order_archive::Archive;
+use crate::product_cache::ProductCache;
+use crate::remote_reads::{FileReply, RemoteRead, RemoteReadState};
+use crate::replicas::Replicas;
+use crate::route::ShardRouter;
+use crate::{Config, ReplicaReport};
 
 /// Interval between checks of whether a requested snapshot is finished.
 const SNAPSHOT_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -67,7 +75,21 @@ fn unavailable_error(reason: impl ToString) -> BackupReadError {
 
 const NOT_CAUGHT_UP_MESSAGE: &str = "this node has not caught up with the snapshot";
 
-impl Node {
+/// Takes the parts of a backup from this node's replicas, or fetches them from other nodes.
+pub struct Backups {
+    pub(crate) config: Arc<Config>,
+    pub(crate) replicas: Replicas,
+    pub(crate) cluster_view: ClusterView,
+    pub(crate) router: ShardRouter,
+    pub(crate) product_cache: Arc<ProductCache>,
+    pub(crate) snapshot_store: SnapshotStore,
+    pub(crate) archive: Archive,
+    pub(crate) events: EventReader,
+    pub(crate) remote_reads: RemoteReadState,
+    pub(crate) stock_lanes: LanesHandle,
+}
+
+impl Backups {
     /// Returns a snapshot of this node's replica that includes every write acknowledged before this call.
     ///
     /// Writes the shard's state to disk unless the current snapshot is already up to date.
@@ -82,7 +104,7 @@ impl Node {
 
     /// Returns a log index of `shard` that covers every write acknowledged before this call.
     pub async fn acknowledged_log_index(&self, shard: ShardId) -> Result<u64, BackupSnapshotError> {
-        let reports = self.replica_reports(shard, false, None).await;
+        let reports = self.cluster_view.replica_reports(shard, false, None).await;
         let nodes = reports.iter().map(|report| report.node).collect();
         // Every quorum includes a node whose log has all acknowledged entries, so the highest reported index
         // covers them.
@@ -94,7 +116,7 @@ impl Node {
         index.filter(|_| is_quorum).ok_or(BackupSnapshotError::NoQuorum)
     }
 
-    /// Like [`Node::take_backup_snapshot`], but writes at the pace of background work.
+    /// Like [`Self::take_backup_snapshot`], but writes at the pace of background work.
     pub async fn take_throttled_snapshot(
         &self,
         shard: ShardId,
@@ -134,13 +156,14 @@ impl Node {
         after_sequence: u64,
         through_sequence: u64,
     ) -> Result<Bytes, BackupReadError> {
-        if !self.serves_shard(shard) {
+        if !self.replicas.serves_shard(shard) {
             let read = |reply| RemoteRead::EventJournalPage { after_sequence, through_sequence, reply };
             return self.read_remote_file(shard, read).await;
         }
         // A lagging replica could leak personal data: it may have the events but not know of a buyer's later
         // erasure. It therefore refuses until it has applied the events up to `through_sequence`.
         if self
+            .replicas
             .inspect_shard(shard, Shard::event_sequence)
             .await
             .is_none_or(|applied| applied < through_sequence)
@@ -148,7 +171,7 @@ impl Node {
             return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
         let (last_sequence, blocks) =
-            match self.read_event_blocks(shard, after_sequence, through_sequence).await {
+            match self.events.read_event_blocks(shard, after_sequence, through_sequence).await {
                 Ok(blocks) => (
                     blocks.last().ok_or_else(|| unavailable_error(NOT_CAUGHT_UP_MESSAGE))?.last_sequence(),
                     blocks,
@@ -158,8 +181,10 @@ impl Node {
                 }
                 Err(error @ JournalReadError::Unavailable) => return Err(unavailable_error(error)),
             };
-        let state =
-            self.inspect_shard(shard, |state| (state.erased_buyers(), acknowledged_sequence(state))).await;
+        let state = self
+            .replicas
+            .inspect_shard(shard, |state| (state.erased_buyers(), acknowledged_sequence(state)))
+            .await;
         let (erasures, acknowledged_sequence) =
             state.ok_or_else(|| unavailable_error("this node is shutting down"))?;
         let page = blocking::run(move || {
@@ -184,7 +209,7 @@ impl Node {
         if replica.stats.applied_index() < log_index {
             return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
-        let state = self.inspect_shard(shard, move |state| {
+        let state = self.replicas.inspect_shard(shard, move |state| {
             (state.archive_manifest().file(id.number).cloned(), state.erased_buyers())
         });
         let (file, erasures) = state.await.ok_or_else(|| unavailable_error("this node is shutting down"))?;
@@ -195,7 +220,7 @@ impl Node {
         // An interrupted erasure may not have restored the orders yet, so also check the file's content.
         let no_erasures = Shard::new(shard).erased_buyers();
         let stored_orders =
-            self.read_archive_file(shard, &file, &no_erasures).await.map_err(unavailable_error)?;
+            self.archive.read_archive_file(shard, &file, &no_erasures).await.map_err(unavailable_error)?;
         let has_erased_buyer = blocking::run(move || {
             stored_orders.into_iter().filter(|order| !order.buyer().is_erased()).any(|mut order| {
                 erasures.redact_order(id.number, &mut order);
@@ -205,18 +230,18 @@ impl Node {
         if has_erased_buyer.await.map_err(unavailable_error)? {
             return Err(BackupReadError::FileOutdated);
         }
-        self.read_archive_bytes(shard, id).await.map_err(unavailable_error)
+        self.archive.read_archive_bytes(shard, id).await.map_err(unavailable_error)
     }
 
     /// Returns the term in which this node leads shard 0, and so takes the scheduled backups.
     pub fn backup_term(&self) -> Option<u64> {
-        self.watch_leader_info(ShardId(0))?.borrow().as_ref().map(|info| info.leader_term.term)
+        self.replicas.watch_leader_info(ShardId(0))?.borrow().as_ref().map(|info| info.leader_term.term)
     }
 
     /// Confirms with a quorum that this node still leads shard 0 in `term`.
     pub async fn confirm_backup_term(&self, term: u64) -> bool {
         let Some(replica) = self.replicas.get(ShardId(0)) else { return false };
-        let reports = self.replica_reports(ShardId(0), false, None).await;
+        let reports = self.cluster_view.replica_reports(ShardId(0), false, None).await;
         // A later leader would have raised the term on a member of every quorum.
         let nodes = reports.iter().filter(|report| report.term == term).map(|report| report.node).collect();
         replica.membership.get().is_quorum(&nodes) && self.backup_term() == Some(term)
@@ -228,7 +253,11 @@ impl Node {
         read: impl FnOnce(FileReply) -> RemoteRead,
     ) -> Result<Bytes, BackupReadError> {
         self.replicas.slot(shard).ok_or(BackupReadError::UnknownShard)?;
-        let file = self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await.map_err(unavailable_error)?;
+        let file = self
+            .remote_reads
+            .read_remote(shard, read, REMOTE_READ_TIMEOUT)
+            .await
+            .map_err(unavailable_error)?;
         file.map(Bytes::from).ok_or(BackupReadError::FileOutdated)
     }
 }

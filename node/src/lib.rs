@@ -67,7 +67,7 @@ pub use config::{Config, NodeAttributes, NodeEnvironment, RaftTiming, Role};
 pub use error::Error;
 pub use failover::fast_failover::IsLeaderSilentCall;
 pub use failover::leadership::RaftGroupStatus;
-pub use lanes::LaneStats;
+pub use lanes::{LaneClient, LaneStats};
 pub use membership::change_requests::{ChangeError, ChangeProgress, ShardMove};
 pub use membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
 pub use membership::replace::{NodeReplacement, ReplaceError, ReplaceProgress};

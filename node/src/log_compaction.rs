@@ -5,22 +5,26 @@ use std::time::Duration;
 use engine::ShardId;
 use futures_util::future::{BoxFuture, join_all};
 use openraft::async_runtime::watch::WatchReceiver;
+use raft::log::Log;
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep};
 
-use crate::Node;
+use crate::backup::Backups;
 use crate::remote_reads::RemoteRead;
 use crate::replica::Replica;
 
 const PURGE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-impl Node {
+impl Backups {
     /// Removes the entries acknowledged so far from every node's log files, and returns each node's result.
     /// That includes gateways, which may once have held replicas.
     pub fn compact_logs(&self, deadline: Instant) -> BoxFuture<'_, Vec<(NodeId, Result<(), String>)>> {
         let compact = move |node| async move {
-            let response =
-                self.backup_peer_client(node).send(ShardId(0), RemoteRead::CompactLog, deadline).await;
+            let response = self
+                .remote_reads
+                .backup_peer_client(node)
+                .send(ShardId(0), RemoteRead::CompactLog, deadline)
+                .await;
             let no_response = |error| Err(format!("{error}; check that it is running and upgraded"));
             (node, response.unwrap_or_else(no_response))
         };
@@ -28,14 +32,14 @@ impl Node {
     }
 
     /// Handles [`RemoteRead::CompactLog`]. The caller drops the future at `deadline`.
-    pub(crate) async fn compact_local_log(&self, deadline: Instant) -> Result<(), String> {
+    pub(crate) async fn compact_local_log(&self, log: &Log, deadline: Instant) -> Result<(), String> {
         for replica in self.replicas.open_replicas() {
             let result = replica.while_open(self.purge_acknowledged_entries(&replica, deadline)).await;
             result
                 .unwrap_or_else(|| Err("the replica is moving to another node".to_owned()))
                 .map_err(|error| format!("shard {}: {error}", replica.shard))?;
         }
-        self.raft_log.scrub().await.map_err(|error| error.to_string())?;
+        log.scrub().await.map_err(|error| error.to_string())?;
         tracing::info!("compacted the log");
         Ok(())
     }

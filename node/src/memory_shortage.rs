@@ -20,11 +20,11 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use crate::log_entry;
 use crate::peer_call::{Call, call};
 use crate::replicas::Replicas;
 use crate::shard::inbox::InternalWork;
 use crate::shard::message::ShardMessage;
-use crate::{Node, log_entry};
 
 /// Interval between polls of the peers, unless the room is being used up quickly.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -71,7 +71,7 @@ impl MemoryAllowance {
 
 /// How many more bytes this node can store, as last measured. It is 0 during a shortage.
 #[derive(Clone)]
-pub(crate) struct MemoryRoom(Arc<AtomicU64>);
+pub struct MemoryRoom(Arc<AtomicU64>);
 
 impl MemoryRoom {
     pub(crate) fn unlimited() -> MemoryRoom {
@@ -95,16 +95,14 @@ impl MemoryRoom {
             Ok(codec::encode(&is_short).into())
         }
     }
-}
 
-impl Node {
     /// Records how many more bytes this node can store, or 0 if it is short of memory.
-    pub fn set_memory_room(&self, bytes: u64) {
-        self.memory_room.0.store(bytes, Ordering::Relaxed);
+    pub fn set(&self, bytes: u64) {
+        self.0.store(bytes, Ordering::Relaxed);
     }
 
-    pub fn memory_room(&self) -> u64 {
-        self.memory_room.0.load(Ordering::Relaxed)
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
     }
 }
 

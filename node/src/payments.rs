@@ -20,8 +20,9 @@ use tokio::time::Instant;
 use tracing::warn;
 use uuid::Uuid;
 
-use crate::Node;
 use crate::actors::payment_saga::{SagaDeps, SagaHandle};
+use crate::order_archive::Orders;
+use crate::payment_tasks::PaymentTaskQueue;
 use crate::provider_events::EventPoller;
 use crate::shard::payment_admission::{PaymentAdmission, SharedPaymentAdmission};
 use crate::shard::request::ShardOp;
@@ -82,20 +83,24 @@ impl fmt::Debug for PaymentWorker {
 }
 
 impl PaymentWorker {
-    /// Starts executing payment tasks for the shards that `node` leads. Must be called on the node's thread.
-    pub fn start(provider_handle: ProviderHandle, node: &Arc<Node>) -> PaymentWorker {
-        let weak_node = Arc::downgrade(node);
+    /// Starts executing payment tasks for the shards that this node leads. Must be called on the node's thread.
+    pub fn start(
+        provider_handle: ProviderHandle,
+        orders: &Arc<Orders>,
+        tasks: &Arc<PaymentTaskQueue>,
+    ) -> PaymentWorker {
+        let weak_orders = Arc::downgrade(orders);
         let deps = SagaDeps {
-            task_queue: Arc::clone(&node.payment_tasks),
+            task_queue: Arc::clone(tasks),
             payment_provider: Arc::clone(&provider_handle.provider),
-            report_writer: Arc::new(NodeReportWriter(Arc::downgrade(node))),
+            report_writer: Arc::new(NodeReportWriter(Arc::downgrade(orders))),
             clock: Arc::new(move |shard| {
-                weak_node.upgrade().map_or(UnixMillis(0), |node| node.log_clock_time(shard))
+                weak_orders.upgrade().map_or(UnixMillis(0), |orders| orders.replicas.log_clock_time(shard))
             }),
         };
         let saga_core = SagaCore::new(provider_handle.retry_policy, Uuid::new_v4().as_u64_pair().0);
         let event_poller = EventPoller::start(
-            node,
+            orders,
             Arc::clone(&provider_handle.provider),
             provider_handle.event_poll_interval,
         );
@@ -111,7 +116,7 @@ impl PaymentWorker {
 }
 
 /// Submits the results of payment tasks to the Raft log through this node, as long as the node exists.
-struct NodeReportWriter(Weak<Node>);
+struct NodeReportWriter(Weak<Orders>);
 
 impl ReportWriter for NodeReportWriter {
     async fn write_report(
@@ -119,11 +124,11 @@ impl ReportWriter for NodeReportWriter {
         shard: ShardId,
         mut report: PaymentTaskReport,
     ) -> Result<ReportStatus, ReportError> {
-        let node = self.0.upgrade().ok_or(ReportError::NotProposed)?;
-        if !node.has(Feature::CardLimits, shard) {
+        let orders = self.0.upgrade().ok_or(ReportError::NotProposed)?;
+        if !orders.replicas.has(Feature::CardLimits, shard) {
             report.result = report.result.without_card();
         }
-        if !node.has(Feature::PaymentSync, shard) {
+        if !orders.replicas.has(Feature::PaymentSync, shard) {
             if let ProviderResult::PartiallyCaptured(amount) = report.result {
                 let reservation = report.reservation;
                 warn!(%reservation, amount, "a partial capture is recorded as full; run `flashsale order sync` after the upgrade");
@@ -131,7 +136,11 @@ impl ReportWriter for NodeReportWriter {
             report.result = report.result.downgrade_to_initial_state_machine();
         }
         let deadline = Instant::now() + REPORT_TIMEOUT;
-        match node.request(shard, ShardOp::Command(Command::ReportTask(report), None), deadline).await {
+        match orders
+            .router
+            .request(shard, ShardOp::Command(Command::ReportTask(report), None), deadline)
+            .await
+        {
             Ok(CommandResult::Done { .. }) => Ok(ReportStatus::Accepted),
             Ok(CommandResult::Refused(_)) => Ok(ReportStatus::Stale),
             Err(SubmitError::Overloaded | SubmitError::Unavailable) => Err(ReportError::NotProposed),

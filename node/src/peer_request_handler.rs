@@ -15,6 +15,7 @@ use telemetry::traces::{Span, TraceParent};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::Config;
 use crate::access::draw_proof_cache::DrawProofCall;
 use crate::access::views::AccessViewsCall;
 use crate::audit::consistency_check::StateHashesCall;
@@ -24,7 +25,7 @@ use crate::audit::{consistency_check, log_loss_check, replica_report};
 use crate::cluster_view::ClusterView;
 use crate::cluster_view::peer_polling::PollClusterViewCall;
 use crate::cluster_view::shard_rpc::ConfirmedMembersCall;
-use crate::delivery::{DeliveryProgressByConsumer, DeliveryStatusCall};
+use crate::delivery::{Delivery, DeliveryStatusCall};
 use crate::event_journal::repair;
 use crate::event_journal::repair::EventJournalCall;
 use crate::failover::disk_problem_handover::{DiskShortageReceiver, is_journal_failing};
@@ -39,7 +40,7 @@ use crate::membership::node_reports::NodeReportCall;
 use crate::membership::replace::{ReplacementHistoryCall, ReplacementStepCall};
 use crate::membership::state_machine_upgrade::StateMachineVersionCall;
 use crate::membership::status::NodeStatusCall;
-use crate::membership::{replace, replica_change, status};
+use crate::membership::{replace, replica_change};
 use crate::memory_shortage::{MemoryRoom, MemoryShortageCall};
 use crate::order_archive::Archive;
 use crate::order_archive::peer_calls::OrderArchiveCall;
@@ -62,28 +63,19 @@ use crate::shard::request::LeaderReply;
 use crate::shard::state_machine::{Raft, ShardStateMachine};
 
 pub(crate) struct NodePeerRequestHandler {
-    pub(crate) node_id: NodeId,
-    /// HTTP address for clients.
-    pub(crate) http_address: String,
-    /// The newest state machine version that this node supports.
-    pub(crate) max_state_machine_version: u16,
+    pub(crate) config: Arc<Config>,
     pub(crate) replicas: Replicas,
     pub(crate) router: ShardRouter,
-    /// The leader and members of every shard, as known to this node.
     pub(crate) cluster_view: ClusterView,
-    /// Carries out cluster changes: adding nodes, removing nodes and rebalancing.
-    pub(crate) membership_coordinator: MembershipCoordinator,
+    pub(crate) membership: MembershipCoordinator,
     pub(crate) peers: PeerPool,
     pub(crate) peer_registry: PeerRegistry,
     pub(crate) snapshot_store: SnapshotStore,
-    pub(crate) order_archive: Archive,
-    /// Answers the reads of nodes that cache a shard instead of holding a replica.
+    pub(crate) archive: Archive,
     pub(crate) remote_cache: RemoteShardCache,
-    /// Handles requests to transfer units between a product's lanes.
     pub(crate) stock_lanes: LanesHandle,
-    pub(crate) delivery_progress: DeliveryProgressByConsumer,
-    /// Reads the HTTP layer's counters of reservation and purchase requests.
-    pub(crate) attempt_counts_reader: AttemptCountsReader,
+    pub(crate) delivery: Delivery,
+    pub(crate) attempt_counts: AttemptCountsReader,
     pub(crate) remote_reads: RemoteReadState,
     pub(crate) memory_room: MemoryRoom,
     pub(crate) silent_leaders: SilentLeaders,
@@ -110,21 +102,6 @@ impl NodePeerRequestHandler {
         Some((leader.into(), index))
     }
 
-    async fn handle_status(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
-        let request = NodeStatusCall::request(body)?;
-        let status = status::local_status(
-            self.node_id,
-            &self.http_address,
-            &self.peers,
-            &self.peer_registry,
-            &self.replicas,
-            &self.cluster_view,
-            request,
-        )
-        .await;
-        NodeStatusCall::respond(&status)
-    }
-
     async fn handle_other_call(
         &self,
         from: NodeId,
@@ -133,10 +110,12 @@ impl NodePeerRequestHandler {
         body: Bytes,
     ) -> Result<Bytes, PeerRefusal> {
         let shard = ShardId(shard);
-        let coordinator = &self.membership_coordinator;
+        let coordinator = &self.membership;
         match kind {
             RemoteReadCall::KIND => self.remote_reads.handle_call(shard, &body).await,
-            NodeStatusCall::KIND => self.handle_status(&body).await,
+            NodeStatusCall::KIND => NodeStatusCall::respond(
+                &self.cluster_view.local_status(NodeStatusCall::request(&body)?).await,
+            ),
             PollClusterViewCall::KIND => self.cluster_view.handle_poll(from, &body).await,
             ConfirmedMembersCall::KIND => {
                 ConfirmedMembersCall::respond(&self.cluster_view.confirm_members_as_leader(shard).await)
@@ -153,7 +132,7 @@ impl NodePeerRequestHandler {
                 ReplicaMoveProgressCall::respond(&coordinator.lock_move_stages())
             }
             StateMachineVersionCall::KIND => {
-                StateMachineVersionCall::respond(&self.max_state_machine_version)
+                StateMachineVersionCall::respond(&self.config.max_state_machine_version)
             }
             IsLeaderSilentCall::KIND => {
                 let leader = IsLeaderSilentCall::request(&body)?;
@@ -161,12 +140,12 @@ impl NodePeerRequestHandler {
             }
             CanLeadCall::KIND => CanLeadCall::respond(&self.can_accept_leadership()),
             RequestLaneStockCall::KIND => self.stock_lanes.handle_call(&body).await,
-            AttemptCountsCall::KIND => self.attempt_counts_reader.handle_call(),
+            AttemptCountsCall::KIND => self.attempt_counts.handle_call(),
             MemoryShortageCall::KIND => self.memory_room.handle_call(&self.replicas, &body),
             ReplacementHistoryCall::KIND => {
                 let update = ReplacementHistoryCall::request(&body)?;
                 let conflict =
-                    replace::record_replacements(self.node_id, &self.peer_registry, &self.peers, update)
+                    replace::record_replacements(self.config.node, &self.peer_registry, &self.peers, update)
                         .await?;
                 ReplacementHistoryCall::respond(&conflict)
             }
@@ -193,16 +172,13 @@ impl NodePeerRequestHandler {
             StateHashesCall::KIND => consistency_check::handle_hashes_request(replica, body).await,
             MatchIndexCall::KIND => MatchIndexCall::respond(&self.match_index(from, replica.shard.0)),
             EventJournalCall::KIND => repair::handle_call(replica, body).await,
-            OrderArchiveCall::KIND => self.order_archive.handle_call(replica, body).await,
-            DeliveryStatusCall::KIND => {
-                DeliveryStatusCall::respond(&self.delivery_progress.report(replica.shard))
-            }
+            OrderArchiveCall::KIND => self.archive.handle_call(replica, body).await,
+            DeliveryStatusCall::KIND => DeliveryStatusCall::respond(&self.delivery.report(replica.shard)),
             ReplicaReportCall::KIND => replica_report::handle_report_request(replica, body).await,
             ReplicaReportPageCall::KIND => replica_report::handle_audit_page_request(replica, body),
             ReplacementStepCall::KIND => {
                 let request = ReplacementStepCall::request(body)?;
-                let step =
-                    replica_change::take_replacement_step(replica, &self.membership_coordinator, &request);
+                let step = replica_change::take_replacement_step(replica, &self.membership, &request);
                 ReplacementStepCall::respond(&step.await)
             }
             _ => Err(PeerRefusal::UnknownCallKind),
@@ -281,7 +257,7 @@ impl PeerRequestHandler for NodePeerRequestHandler {
     ) -> Result<Bytes, PeerRefusal> {
         // Tests simulate a release without rounds by its state machine version.
         if !matches!(kind, RefusalRoundCall::KIND | RefuseCall::KIND)
-            || !Feature::RefusalRounds.is_in(self.max_state_machine_version)
+            || !Feature::RefusalRounds.is_in(self.config.max_state_machine_version)
         {
             // Boxed so that it does not enlarge the task of every refusal round, which is copied several times.
             return Box::pin(self.handle_other_call(from, shard, kind, body)).await;
@@ -291,7 +267,7 @@ impl PeerRequestHandler for NodePeerRequestHandler {
             replica.while_open(refuser::handle_round_call(&replica, from, &body)).await
         } else {
             let refuser = self.router.refuser(replica.shard);
-            replica.while_open(Box::pin(refuser.handle_refuse_call(self.node_id, &body))).await
+            replica.while_open(Box::pin(refuser.handle_refuse_call(self.config.node, &body))).await
         };
         response.unwrap_or(Err(PeerRefusal::Abandoned))
     }

@@ -15,9 +15,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::Node;
+use crate::cluster_view::{ClusterView, Inner};
 use crate::failover::leadership;
-use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::status::{self, PeerStatus};
 use crate::membership::{bootstrap, eviction};
 use crate::remote_cache::{RemoteShardCache, RemoteShardState};
@@ -31,20 +30,25 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 /// Number of peers that are asked what they can reach, besides the voters of silent shards.
 const EXTRA_WITNESSES: usize = 3;
-pub(crate) const NO_LEADER: &str =
-    "this node cannot reach a quorum, or does not know the leader of any shard yet";
+const NO_LEADER: &str = "this node cannot reach a quorum, or does not know the leader of any shard yet";
 
-impl Node {
+pub struct Readiness {
+    cluster_view: ClusterView,
+    reason: watch::Receiver<Option<String>>,
+}
+
+impl Readiness {
     /// Returns why this node's reads do not follow the cluster, unless it only waits to be added.
     pub fn stale_reads_reason(&self) -> Option<String> {
-        let reason = self.stale_reads_reason.borrow().clone()?;
-        if let Some((peer, dispute)) = self.peer_registry.disputes().pop_first() {
+        let Inner { config, replicas, peer_registry, .. } = &*self.cluster_view;
+        let reason = self.reason.borrow().clone()?;
+        if let Some((peer, dispute)) = peer_registry.disputes().pop_first() {
             return Some(format!("{reason}; {}", eviction::describe(peer, &dispute)));
         }
-        if self.replicas.slots().iter().any(|slot| self.cluster_view.is_raft_group_known(slot.shard)) {
-            return self.is_member().then_some(reason);
+        if replicas.slots().iter().any(|slot| self.cluster_view.is_raft_group_known(slot.shard)) {
+            return self.cluster_view.is_member().then_some(reason);
         }
-        Some(if self.config.is_bootstrap_allowed { reason } else { bootstrap::FORBIDDEN.to_owned() })
+        Some(if config.is_bootstrap_allowed { reason } else { bootstrap::FORBIDDEN.to_owned() })
     }
 }
 
@@ -58,7 +62,7 @@ struct ShardProgress {
 }
 
 pub(crate) struct ReadMonitor {
-    node: MembershipCoordinator,
+    cluster_view: ClusterView,
     remote_cache: RemoteShardCache,
     reason: watch::Sender<Option<String>>,
     frozen_after: Duration,
@@ -68,19 +72,22 @@ pub(crate) struct ReadMonitor {
 }
 
 impl ReadMonitor {
-    pub(crate) fn new(node: &Node) -> ReadMonitor {
-        ReadMonitor {
-            node: node.membership_coordinator.clone(),
-            remote_cache: node.remote_cache.clone(),
-            reason: node.stale_reads_reason.clone(),
-            frozen_after: FROZEN_AFTER_MIN.max(node.config.timing.election_max * 3),
+    pub(crate) fn new(cluster_view: ClusterView, remote_cache: RemoteShardCache) -> (ReadMonitor, Readiness) {
+        let reason = watch::Sender::new(Some(NO_LEADER.to_owned()));
+        let readiness = Readiness { cluster_view: cluster_view.clone(), reason: reason.subscribe() };
+        let monitor = ReadMonitor {
+            frozen_after: FROZEN_AFTER_MIN.max(cluster_view.config.timing.election_max * 3),
+            cluster_view,
+            remote_cache,
+            reason,
             last_survey: None,
             statuses: Vec::new(),
-        }
+        };
+        (monitor, readiness)
     }
 
     pub(crate) async fn run(mut self, stop: CancellationToken) {
-        let mut shards = vec![ShardProgress::default(); self.node.replicas.slots().len()];
+        let mut shards = vec![ShardProgress::default(); self.cluster_view.replicas.slots().len()];
         while let Some(reason) = stop.run_until_cancelled(self.check(&mut shards)).await {
             self.reason.send_replace(reason);
             stop.run_until_cancelled(sleep(CHECK_INTERVAL)).await;
@@ -90,7 +97,7 @@ impl ReadMonitor {
     async fn check(&mut self, shards: &mut [ShardProgress]) -> Option<String> {
         let mut silent = Vec::new();
         let mut stalled = None;
-        for (slot, progress) in self.node.replicas.slots().iter().zip(&mut *shards) {
+        for (slot, progress) in self.cluster_view.replicas.slots().iter().zip(&mut *shards) {
             self.observe(slot, progress);
             if progress.silent_for.is_none_or(|silence| silence >= self.frozen_after) {
                 silent.push(slot.shard);
@@ -124,8 +131,7 @@ impl ReadMonitor {
             let previous_index =
                 std::mem::replace(&mut progress.applied_index, replica.stats.applied_index());
             let is_in_contact = slot.has_heard_leader.swap(false, Ordering::Relaxed)
-                || leadership::raft_group_status(&replica.raft, self.node.config.timing.election_max * 2)
-                    .is_leader;
+                || leadership::raft_group_status(&replica.raft).is_leader;
             (is_in_contact, committed > applied && progress.applied_index == previous_index)
         } else {
             (self.remote_cache.shard(slot.shard).is_some_and(RemoteShardState::is_following), false)
@@ -148,24 +154,25 @@ impl ReadMonitor {
     /// Asks peers which nodes they are connected to, unless their last answers are recent.
     async fn survey_peers(&mut self, silent: &[ShardId]) {
         let voters: BTreeSet<NodeId> =
-            silent.iter().flat_map(|&shard| self.node.cluster_view.members(shard).all_voters()).collect();
+            silent.iter().flat_map(|&shard| self.cluster_view.members(shard).all_voters()).collect();
         let (mut witnesses, others): (Vec<_>, Vec<_>) =
-            self.node.peers.connected_nodes().into_iter().partition(|peer| voters.contains(peer));
+            self.cluster_view.peers.connected_nodes().into_iter().partition(|peer| voters.contains(peer));
         witnesses.extend(others.into_iter().take(EXTRA_WITNESSES));
         if self
             .last_survey
             .as_ref()
             .is_none_or(|(asked, at)| *asked != witnesses || at.elapsed() >= STATUS_INTERVAL)
         {
-            self.statuses = status::fetch_statuses(&self.node.peers, witnesses.clone(), STATUS_TIMEOUT).await;
+            self.statuses =
+                status::fetch_statuses(&self.cluster_view.peers, witnesses.clone(), STATUS_TIMEOUT).await;
             self.last_survey = Some((witnesses, Instant::now()));
         }
     }
 
     /// Names the connections that this node lacks, if a peer reaches a quorum of `shard`.
     fn describe_broken_link(&self, shard: ShardId) -> Option<String> {
-        let own_id = self.node.config.node;
-        let members = self.node.cluster_view.members(shard);
+        let own_id = self.cluster_view.config.node;
+        let members = self.cluster_view.members(shard);
         let reach =
             |status: &PeerStatus| status.connected_peers.iter().copied().chain([status.node]).collect();
         let mut live_voters: BTreeSet<NodeId> =

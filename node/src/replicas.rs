@@ -108,7 +108,7 @@ impl ReplicaSlot {
 
 /// One [`ReplicaSlot`] per shard. Clones share the slots.
 #[derive(Clone)]
-pub(crate) struct Replicas {
+pub struct Replicas {
     slots: Arc<[ReplicaSlot]>,
     change_notifier: watch::Sender<()>,
 }

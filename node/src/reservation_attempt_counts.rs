@@ -13,7 +13,7 @@ use raft::peer::PeerRefusal;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
-use crate::Node;
+use crate::cluster_view::ClusterView;
 use crate::peer_call::{ANY_SHARD, Call, call};
 
 /// Timeout for fetching a peer's counters. It is short because clients poll the counters every second, and a
@@ -36,7 +36,7 @@ pub struct AttemptCounts {
 
 /// Holds the function that reads this node's counters from the HTTP layer. Clones share that function.
 #[derive(Clone, Default)]
-pub(crate) struct AttemptCountsReader(Arc<OnceLock<Box<dyn Fn() -> AttemptCounts + Send + Sync>>>);
+pub struct AttemptCountsReader(Arc<OnceLock<Box<dyn Fn() -> AttemptCounts + Send + Sync>>>);
 
 impl AttemptCountsReader {
     fn read(&self) -> Option<AttemptCounts> {
@@ -48,24 +48,23 @@ impl AttemptCountsReader {
         let counts = self.read().ok_or_else(|| PeerRefusal::failed("the node does not serve HTTP yet"))?;
         AttemptCountsCall::respond(&counts)
     }
-}
 
-impl Node {
     /// Sets the function that reads this node's counters. Only the first call has an effect.
-    pub fn set_attempt_counts_reader(&self, read: impl Fn() -> AttemptCounts + Send + Sync + 'static) {
-        self.attempt_counts_reader.0.get_or_init(|| Box::new(read));
+    pub fn set(&self, read: impl Fn() -> AttemptCounts + Send + Sync + 'static) {
+        self.0.get_or_init(|| Box::new(read));
     }
 
     /// Returns the counters of every node. The value is `None` for a node that is down, is slow, or runs a
     /// release too old to report them. Needs no quorum.
-    pub async fn attempt_counts(&self) -> BTreeMap<NodeId, Option<AttemptCounts>> {
-        let mut counts = BTreeMap::from_iter(self.cluster_view.nodes().into_iter().map(|node| (node, None)));
-        counts.insert(self.config.node, self.attempt_counts_reader.read());
+    pub async fn collect(&self, cluster_view: &ClusterView) -> BTreeMap<NodeId, Option<AttemptCounts>> {
+        let mut counts = BTreeMap::from_iter(cluster_view.nodes().into_iter().map(|node| (node, None)));
+        counts.insert(cluster_view.config.node, self.read());
         let deadline = Instant::now() + PEER_TIMEOUT;
         let fetch = |peer| async move {
-            (peer, AttemptCountsCall::send(&self.peer_pool, peer, ANY_SHARD, &(), deadline).await.ok())
+            (peer, AttemptCountsCall::send(&cluster_view.peers, peer, ANY_SHARD, &(), deadline).await.ok())
         };
-        let connected = self.peer_pool.connected_nodes().into_iter().filter(|peer| counts.contains_key(peer));
+        let connected =
+            cluster_view.peers.connected_nodes().into_iter().filter(|peer| counts.contains_key(peer));
         let peer_counts = join_all(connected.map(fetch)).await;
         counts.extend(peer_counts);
         counts

@@ -11,7 +11,7 @@ use raft::log::{self, Log};
 use raft::peer::{self, Listener, PeerPool, PeerRegistry, PeerServer};
 use raft::snapshot::SnapshotStore;
 use raft::types::NodeId;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -19,18 +19,21 @@ use tokio_util::task::TaskTracker;
 use crate::access::task_runner::AccessTaskRunner;
 use crate::access::views;
 use crate::audit::{consistency_check, log_loss_check};
+use crate::backup::Backups;
 use crate::cluster_view::ClusterView;
-use crate::delivery::DeliveryProgressByConsumer;
+use crate::delivery::Delivery;
+use crate::event_journal::read::EventReader;
 use crate::failover::disk_problem_handover::DiskSpaceMonitor;
 use crate::failover::silence::{self, SilentLeaders};
 use crate::failover::{fast_failover, leadership};
-use crate::lanes::{LaneDispatcher, LanesHandle};
+use crate::lanes::{LaneClient, LaneDispatcher, LanesHandle, PendingUnitsRequest};
 use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::{bootstrap, eviction, state_machine_upgrade};
-use crate::order_archive::Archive;
+use crate::order_archive::{Archive, Orders};
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::peer_request_handler::NodePeerRequestHandler;
 use crate::product_cache::ProductCache;
+use crate::readiness::ReadMonitor;
 use crate::remote_cache::RemoteShardCache;
 use crate::remote_reads::RemoteReadState;
 use crate::replica::{ReplicaDeps, SavedShardState};
@@ -40,7 +43,7 @@ use crate::replicas::store::ReplicaStore;
 use crate::reservation_attempt_counts::AttemptCountsReader;
 use crate::route::ShardRouter;
 use crate::shard::payment_admission::SharedPaymentAdmission;
-use crate::{Config, Error, Node, NodeEnvironment, event_journal, memory_shortage, readiness};
+use crate::{Config, Error, Node, NodeEnvironment, event_journal, memory_shortage};
 
 impl Node {
     /// Opens the data directory, starts the replicas and serves peers on `listener`.
@@ -125,12 +128,11 @@ impl Node {
             Ok(log)
         })
         .await?;
-        let order_archive =
-            Archive::open(disk.clone(), data_dir.path(), config.shard_count, archive_index_storage)
-                .map_err(Error::InvalidShardState)?;
-        let delivery_progress = DeliveryProgressByConsumer::default();
-        let attempt_counts_reader = AttemptCountsReader::default();
-        let remote_reads = RemoteReadState::new(config.shard_count);
+        let archive = Archive::open(disk.clone(), data_dir.path(), config.shard_count, archive_index_storage)
+            .map_err(Error::InvalidShardState)?;
+
+        let attempt_counts = AttemptCountsReader::default();
+
         let memory_room = memory_shortage::MemoryRoom::unlimited();
         let product_cache = Arc::new(ProductCache::default());
         let (stock_lanes, lane_requests) = LanesHandle::new();
@@ -142,20 +144,20 @@ impl Node {
             tls,
             ..peer::Options::new(config.cluster_name.clone(), config.node)
         };
-        let peer_pool = PeerPool::new(peer_options.clone(), peer_addresses(&config, &peer_registry));
+        let peers = PeerPool::new(peer_options.clone(), peer_addresses(&config, &peer_registry));
         let replicas = Replicas::new(&config, &raft_log);
         let replica_store = ReplicaStore {
             disk: Arc::clone(&disk),
             data_dir: data_dir.path().to_owned(),
             snapshots: snapshot_store.clone(),
-            archive: order_archive.clone(),
+            archive: archive.clone(),
         };
         replica_store.recover(replicas.slots()).await.map_err(Error::ReplicaDeletion)?;
         let cluster_view = ClusterView::open(
             Arc::clone(&disk),
             &config,
             replicas.clone(),
-            peer_pool.clone(),
+            peers.clone(),
             peer_registry.clone(),
         )
         .map_err(Error::InvalidShardState)?;
@@ -165,7 +167,7 @@ impl Node {
             disk: Arc::clone(&disk),
             entry_bytes_max: raft_log.entry_bytes_max(),
             snapshots: snapshot_store.clone(),
-            peers: peer_pool.clone(),
+            peers: peers.clone(),
             product_cache: Arc::clone(&product_cache),
             stock_lanes: stock_lanes.clone(),
             payment_tasks: Arc::clone(&payment_tasks),
@@ -179,7 +181,7 @@ impl Node {
         };
         if let Err(error) = replica_lifecycle.open_at_startup(saved_states).await {
             join_all(replicas.open_replicas().iter().map(|replica| replica.stop())).await;
-            peer_pool.shutdown().await;
+            peers.shutdown().await;
             raft_log.close().await;
             return Err(error);
         }
@@ -196,38 +198,73 @@ impl Node {
             &config,
             replicas.clone(),
             cluster_view.clone(),
-            peer_pool.clone(),
+            peers.clone(),
             Arc::clone(&product_cache),
         );
-        let router =
-            ShardRouter::start(&replicas, &peer_pool, &product_cache, &background_tasks, &stop_token);
-        let membership_coordinator = MembershipCoordinator {
-            config: Arc::new(config.clone()),
+        let router = ShardRouter::start(&replicas, &peers, &product_cache, &background_tasks, &stop_token);
+        let config = Arc::new(config);
+        let remote_reads = RemoteReadState::new(&config, peers.clone(), cluster_view.clone());
+        let (read_monitor, readiness) = ReadMonitor::new(cluster_view.clone(), remote_cache.clone());
+        let events = EventReader {
+            max_age: config.journal_retention.max_age,
+            replicas: replicas.clone(),
+            peers: peers.clone(),
+            remote_reads: remote_reads.clone(),
+        };
+        let orders = Arc::new(Orders {
+            config: Arc::clone(&config),
+            replicas: replicas.clone(),
+            peers: peers.clone(),
+            router: router.clone(),
+            archive: archive.clone(),
+            remote_reads: remote_reads.clone(),
+        });
+        let delivery = Delivery {
+            config: Arc::clone(&config),
+            replicas: replicas.clone(),
+            peers: peers.clone(),
+            cluster_view: cluster_view.clone(),
+            router: router.clone(),
+            events: events.clone(),
+            progress: Arc::default(),
+        };
+        let backups = Backups {
+            config: Arc::clone(&config),
             replicas: replicas.clone(),
             cluster_view: cluster_view.clone(),
             router: router.clone(),
-            peers: peer_pool.clone(),
+            product_cache: Arc::clone(&product_cache),
+            snapshot_store: snapshot_store.clone(),
+            archive: archive.clone(),
+            events: events.clone(),
+            remote_reads: remote_reads.clone(),
+            stock_lanes: stock_lanes.clone(),
+        };
+        let membership = MembershipCoordinator {
+            config: Arc::clone(&config),
+            replicas: replicas.clone(),
+            cluster_view: cluster_view.clone(),
+            router: router.clone(),
+            peers: peers.clone(),
             peer_registry: peer_registry.clone(),
-            archive: order_archive.clone(),
+            archive: archive.clone(),
             replica_move_stages: Arc::default(),
         };
         let silent_leaders = SilentLeaders::default();
         let handler = NodePeerRequestHandler {
-            membership_coordinator: membership_coordinator.clone(),
-            node_id: config.node,
-            http_address: config.http_address.clone(),
-            max_state_machine_version: config.max_state_machine_version,
+            membership: membership.clone(),
+            config: Arc::clone(&config),
             replicas: replicas.clone(),
             router: router.clone(),
             cluster_view: cluster_view.clone(),
-            peers: peer_pool.clone(),
+            peers: peers.clone(),
             peer_registry: peer_registry.clone(),
             snapshot_store: snapshot_store.clone(),
-            order_archive: order_archive.clone(),
+            archive: archive.clone(),
             remote_cache: remote_cache.clone(),
             stock_lanes: stock_lanes.clone(),
-            delivery_progress: delivery_progress.clone(),
-            attempt_counts_reader: attempt_counts_reader.clone(),
+            delivery: delivery.clone(),
+            attempt_counts: attempt_counts.clone(),
             remote_reads: remote_reads.clone(),
             memory_room: memory_room.clone(),
             silent_leaders: silent_leaders.clone(),
@@ -236,31 +273,35 @@ impl Node {
         };
         let peer_server =
             PeerServer::start(listener, Arc::new(handler), peer_options).map_err(Error::PeerListener)?;
-        peer_pool.connect_all().expect("peers are not shut down during startup");
+        peers.connect_all().expect("peers are not shut down during startup");
         let node = Node {
+            lane_client: LaneClient::new(&router, &stock_lanes),
             config,
             replicas,
             cluster_view,
             router,
-            membership_coordinator,
+            membership,
             product_cache,
             remote_cache,
             stock_lanes,
             payment_tasks,
-            peer_pool,
+            peers,
             peer_registry,
             peer_server,
             raft_log,
             disk_shortage,
-            snapshot_store,
-            order_archive,
-            delivery_progress,
-            attempt_counts_reader,
+            events,
+            orders,
+            backups,
+            readiness,
+            archive,
+            delivery,
+            attempt_counts,
             remote_reads,
             memory_room,
             randomness_beacon,
             beacon_fetch_stats: Arc::default(),
-            stale_reads_reason: watch::Sender::new(Some(readiness::NO_LEADER.to_owned())),
+
             replica_lifecycle_task: spawn_local(abort_on_panic(
                 replica_lifecycle.run(replica_lifecycle_stop.clone()),
             )),
@@ -270,8 +311,14 @@ impl Node {
             draining_token,
             data_dir,
         };
-        node.spawn_tasks(disk, disk_monitor, silent_leaders, draw_entries_per_command);
-        node.spawn(LaneDispatcher::new(&node).run(lane_requests, node.stop_token.clone()));
+        node.spawn_tasks(
+            disk,
+            disk_monitor,
+            silent_leaders,
+            read_monitor,
+            lane_requests,
+            draw_entries_per_command,
+        );
         Ok(node)
     }
 
@@ -280,13 +327,15 @@ impl Node {
         disk: Arc<dyn Disk>,
         disk_monitor: DiskSpaceMonitor,
         silent_leaders: SilentLeaders,
+        read_monitor: ReadMonitor,
+        lane_requests: mpsc::Receiver<PendingUnitsRequest>,
         draw_entries_per_command: usize,
     ) {
         let replicas = || self.replicas.clone();
-        let peers = || self.peer_pool.clone();
+        let peers = || self.peers.clone();
         let stop = || self.stop_token.clone();
         let draining = || self.draining_token.clone();
-        let config = &self.config;
+        let config = &*self.config;
         let cluster_view = || self.cluster_view.clone();
         let divergence_marker = || self.data_dir.divergence_marker();
         self.spawn(leadership::watch_raft_groups(replicas(), stop()));
@@ -308,7 +357,7 @@ impl Node {
         self.spawn(consistency_check::run(replicas(), peers(), divergence_marker(), stop()));
         self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker(), stop()));
         self.spawn(state_machine_upgrade::run(replicas(), peers(), config.max_state_machine_version, stop()));
-        self.spawn(self.order_archive.clone().run(
+        self.spawn(self.archive.clone().run(
             replicas(),
             peers(),
             self.router.clone(),
@@ -317,11 +366,18 @@ impl Node {
         ));
         self.spawn(event_journal::run(replicas(), peers(), disk, config.clone(), stop()));
         self.spawn(memory_shortage::run(config.node, self.memory_room.clone(), replicas(), peers(), stop()));
-        self.spawn(AccessTaskRunner::new(self, draw_entries_per_command).run(stop()));
-        self.spawn(self.membership_coordinator.clone().run(stop()));
+        let access_runner = AccessTaskRunner::new(
+            replicas(),
+            self.router.clone(),
+            self.randomness_beacon.clone(),
+            Arc::clone(&self.beacon_fetch_stats),
+            draw_entries_per_command,
+        );
+        self.spawn(access_runner.run(stop()));
+        self.spawn(self.membership.clone().run(stop()));
         self.spawn(self.remote_cache.clone().run(stop()));
-        self.spawn(eviction::run(self.membership_coordinator.clone(), stop()));
-        self.spawn(readiness::ReadMonitor::new(self).run(stop()));
+        self.spawn(eviction::run(self.membership.clone(), stop()));
+        self.spawn(read_monitor.run(stop()));
         self.spawn(views::run_view_updates(
             replicas(),
             Arc::clone(&self.product_cache),
@@ -329,6 +385,15 @@ impl Node {
             stop(),
         ));
         self.spawn(bootstrap::run(config.clone(), replicas(), cluster_view(), peers(), stop()));
+        let lane_dispatcher = LaneDispatcher::new(
+            config.shard_count,
+            replicas(),
+            peers(),
+            Arc::clone(&self.product_cache),
+            self.lane_client.clone(),
+            Arc::clone(&self.stock_lanes.stats),
+        );
+        self.spawn(lane_dispatcher.run(lane_requests, stop()));
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {

@@ -28,17 +28,17 @@ impl AccessBackend for NodeAccessBackend {
         shard: ShardId,
         query: Query,
     ) -> BoxFuture<'_, Option<Result<ShardResponse, Refusal>>> {
-        Box::pin(self.node.local_query(shard, query))
+        Box::pin(self.node.remote_cache.local_query(shard, query))
     }
 
     fn next_beacon_round(&self, time: UnixMillis) -> BeaconRound {
-        let chain = &self.node.randomness_beacon().chain;
+        let chain = &self.node.randomness_beacon.chain;
         let round = chain.round_at_or_after(time.0);
         BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) }
     }
 
     fn uses_default_beacon(&self) -> bool {
-        self.node.randomness_beacon().chain == BeaconChain::quicknet()
+        self.node.randomness_beacon.chain == BeaconChain::quicknet()
     }
 
     fn verify_beacon_signature(
@@ -47,7 +47,7 @@ impl AccessBackend for NodeAccessBackend {
         signature: [u8; 48],
     ) -> BoxFuture<'_, Result<(), BeaconError>> {
         Box::pin(async move {
-            let beacon = self.node.randomness_beacon();
+            let beacon = &self.node.randomness_beacon;
             if round.chain_hash != beacon.chain.hash {
                 return Err(BeaconError::BeaconMismatch);
             }
@@ -60,6 +60,6 @@ impl AccessBackend for NodeAccessBackend {
     }
 
     fn draw_proof(&self, shard: ShardId, draw: DrawView) -> BoxFuture<'_, Option<Bytes>> {
-        Box::pin(self.node.draw_proof(shard, draw))
+        Box::pin(self.node.remote_cache.draw_proof(shard, draw))
     }
 }

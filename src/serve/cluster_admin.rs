@@ -54,7 +54,7 @@ impl ClusterAdmin for NodeClusterAdmin {
     }
 
     async fn compact_logs(&self, deadline: Instant) -> Vec<(u64, Result<(), String>)> {
-        self.node.compact_logs(deadline.into()).await
+        self.node.backups.compact_logs(deadline.into()).await
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {
@@ -81,7 +81,7 @@ impl ClusterAdmin for NodeClusterAdmin {
                 node::ClusterChange::Rebalance { replica_count: replicas_per_shard }
             }
         };
-        match self.node.change_cluster(&change, is_dry_run).await {
+        match self.node.membership.change_cluster(&change, is_dry_run).await {
             Ok(progress) => Ok(cluster_status::change_status(change, progress)),
             Err(ChangeError::Refused(reason)) => Err(ClusterChangeError::Refused(reason)),
             Err(ChangeError::Unavailable(reason)) => Err(ClusterChangeError::Unavailable(reason)),
@@ -95,6 +95,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         let NodeReplacement { old_node, new_node, peer_address } = replacement;
         let result = self
             .node
+            .membership
             .replace_node(&node::NodeReplacement { old: old_node, new: new_node, address: peer_address })
             .await;
         let progress = result.map_err(|error| match error {
@@ -121,14 +122,14 @@ impl ClusterAdmin for NodeClusterAdmin {
         shard: u16,
         deadline: Instant,
     ) -> Result<ShardSnapshot, SnapshotExportError> {
-        to_shard_snapshot(shard, self.node.download_snapshot(ShardId(shard), deadline.into()).await)
+        to_shard_snapshot(shard, self.node.backups.download_snapshot(ShardId(shard), deadline.into()).await)
     }
 
     /// Takes simultaneous snapshots of the shards that share a product's stock. Returns each snapshot's name
     /// in the field `capture`. These shards transfer stock to each other, so the caller must check that the
     /// snapshots agree on the transfers.
     async fn take_consistent_cut(&self) -> Result<ConsistentCut, SnapshotExportError> {
-        let snapshot_ids = self.node.take_consistent_cut().await.map_err(|error| {
+        let snapshot_ids = self.node.backups.take_consistent_cut().await.map_err(|error| {
             tracing::warn!(%error, "cannot take a cut across lanes");
             SnapshotExportError::Unavailable
         })?;
@@ -146,7 +147,10 @@ impl ClusterAdmin for NodeClusterAdmin {
         deadline: Instant,
     ) -> Result<ShardSnapshot, SnapshotExportError> {
         let id = CutSnapshotId::parse(name).ok_or(SnapshotExportError::CutSnapshotNotFound)?;
-        to_shard_snapshot(shard, self.node.download_cut_snapshot(ShardId(shard), id, deadline.into()).await)
+        to_shard_snapshot(
+            shard,
+            self.node.backups.download_cut_snapshot(ShardId(shard), id, deadline.into()).await,
+        )
     }
 
     async fn read_journal_page(
@@ -156,6 +160,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         through_sequence: u64,
     ) -> Result<Bytes, SnapshotExportError> {
         self.node
+            .backups
             .journal_page(ShardId(shard), after_sequence, through_sequence)
             .await
             .map_err(|error| to_export_error(shard, &error))
@@ -169,6 +174,7 @@ impl ClusterAdmin for NodeClusterAdmin {
     ) -> Result<Bytes, SnapshotExportError> {
         let id = node::order_archive::parse_file_name(name).ok_or(SnapshotExportError::InvalidFileName)?;
         self.node
+            .backups
             .archive_file_for_backup(ShardId(shard), id, log_index)
             .await
             .map_err(|error| to_export_error(shard, &error))
@@ -181,13 +187,13 @@ impl ClusterAdmin for NodeClusterAdmin {
         if let Some(reason) = self.node.disk_shortage() {
             return Err(format!("cannot allocate the next log segment; check the free disk space: {reason}"));
         }
-        if let Some(reason) = self.node.stale_reads_reason() {
+        if let Some(reason) = self.node.readiness.stale_reads_reason() {
             return Err(reason);
         }
-        if self.node.leaders().all(|(_, leader)| leader.is_none()) {
+        if self.node.replicas.leaders().all(|(_, leader)| leader.is_none()) {
             return Err("this node does not know the leader of any shard yet".into());
         }
-        if !self.node.is_member() {
+        if !self.node.cluster_view.is_member() {
             return Err(
                 "this node is not a member of the cluster yet; add it with `flashsale cluster add-node` or \
                  `flashsale cluster replace`"
@@ -197,14 +203,14 @@ impl ClusterAdmin for NodeClusterAdmin {
         if !self.node.can_reach_quorum() {
             return Err("this node cannot reach a quorum".into());
         }
-        if !self.was_ready.load(Ordering::Acquire) && !self.node.is_remote_cache_loaded() {
+        if !self.was_ready.load(Ordering::Acquire) && !self.node.remote_cache.is_remote_cache_loaded() {
             return Err("this node is loading the products of the shards that it does not hold".into());
         }
         // At startup, stay unready just after a process pause, such as a VM suspend. New requests are then
         // backdated to the start of the pause, and a leader that was elected since could reject them as too
         // old. Later pauses are ignored here, because an overloaded machine pauses often and would never be
         // ready.
-        if !self.was_ready.load(Ordering::Acquire) && self.node.was_recently_paused() {
+        if !self.was_ready.load(Ordering::Acquire) && self.node.router.was_recently_paused() {
             return Err("this node paused during startup and will be ready in a second".into());
         }
         self.was_ready.store(true, Ordering::Release);

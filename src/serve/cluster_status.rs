@@ -21,13 +21,13 @@ const PAUSE_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns the cluster status as seen by `node`.
 pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u64, String>) -> ClusterStatus {
-    let config = node.config();
+    let config = &node.config;
     let report_fetches = (0..config.shard_count)
         .map(ShardId)
-        .map(|shard| async move { (shard, node.replica_reports(shard, false, None).await) });
-    let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.cluster_layout());
+        .map(|shard| async move { (shard, node.cluster_view.replica_reports(shard, false, None).await) });
+    let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.membership.cluster_layout());
     let (reports, topology, layout, paused_shards) =
-        tokio::join!(join_all(report_fetches), node.topology(), layout, paused_shards(node));
+        tokio::join!(join_all(report_fetches), node.cluster_view.topology(), layout, paused_shards(node));
     let (layout, progress) = layout.ok().and_then(Result::ok).unzip();
     let pids: BTreeMap<u64, u32> = reports
         .iter()
@@ -90,7 +90,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         open_buyers_exposed: false,
         paused: !paused_shards.is_empty(),
         paused_shards,
-        unfinished_replacement: node.unfinished_replacement().map(|(old, new)| vec![old, new]),
+        unfinished_replacement: node.membership.unfinished_replacement().map(|(old, new)| vec![old, new]),
         nodes: nodes.collect(),
         shards: shards.collect(),
         replicas: layout
@@ -108,13 +108,13 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
 async fn paused_shards(node: &Node) -> Vec<u16> {
     let deadline = tokio::time::Instant::now() + PAUSE_QUERY_TIMEOUT;
     let mut queries = Vec::new();
-    for (shard, stats) in node.shard_stats() {
+    for (shard, stats) in node.replicas.shard_stats() {
         let op = ShardOp::Query(Query::Recovery);
         let was_paused = stats.is_paused();
-        let may_be_paused = was_paused || !node.members(shard).is_voter(node.config().node);
+        let may_be_paused = was_paused || !node.replicas.members(shard).is_voter(node.config.node);
         if may_be_paused && op.required_state_machine_version() <= stats.active_state_machine_version() {
             queries.push(async move {
-                let is_paused = match node.router().request(shard, op, deadline).await {
+                let is_paused = match node.router.request(shard, op, deadline).await {
                     Ok(CommandResult::Done { response: ShardResponse::Recovery(state), .. }) => {
                         state.is_paused
                     }

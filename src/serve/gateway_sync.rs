@@ -35,7 +35,7 @@ pub(super) fn follow_revocations(
     async move {
         loop {
             if let Some(Ok(ShardResponse::Revocations(revocations))) =
-                node.local_query(OPERATOR_SHARD, Query::Revocations).await
+                node.remote_cache.local_query(OPERATOR_SHARD, Query::Revocations).await
             {
                 tokens.revoke(&revocations);
                 // A lagging replica has only known ones, and must not shorten the file.
@@ -71,7 +71,7 @@ fn save(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// Runs until `shutdown`, and then submits the last counts.
 pub(super) async fn submit_refusal_counts(node: &Node, shutdown: &CancellationToken) {
     while shutdown.run_until_cancelled(sleep(REFUSAL_COUNT_INTERVAL)).await.is_some() {
-        node.submit_refusal_counts().await;
+        node.router.submit_refusal_counts().await;
     }
-    node.submit_refusal_counts().await;
+    node.router.submit_refusal_counts().await;
 }

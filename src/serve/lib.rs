@@ -147,7 +147,8 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let node = Arc::new(node);
     let (list_cache, list_worker) = ListCache::start(&node);
     let is_draining = Arc::new(AtomicBool::new(false));
-    let payment_worker = payment_provider.map(|provider| Arc::new(PaymentWorker::start(provider, &node)));
+    let payment_worker = payment_provider
+        .map(|provider| Arc::new(PaymentWorker::start(provider, &node.orders, &node.payment_tasks)));
     let mut registry = build_registry(&node, payment_worker.as_ref(), certificates.as_ref());
     jwt_key_watcher.register_metrics(&mut registry);
     let memory_monitor = MemoryMonitor::new(memory_limit, &mut registry);

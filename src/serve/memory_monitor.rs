@@ -50,7 +50,7 @@ impl MemoryMonitor {
                 Ok(used_bytes) => {
                     had_shortage = self.update(used_bytes, had_shortage);
                     let bytes_max = self.limit_bytes.unwrap_or(u64::MAX) / 100 * ADMISSION_PERCENT;
-                    node.set_memory_room(if had_shortage { 0 } else { bytes_max.saturating_sub(used_bytes) });
+                    node.memory_room.set(if had_shortage { 0 } else { bytes_max.saturating_sub(used_bytes) });
                 }
                 // Warn only once, and keep polling. The failure can be temporary, such as a lack of file
                 // descriptors.

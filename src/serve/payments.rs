@@ -57,8 +57,13 @@ impl PaymentProvider for NodePaymentProvider {
                 debug!("rejected a provider event: {rejection}");
                 ProviderWebhookError::Invalid { reason: rejection.to_string() }
             })?;
-        match provider_events::record_event(&self.node, &provider_handle.provider, &event, deadline.into())
-            .await
+        match provider_events::record_event(
+            &self.node.orders,
+            &provider_handle.provider,
+            &event,
+            deadline.into(),
+        )
+        .await
         {
             Ok(EventOutcome::Recorded | EventOutcome::RecordedWithoutOrder) => {
                 Ok(ProviderWebhookOutcome::Recorded)

@@ -32,7 +32,7 @@ pub(super) struct NodeShardClient {
 impl NodeShardClient {
     fn start_attempts(&self, submission: AttemptSubmission, count: usize) -> AttemptOptions {
         let AttemptSubmission { shard, date_us, arrived_at, deadline, is_minimal } = submission;
-        self.node.record_gateway_latency(shard, arrived_at.elapsed(), count);
+        self.node.replicas.record_gateway_latency(shard, arrived_at.elapsed(), count);
         AttemptOptions { shard, date_us: Some(date_us), deadline: deadline.into(), is_minimal, assign_ids }
     }
 }
@@ -40,14 +40,14 @@ impl NodeShardClient {
 #[async_trait]
 impl ShardClient for NodeShardClient {
     fn shard_count(&self) -> u16 {
-        self.node.config().shard_count
+        self.node.config.shard_count
     }
 
     fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
         let CommandSubmission { shard, command, scoped_key, date_us, arrived_at, deadline } = submission;
-        self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
+        self.node.replicas.record_gateway_latency(shard, arrived_at.elapsed(), 1);
         let op = ShardOp::Command(command, scoped_key);
-        Box::pin(self.node.router().request_without_timeout(shard, op, Some(date_us), deadline.into()))
+        Box::pin(self.node.router.request_without_timeout(shard, op, Some(date_us), deadline.into()))
     }
 
     fn submit_attempt(
@@ -55,7 +55,7 @@ impl ShardClient for NodeShardClient {
         attempt: KeyedAttempt,
         submission: AttemptSubmission,
     ) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
-        self.node.router().attempt(attempt, self.start_attempts(submission, 1))
+        self.node.router.attempt(attempt, self.start_attempts(submission, 1))
     }
 
     fn submit_attempts(
@@ -64,14 +64,14 @@ impl ShardClient for NodeShardClient {
         submission: AttemptSubmission,
     ) -> BoxFuture<'_, Vec<Result<CommandResult, SubmitError>>> {
         let options = self.start_attempts(submission, attempts.len());
-        self.node.router().attempt_all(attempts, options)
+        self.node.router.attempt_all(attempts, options)
     }
 
     async fn submit_for_order(&self, submission: CommandSubmission) -> Result<CommandResult, SubmitError> {
         let CommandSubmission { shard, command, scoped_key, date_us, arrived_at, deadline } = submission;
-        self.node.record_gateway_latency(shard, arrived_at.elapsed(), 1);
+        self.node.replicas.record_gateway_latency(shard, arrived_at.elapsed(), 1);
         let op = ShardOp::Command(command, scoped_key);
-        self.node.request_with_archive(shard, op, Some(date_us), deadline.into()).await
+        self.node.orders.request_with_archive(shard, op, Some(date_us), deadline.into()).await
     }
 
     async fn erase_buyer(
@@ -80,7 +80,7 @@ impl ShardClient for NodeShardClient {
         gives_up_limit: bool,
         deadline: Instant,
     ) -> Result<Result<(), Refusal>, SubmitError> {
-        let result = self.node.erase_buyer(buyer, gives_up_limit, deadline.into()).await;
+        let result = self.node.orders.erase_buyer(buyer, gives_up_limit, deadline.into()).await;
         self.list_cache.invalidate();
         result
     }
@@ -100,9 +100,9 @@ impl ShardClient for NodeShardClient {
                 | Query::OrderNote(_)
         ) {
             // Boxed to keep this function's future small.
-            self.node.request_with_archive(shard, ShardOp::Query(query), None, deadline.into()).await?
+            self.node.orders.request_with_archive(shard, ShardOp::Query(query), None, deadline.into()).await?
         } else {
-            self.node.request(shard, ShardOp::Query(query), deadline.into()).await?
+            self.node.router.request(shard, ShardOp::Query(query), deadline.into()).await?
         };
         Ok(match result {
             CommandResult::Done { response, .. } => Ok(response),
@@ -111,7 +111,7 @@ impl ShardClient for NodeShardClient {
     }
 
     fn state_machine_version(&self, shard: ShardId) -> u16 {
-        let stats = self.node.shard_stats().nth(usize::from(shard.0));
+        let stats = self.node.replicas.shard_stats().nth(usize::from(shard.0));
         stats.map_or(0, |(_, stats)| stats.active_state_machine_version())
     }
 
@@ -127,7 +127,7 @@ impl ShardClient for NodeShardClient {
     }
 
     async fn sync_lanes(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
-        self.node.sync_lanes(product, deadline.into()).await
+        self.node.lane_client.sync_terms(product, deadline.into()).await
     }
 
     async fn gather_units(
@@ -136,25 +136,25 @@ impl ShardClient for NodeShardClient {
         units: u64,
         deadline: Instant,
     ) -> Result<(), SubmitError> {
-        self.node.gather_units(product, units, deadline.into()).await
+        self.node.stock_lanes.gather_units(product, units, deadline.into()).await
     }
 
     async fn challenge_secret(&self) -> Option<String> {
-        let key = self.node.derive_key(ShardId(0), "challenges")?;
+        let key = self.node.product_cache.derive_key(ShardId(0), "challenges")?;
         Some(key.iter().map(|byte| format!("{byte:02x}")).collect())
     }
 
     fn queue_delay(&self, shard: ShardId) -> Duration {
-        let stats = self.node.shard_stats().nth(usize::from(shard.0));
+        let stats = self.node.replicas.shard_stats().nth(usize::from(shard.0));
         stats.map_or(Duration::ZERO, |(_, stats)| stats.queue_delay())
     }
 
     fn cached_product(&self, product: &ProductId) -> Option<Arc<ProductView>> {
-        self.node.product_cache().product(product)
+        self.node.product_cache.product(product)
     }
 
     fn lane_count(&self, product: &ProductId) -> u16 {
-        self.node.product_cache().lane_count(product)
+        self.node.product_cache.lane_count(product)
     }
 
     fn cached_products(
@@ -163,18 +163,18 @@ impl ShardClient for NodeShardClient {
         after: Option<&ProductId>,
         limit: usize,
     ) -> Vec<Arc<ProductView>> {
-        self.node.product_cache().search(filter, after, limit)
+        self.node.product_cache.search(filter, after, limit)
     }
 
     async fn wait_for_event_sequence(&self, shard: ShardId, sequence: u64) -> Option<()> {
-        self.node.require_event_sequence(shard, sequence);
-        self.node.wait_for_event_sequence(shard, sequence).await?;
+        self.node.remote_reads.require_event_sequence(shard, sequence);
+        self.node.remote_cache.wait_for_event_sequence(shard, sequence).await?;
         self.list_cache.invalidate();
         Some(())
     }
 
     async fn next_changes(&self) -> StateChanges {
-        match self.node.product_cache().changes().next().await {
+        match self.node.product_cache.changes().next().await {
             None => StateChanges::Unknown,
             Some(change_notifications::LocalChanges {
                 any_product_changed: products_changed,
@@ -195,11 +195,11 @@ impl ShardClient for NodeShardClient {
         };
         let after_sequence = match position {
             EventPosition::Oldest => {
-                self.node.oldest_cluster_wide_event_cursor(shard).await.map_err(read_error)?
+                self.node.events.oldest_cluster_wide_event_cursor(shard).await.map_err(read_error)?
             }
             EventPosition::After(sequence) => sequence,
             EventPosition::Newest => {
-                let newest_sequence = self.node.applied_event_sequence(shard).await;
+                let newest_sequence = self.node.events.applied_event_sequence(shard).await;
                 // A client that skips to the newest event then lists reservations and orders to catch up.
                 // Invalidate the cached lists, so that the client sees every change that it skipped.
                 self.list_cache.invalidate();
@@ -211,16 +211,18 @@ impl ShardClient for NodeShardClient {
         };
         Ok(EventPage {
             after_sequence,
-            events: self.node.read_events(shard, after_sequence, limit).await.map_err(read_error)?,
+            events: self.node.events.read_events(shard, after_sequence, limit).await.map_err(read_error)?,
         })
     }
 
     async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]> {
         // Event cursors derive from this key too, and must not outlive a restore.
-        self.node.derive_key(shard, &self.node.with_restore_id(shard, "tickets to streams")?)
+        self.node
+            .product_cache
+            .derive_key(shard, &self.node.product_cache.with_restore_id(shard, "tickets to streams")?)
     }
 
     fn access_code_key(&self, shard: ShardId) -> Option<[u8; 32]> {
-        self.node.derive_key(shard, "access codes")
+        self.node.product_cache.derive_key(shard, "access codes")
     }
 }

@@ -13,7 +13,6 @@ use raft::peer::PeerRefusal;
 use tokio::time::{sleep, timeout};
 
 use super::draw_proof::build_proof;
-use crate::Node;
 use crate::peer_call::{Call, call};
 use crate::remote_cache::RemoteShardCache;
 use crate::replica::Replica;
@@ -49,13 +48,13 @@ pub(crate) struct ProofChunkRequest {
     offset: usize,
 }
 
-impl Node {
+impl RemoteShardCache {
     /// Returns the proof of `draw` as of its current phase, or `None` if the proof is not available yet. The
     /// draw must have reached [`DrawPhase::Committed`], in which its entries are final.
     pub async fn draw_proof(&self, shard: ShardId, draw: DrawView) -> Option<Bytes> {
         match self.replicas.get_serving(shard) {
-            Some(replica) => self.remote_cache.draw_proofs().get_or_build(&replica, draw).await,
-            None => fetch_proof(self.remote_cache.clone(), shard, draw).await,
+            Some(replica) => self.draw_proofs.get_or_build(&replica, draw).await,
+            None => fetch_proof(self.clone(), shard, draw).await,
         }
     }
 }
@@ -123,11 +122,11 @@ async fn wait_for_draw_phase(replica: &Replica, draw: &DrawView) {
 /// replicas.
 async fn fetch_proof(remote_cache: RemoteShardCache, shard: ShardId, draw: DrawView) -> Option<Bytes> {
     let key = ProofKey::new(shard, &draw);
-    if let Some(document) = remote_cache.draw_proofs().get(key) {
+    if let Some(document) = remote_cache.draw_proofs.get(key) {
         return Some(document);
     }
-    let fetch_guard = Arc::clone(&remote_cache.draw_proofs().fetch_lock).lock_owned().await;
-    if let Some(document) = remote_cache.draw_proofs().get(key) {
+    let fetch_guard = Arc::clone(&remote_cache.draw_proofs.fetch_lock).lock_owned().await;
+    if let Some(document) = remote_cache.draw_proofs.get(key) {
         return Some(document);
     }
     // The transfer runs in its own task, because it can outlast the request. It stops at the first failed
@@ -140,9 +139,7 @@ async fn fetch_proof(remote_cache: RemoteShardCache, shard: ShardId, draw: DrawV
             let chunk = remote_cache.call_replica::<DrawProofCall>(shard, &request, CHUNK_TIMEOUT).await?;
             document.extend_from_slice(&chunk);
             if chunk.len() < CHUNK_BYTES {
-                return Some(
-                    remote_cache.draw_proofs().insert(key, Bytes::from(document.into_boxed_slice())),
-                );
+                return Some(remote_cache.draw_proofs.insert(key, Bytes::from(document.into_boxed_slice())));
             }
         }
     });

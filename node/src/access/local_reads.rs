@@ -3,15 +3,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
-use engine::{Query, Refusal, Shard, ShardId, ShardResponse};
+use engine::{Query, Refusal, Shard, ShardResponse};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::peer::PeerPool;
-use raft::types::NodeId;
 use tokio::sync::Semaphore;
 
-use crate::Node;
 use crate::failover::leadership;
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
@@ -49,19 +46,6 @@ impl Default for LocalReadState {
     }
 }
 
-impl Node {
-    /// Answers `query` from the local replica, or from another node if this node has no voting replica of the
-    /// shard. The answer may lack the latest writes. Returns `None` if the replica may be far behind, because
-    /// it is out of contact with a leader or still catching up.
-    pub async fn local_query(&self, shard: ShardId, query: Query) -> Option<Result<ShardResponse, Refusal>> {
-        if !self.serves_shard(shard) {
-            return Box::pin(self.remote_cache.shard(shard)?.queries.query(query)).await;
-        }
-        let replica = self.remote_cache.up_to_date_replica(shard)?;
-        run_queries(&replica, 1, move |engine| answer_query(engine, &query)).await?
-    }
-}
-
 /// Runs the closure `answer_queries` on the replica's state. `query_count` is the number of queries that the
 /// closure answers. Returns `None` if the replica stops.
 pub(crate) async fn run_queries<T: Send + 'static>(
@@ -84,39 +68,26 @@ pub(crate) fn answer_query(engine: &Shard, query: &Query) -> Option<QueryResult>
     (query.required_state_machine_version() <= engine.state_machine_version()).then(|| engine.query(query))
 }
 
-/// Returns whether the replica was recently in contact with a leader and not catching up. `node` is this
-/// node's id.
-pub(crate) fn is_replica_current(
-    replica: &Replica,
-    node: NodeId,
-    peers: &PeerPool,
-    election_timeout_max: Duration,
-) -> bool {
+/// Returns whether the replica was recently in contact with a leader and not catching up.
+pub(crate) fn is_replica_current(replica: &Replica, peers: &PeerPool) -> bool {
     let read_state = &replica.local_read_state;
     let now_ms = ClockReading::now().since_boot_ms;
     if now_ms >= read_state.next_check_ms.load(Ordering::Acquire) {
-        read_state
-            .is_current
-            .store(check_replica_current(replica, node, peers, election_timeout_max), Ordering::Relaxed);
+        read_state.is_current.store(check_replica_current(replica, peers), Ordering::Relaxed);
         read_state.next_check_ms.store(now_ms + FRESHNESS_CHECK_INTERVAL_MS, Ordering::Release);
     }
     read_state.is_current.load(Ordering::Relaxed) && !read_state.is_frozen.load(Ordering::Relaxed)
 }
 
-fn check_replica_current(
-    replica: &Replica,
-    node: NodeId,
-    peers: &PeerPool,
-    election_timeout_max: Duration,
-) -> bool {
+fn check_replica_current(replica: &Replica, peers: &PeerPool) -> bool {
     let (leader, committed) = {
         let metrics = replica.raft.metrics();
         let metrics = metrics.borrow_watched();
         (metrics.current_leader, metrics.cluster_committed)
     };
     let (Some(leader), Some(committed)) = (leader, committed) else { return false };
-    let is_in_contact = if leader == node {
-        leadership::raft_group_status(&replica.raft, election_timeout_max * 2).is_leader
+    let is_in_contact = if leader == *replica.raft.node_id() {
+        leadership::raft_group_status(&replica.raft).is_leader
     } else {
         peers.connected_nodes().contains(&leader)
     };

@@ -26,7 +26,6 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use super::{BeaconFetchStats, RandomnessBeacon, draw_proof};
-use crate::Node;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
 use crate::route::ShardRouter;
@@ -62,23 +61,19 @@ pub(crate) struct AccessTaskRunner {
     ranking_thread_permits: Semaphore,
 }
 
-impl Node {
-    pub fn randomness_beacon(&self) -> &RandomnessBeacon {
-        &self.randomness_beacon
-    }
-
-    pub fn beacon_fetch_stats(&self) -> &BeaconFetchStats {
-        &self.beacon_fetch_stats
-    }
-}
-
 impl AccessTaskRunner {
-    pub(crate) fn new(node: &Node, draw_entries_per_command: usize) -> AccessTaskRunner {
+    pub(crate) fn new(
+        replicas: Replicas,
+        router: ShardRouter,
+        randomness_beacon: RandomnessBeacon,
+        beacon_fetch_stats: Arc<BeaconFetchStats>,
+        draw_entries_per_command: usize,
+    ) -> AccessTaskRunner {
         AccessTaskRunner {
-            replicas: node.replicas.clone(),
-            router: node.router().clone(),
-            randomness_beacon: node.randomness_beacon.clone(),
-            beacon_fetch_stats: Arc::clone(&node.beacon_fetch_stats),
+            replicas,
+            router,
+            randomness_beacon,
+            beacon_fetch_stats,
             draw_entries_per_command,
             commitment_thread_permits: Semaphore::new(COMPUTE_THREADS_MAX),
             ranking_thread_permits: Semaphore::new(COMPUTE_THREADS_MAX),

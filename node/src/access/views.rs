@@ -16,7 +16,6 @@ use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::Node;
 use crate::peer_call::{Call, call};
 use crate::product_cache::ProductCache;
 use crate::remote_cache::RemoteShardCache;
@@ -74,27 +73,25 @@ pub(crate) struct AccessViewsPage {
     views: Vec<AccessView>,
 }
 
-impl Node {
+impl RemoteShardCache {
     /// Returns a view of each of the shard's product groups that has a queue, a draw or a waitlist. The views
     /// can be seconds out of date, and much older for a shard that this node does not lead.
     pub fn access_views(&self, shard: ShardId) -> Arc<[AccessView]> {
         let views = match self.replicas.get_serving(shard) {
             Some(replica) => Some(Arc::clone(&replica.access_views.views.borrow())),
-            None => {
-                self.remote_cache.shard(shard).map(|state| Arc::clone(&state.access_views.views.borrow()))
-            }
+            None => self.shard(shard).map(|state| Arc::clone(&state.access_views.views.borrow())),
         };
         views.unwrap_or_default()
     }
 
-    /// Brings [`Node::access_views`] up to date for all shards. A shard without a reachable replica
+    /// Brings [`Self::access_views`] up to date for all shards. A shard without a reachable replica
     /// keeps its previous views.
     pub async fn update_access_views(&self) {
-        let shard_count = self.config.shard_count;
+        let shard_count = self.shard_count;
         let updates = (0..shard_count).map(ShardId).map(|shard| async move {
             match self.replicas.get_serving(shard) {
-                Some(replica) => refresh_views(&replica, self.product_cache(), shard_count).await,
-                None => fetch_remote_views(&self.remote_cache, shard).await,
+                Some(replica) => refresh_views(&replica, &self.product_cache, shard_count).await,
+                None => fetch_remote_views(self, shard).await,
             }
         });
         join_all(updates).await;

@@ -15,8 +15,8 @@ use raft::types::{LogId, NodeId};
 use tokio::time::Instant;
 use tracing::debug;
 
-use crate::Node;
 use crate::audit::pagination::{AuditContinuation, AuditPageRequest};
+use crate::cluster_view::ClusterView;
 use crate::peer_call::{Call, call};
 use crate::replica::Replica;
 
@@ -78,7 +78,7 @@ pub(crate) struct ReportResponse {
     pub(crate) continuation: Option<AuditContinuation>,
 }
 
-impl Node {
+impl ClusterView {
     /// Collects a status report from each reachable replica of `shard`, optionally with an audit.
     pub async fn replica_reports(
         &self,
@@ -92,9 +92,9 @@ impl Node {
         let request = ReportRequest { include_audit, product };
         let deadline = Instant::now() + if include_audit { AUDIT_TIMEOUT } else { REPORT_TIMEOUT };
         let peer_ids: Vec<NodeId> =
-            self.cluster_view.members(shard).nodes().filter(|&node| node != self.config.node).collect();
+            self.members(shard).nodes().filter(|&node| node != self.config.node).collect();
         let peer_fetches =
-            peer_ids.into_iter().map(|node| fetch_report(&self.peer_pool, node, shard, &request, deadline));
+            peer_ids.into_iter().map(|node| fetch_report(&self.peers, node, shard, &request, deadline));
         let own_report_future = async { local_report(&*self.replicas.get(shard)?, request.clone()).await };
         let (own_report, peer_reports) = tokio::join!(own_report_future, join_all(peer_fetches));
         own_report.into_iter().chain(peer_reports.into_iter().flatten()).collect()

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::BackupSnapshotError;
 use super::exports::{LANE_PAUSE_MAX, new_export_id};
-use crate::Node;
+use crate::backup::Backups;
 use crate::peer_call::ANY_SHARD;
 use crate::remote_reads::BackupRequest;
 
@@ -45,8 +45,8 @@ impl fmt::Display for CutSnapshotId {
     }
 }
 
-impl Node {
-    /// Makes the leader of each shard with a lane take a snapshot, which [`Node::download_cut_snapshot`] can
+impl Backups {
+    /// Makes the leader of each shard with a lane take a snapshot, which [`Self::download_cut_snapshot`] can
     /// then fetch. The snapshots include every write acknowledged before the call.
     ///
     /// The caller must check the cut with [`engine::lanes::check_lane_consistency`], because it can still be
@@ -55,8 +55,8 @@ impl Node {
     pub async fn take_consistent_cut(&self) -> Result<BTreeMap<ShardId, CutSnapshotId>, BackupSnapshotError> {
         let cut_id = new_export_id();
         let mut snapshot_ids = BTreeMap::new();
-        for product in self.product_cache().multi_lane_products() {
-            for lane in 0..self.product_cache().lane_count(&product) {
+        for product in self.product_cache.multi_lane_products() {
+            for lane in 0..self.product_cache.lane_count(&product) {
                 let shard = lane_shard(&product, lane, self.config.shard_count);
                 let leader = self.replicas.slot(shard).and_then(|slot| *slot.leader.borrow());
                 snapshot_ids.insert(
@@ -70,7 +70,8 @@ impl Node {
         let leaders: BTreeSet<NodeId> = snapshot_ids.values().map(|snapshot_id| snapshot_id.node).collect();
         let deadline = Instant::now() + LANE_PAUSE_MAX;
         let request = |reply| BackupRequest::PauseLaneTransfers { id: cut_id, reply };
-        let pause = |&node: &NodeId| self.backup_peer_client(node).call(ANY_SHARD, request, deadline);
+        let pause =
+            |&node: &NodeId| self.remote_reads.backup_peer_client(node).call(ANY_SHARD, request, deadline);
         let pauses: Vec<_> = leaders.iter().map(pause).collect();
         // Wait for every reply, even after a failure, so that no node starts its pause after `EndCut` was
         // sent.
@@ -78,7 +79,7 @@ impl Node {
         if result.is_ok() {
             let request = |reply| BackupRequest::TakeCutSnapshot { id: cut_id, reply };
             let request_snapshot = |(&shard, snapshot_id): (&ShardId, &CutSnapshotId)| {
-                self.backup_peer_client(snapshot_id.node).call(shard, request, deadline)
+                self.remote_reads.backup_peer_client(snapshot_id.node).call(shard, request, deadline)
             };
             let requests: Vec<_> = snapshot_ids.iter().map(request_snapshot).collect();
             result = try_join_all(requests).await.map(drop);
@@ -86,7 +87,7 @@ impl Node {
         let is_complete = result.is_ok();
         let deadline = Instant::now() + END_CUT_TIMEOUT;
         let request = |reply| BackupRequest::EndCut { id: cut_id, is_complete, reply };
-        let end = |node| self.backup_peer_client(node).call(ANY_SHARD, request, deadline);
+        let end = |node| self.remote_reads.backup_peer_client(node).call(ANY_SHARD, request, deadline);
         join_all(leaders.into_iter().map(end)).await;
         result.map(|()| snapshot_ids).map_err(BackupSnapshotError::Unreadable)
     }
@@ -95,6 +96,6 @@ impl Node {
     pub async fn release_cut(&self, CutSnapshotId { node, cut_id }: CutSnapshotId) {
         let request = |reply| BackupRequest::EndCut { id: cut_id, is_complete: false, reply };
         let deadline = Instant::now() + END_CUT_TIMEOUT;
-        drop(self.backup_peer_client(node).call(ANY_SHARD, request, deadline).await);
+        drop(self.remote_reads.backup_peer_client(node).call(ANY_SHARD, request, deadline).await);
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::BackupSnapshotError;
 use super::consistent_cut::CutSnapshotId;
 use super::exports::SnapshotHandle;
-use crate::Node;
+use crate::backup::Backups;
 use crate::remote_reads::{BackupRequest, RemoteRead};
 
 const CHUNK_BYTES: usize = 1 << 20;
@@ -28,7 +28,7 @@ pub struct SnapshotDownload {
     pub content: BoxStream<'static, io::Result<Bytes>>,
 }
 
-impl Node {
+impl Backups {
     /// Streams a snapshot of `shard` that includes every write acknowledged before this call. If this node
     /// has no replica of the shard, the snapshot comes from a peer.
     pub async fn download_snapshot(
@@ -37,9 +37,10 @@ impl Node {
         deadline: Instant,
     ) -> Result<SnapshotDownload, BackupSnapshotError> {
         self.replicas.slot(shard).ok_or(BackupSnapshotError::UnknownShard)?;
-        if !self.serves_shard(shard) {
+        if !self.replicas.serves_shard(shard) {
             let timeout = deadline.saturating_duration_since(Instant::now());
-            let handle_result = self.read_remote(shard, RemoteRead::OpenBackupSnapshot, timeout).await;
+            let handle_result =
+                self.remote_reads.read_remote(shard, RemoteRead::OpenBackupSnapshot, timeout).await;
             let snapshot_handle =
                 handle_result.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
             return Ok(self.stream_from_node(shard, &snapshot_handle));
@@ -51,7 +52,7 @@ impl Node {
     }
 
     /// Streams the snapshot of `shard` from a consistent cut: a set of snapshots of several shards that
-    /// [`Node::take_consistent_cut`] took together.
+    /// [`Self::take_consistent_cut`] took together.
     pub async fn download_cut_snapshot(
         &self,
         shard: ShardId,
@@ -62,13 +63,13 @@ impl Node {
             return Err(BackupSnapshotError::UnknownCutSnapshot);
         }
         let request = |reply| BackupRequest::OpenCutSnapshot { id: cut_id, reply };
-        let handle_result = self.backup_peer_client(node).call(shard, request, deadline).await;
+        let handle_result = self.remote_reads.backup_peer_client(node).call(shard, request, deadline).await;
         let snapshot_handle = handle_result.map_err(BackupSnapshotError::Unreadable)?;
         Ok(self.stream_from_node(shard, &snapshot_handle.ok_or(BackupSnapshotError::UnknownCutSnapshot)?))
     }
 
     fn stream_from_node(&self, shard: ShardId, handle: &SnapshotHandle) -> SnapshotDownload {
-        let client = self.backup_peer_client(handle.node);
+        let client = self.remote_reads.backup_peer_client(handle.node);
         let id = handle.id;
         download_in_chunks(handle.last_log_index, handle.size_bytes, move |offset| {
             let client = client.clone();

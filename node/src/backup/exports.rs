@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::download::read_chunk;
-use crate::Node;
+use crate::backup::Backups;
 use crate::remote_reads::BackupRequest;
 use crate::shard::state_machine;
 
@@ -107,20 +107,20 @@ impl SnapshotExports {
 
     pub(crate) async fn handle_request(
         &self,
-        node: &Node,
+        backups: &Backups,
         shard: ShardId,
         request: BackupRequest,
         deadline: Instant,
     ) -> Result<Bytes, PeerRefusal> {
         match request {
             BackupRequest::PauseLaneTransfers { id, reply } => {
-                self.pause_lanes(node, id).await?;
+                self.pause_lanes(backups, id).await?;
                 reply.with(&())
             }
             BackupRequest::TakeCutSnapshot { id, reply } => {
-                let (meta, state) = snapshot_as_leader(node, shard, deadline).await?;
+                let (meta, state) = snapshot_as_leader(backups, shard, deadline).await?;
                 let write = write_snapshot(
-                    node.snapshot_store.clone(),
+                    backups.snapshot_store.clone(),
                     Arc::clone(&self.write_permit),
                     shard,
                     meta,
@@ -140,9 +140,9 @@ impl SnapshotExports {
                 reply.with(&())
             }
             BackupRequest::OpenCutSnapshot { id, reply } => {
-                let _throttle_bypass = node.snapshot_store.throttle_bypass().engage();
+                let _throttle_bypass = backups.snapshot_store.throttle_bypass().engage();
                 let file = self.wait_for_file(shard, id).await?;
-                reply.with(&file.map(|file| SnapshotHandle::new(node.config.node, id, &file)))
+                reply.with(&file.map(|file| SnapshotHandle::new(backups.config.node, id, &file)))
             }
             BackupRequest::ReadChunk { id, offset, reply } => {
                 let file = self.wait_for_file(shard, id).await?;
@@ -154,9 +154,10 @@ impl SnapshotExports {
     }
 
     /// Waits for the lane commands in progress on this node, and holds back new ones.
-    async fn pause_lanes(&self, node: &Node, cut_id: u64) -> Result<(), PeerRefusal> {
+    async fn pause_lanes(&self, backups: &Backups, cut_id: u64) -> Result<(), PeerRefusal> {
         let ends_at = Instant::now() + LANE_PAUSE_MAX;
-        let guard = timeout_at(ends_at, Arc::clone(&node.stock_lanes.backup_pause_lock).write_owned()).await;
+        let guard =
+            timeout_at(ends_at, Arc::clone(&backups.stock_lanes.backup_pause_lock).write_owned()).await;
         let guard =
             guard.map_err(|_| PeerRefusal::failed("a command between lanes did not finish in time"))?;
         let pause_task = tokio::spawn(async move {
@@ -196,15 +197,15 @@ pub(super) fn new_export_id() -> u64 {
 /// Returns a copy-on-write view of a shard that this node leads. The view includes every write acknowledged
 /// before the call.
 async fn snapshot_as_leader(
-    node: &Node,
+    backups: &Backups,
     shard: ShardId,
     deadline: Instant,
 ) -> Result<(SnapshotMeta, StateSnapshot), PeerRefusal> {
-    let replica = node.replicas.get_serving(shard).ok_or(PeerRefusal::UnknownShard)?;
+    let replica = backups.replicas.get_serving(shard).ok_or(PeerRefusal::UnknownShard)?;
     let term = || replica.leader_info.borrow().as_ref().map(|info| info.leader_term);
     let term_before = term();
     // The result of this query is unused. Running it confirms with a quorum that this node is the leader.
-    node.newest_event_sequence(shard, deadline).await.map_err(PeerRefusal::failed)?;
+    backups.router.newest_event_sequence(shard, deadline).await.map_err(PeerRefusal::failed)?;
     if term_before.is_none() || term() != term_before {
         return Err(PeerRefusal::failed("this node no longer leads the shard"));
     }

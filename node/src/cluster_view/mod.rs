@@ -14,6 +14,7 @@ pub(crate) mod store;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Deref;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -34,13 +35,21 @@ use crate::replicas::{ReplicaSlot, Replicas};
 
 /// This node's knowledge of the cluster. Clones share it.
 #[derive(Clone)]
-pub(crate) struct ClusterView(Arc<Inner>);
+pub struct ClusterView(Arc<Inner>);
 
-struct Inner {
-    config: Config,
-    replicas: Replicas,
-    peers: PeerPool,
-    peer_registry: PeerRegistry,
+impl Deref for ClusterView {
+    type Target = Inner;
+
+    fn deref(&self) -> &Inner {
+        &self.0
+    }
+}
+
+pub struct Inner {
+    pub(crate) config: Config,
+    pub(crate) replicas: Replicas,
+    pub(crate) peers: PeerPool,
+    pub(crate) peer_registry: PeerRegistry,
     merged_view: Mutex<MergedView>,
     /// Notified when the layout or the members of any shard change.
     change_notifier: watch::Sender<()>,
@@ -81,8 +90,8 @@ impl ClusterView {
             preferred_voters: (0..config.shard_count).map(|_| AtomicU64::new(0)).collect(),
             warned_address_overrides: Mutex::default(),
         }));
-        cluster_view.connect(&cluster_view.0.stored_at_startup.peer_addresses);
-        if let Some(layout) = cluster_view.0.stored_at_startup.layout.clone() {
+        cluster_view.connect(&cluster_view.stored_at_startup.peer_addresses);
+        if let Some(layout) = cluster_view.stored_at_startup.layout.clone() {
             cluster_view.set_layout(layout);
         }
         Ok(cluster_view)
@@ -90,7 +99,7 @@ impl ClusterView {
 
     /// Returns the newest membership of `shard` that this node has seen or heard of.
     pub(crate) fn members(&self, shard: ShardId) -> Members {
-        let Some(slot) = self.0.replicas.slot(shard) else { return Members::default() };
+        let Some(slot) = self.replicas.slot(shard) else { return Members::default() };
         let local = slot.membership.get();
         if slot.leader_info.borrow().is_some() {
             return local;
@@ -102,7 +111,7 @@ impl ClusterView {
     /// itself the leader: a leader that is transferring leadership sends no heartbeats, so it may never learn
     /// of the next term.
     pub(crate) fn may_be_removed(&self, shard: ShardId) -> bool {
-        let own_id = self.0.config.node;
+        let own_id = self.config.node;
         // Also check the membership that the nodes report. The local membership can be outdated even if its
         // log index is higher, because a new leader may have discarded that log entry.
         let reported = self.merged_view().shard(shard).members.clone();
@@ -111,23 +120,23 @@ impl ClusterView {
 
     /// Returns whether the Raft group of `shard` is known to exist on any node.
     pub(crate) fn is_raft_group_known(&self, shard: ShardId) -> bool {
-        self.0.stored_at_startup.existing_shards.contains(&shard.0) || self.members(shard).log_index.is_some()
+        self.stored_at_startup.existing_shards.contains(&shard.0) || self.members(shard).log_index.is_some()
     }
 
     /// Returns all nodes of the cluster, including gateway nodes, which hold no replicas.
-    pub(crate) fn nodes(&self) -> BTreeSet<NodeId> {
+    pub fn nodes(&self) -> BTreeSet<NodeId> {
         let mut nodes = self.merged_view().nodes();
-        for slot in self.0.replicas.slots() {
+        for slot in self.replicas.slots() {
             nodes.extend(self.members(slot.shard).nodes());
         }
-        &nodes - &self.0.peer_registry.retired_nodes()
+        &nodes - &self.peer_registry.retired_nodes()
     }
 
     /// Returns whether this node belongs to the cluster, as opposed to waiting to be added.
-    pub(crate) fn is_member(&self) -> bool {
-        let own_id = self.0.config.node;
+    pub fn is_member(&self) -> bool {
+        let own_id = self.config.node;
         let is_voter = |members: Members| members.log_index.is_some() && members.is_voter(own_id);
-        self.0.replicas.slots().iter().any(|slot| slot.is_serving() && is_voter(slot.membership.get()))
+        self.replicas.slots().iter().any(|slot| slot.is_serving() && is_voter(slot.membership.get()))
             || self.merged_view().is_member_without_replica(own_id)
     }
 
@@ -138,14 +147,14 @@ impl ClusterView {
     /// Adopts `layout` and passes it on to all nodes, unless it is outdated or belongs to another cluster.
     pub(crate) fn set_layout(&self, layout: ClusterLayout) {
         let layout = Arc::new(layout);
-        if layout.cluster_name != self.0.config.cluster_name || !self.merged_view().set_layout(&layout) {
+        if layout.cluster_name != self.config.cluster_name || !self.merged_view().set_layout(&layout) {
             return;
         }
         let addresses = layout.nodes.iter().map(|(&id, node)| (id, node.peer_address.clone())).collect();
         self.warn_about_address_overrides(&addresses);
         self.connect(&addresses);
-        self.0.report_feed.send_modify(|feed| feed.set_layout(layout));
-        self.0.change_notifier.send_replace(());
+        self.report_feed.send_modify(|feed| feed.set_layout(layout));
+        self.change_notifier.send_replace(());
     }
 
     /// Returns the voter that should lead `shard`, or `None` while that node has yet to become a voter.
@@ -156,11 +165,11 @@ impl ClusterView {
 
     /// Returns a receiver that is notified when the layout or the members of any shard change.
     pub(crate) fn watch_changes(&self) -> watch::Receiver<()> {
-        self.0.change_notifier.subscribe()
+        self.change_notifier.subscribe()
     }
 
     fn merged_view(&self) -> MutexGuard<'_, MergedView> {
-        self.0.merged_view.lock().unwrap_or_else(PoisonError::into_inner)
+        self.merged_view.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Copies the shard's reported leader, members and state machine version to `slot`, which requests use
@@ -206,7 +215,7 @@ impl ClusterView {
 
     /// Returns the address of `node` in the configuration, unless the node is known to have left it.
     fn configured_address(&self, node: NodeId) -> Option<&String> {
-        let address = self.0.config.peer_addresses.get(&node)?;
+        let address = self.config.peer_addresses.get(&node)?;
         self.layout().is_none_or(|layout| !layout.is_former_address(node, address)).then_some(address)
     }
 

@@ -45,10 +45,10 @@ impl ClusterView {
         let work = async {
             // A peer's reports are fully trusted only if the peer is a known member. Record the local Raft
             // groups first, so that their members are known before any peer is polled.
-            for replica in self.0.replicas.open_replicas() {
+            for replica in self.replicas.open_replicas() {
                 self.report_raft_group(&replica).await;
             }
-            let local_reporting = self.0.replicas.run_for_each(|replica| self.report_changes(replica));
+            let local_reporting = self.replicas.run_for_each(|replica| self.report_changes(replica));
             tokio::join!(
                 local_reporting,
                 self.poll_all_peers(),
@@ -62,9 +62,9 @@ impl ClusterView {
     /// Handles [`PollClusterViewCall`].
     pub(crate) async fn handle_poll(&self, from: NodeId, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let request = PollClusterViewCall::request(body)?;
-        let mut feed = self.0.report_feed.subscribe();
+        let mut feed = self.report_feed.subscribe();
         drop(timeout(LONG_POLL_WAIT, feed.wait_for(|feed| feed.has_update(request))).await);
-        let update = feed.borrow().update_for(request, self.0.config.peer_addresses.contains_key(&from));
+        let update = feed.borrow().update_for(request, self.config.peer_addresses.contains_key(&from));
         PollClusterViewCall::respond(&update)
     }
 
@@ -83,7 +83,7 @@ impl ClusterView {
                 changed = metrics.changed() => if changed.is_err() {
                     return;
                 },
-                () = version_changed, if reported_version < self.0.config.max_state_machine_version => {}
+                () = version_changed, if reported_version < self.config.max_state_machine_version => {}
             }
         }
     }
@@ -95,7 +95,7 @@ impl ClusterView {
             std::slice::from_ref(&report),
             are_members_new.then_some(report.shard).as_slice(),
         );
-        self.0.report_feed.send_if_modified(|feed| feed.push(report));
+        self.report_feed.send_if_modified(|feed| feed.push(report));
     }
 
     /// Acts on `reports` after they were merged into the view: connects to new members, notifies watchers and
@@ -111,9 +111,9 @@ impl ClusterView {
             }
             self.warn_about_address_overrides(&addresses);
             self.connect(&addresses);
-            self.0.change_notifier.send_replace(());
+            self.change_notifier.send_replace(());
         }
-        let slots = reports.iter().filter_map(|report| self.0.replicas.slot(report.shard));
+        let slots = reports.iter().filter_map(|report| self.replicas.slot(report.shard));
         for slot in slots {
             self.update_routing_slot(slot);
         }
@@ -123,9 +123,9 @@ impl ClusterView {
     /// stops serving no longer maintains its slot, so the slot must then follow the peers' reports. Never
     /// returns.
     async fn update_slots_on_replica_changes(&self) {
-        let mut changes = self.0.replicas.watch();
+        let mut changes = self.replicas.watch();
         while changes.changed().await.is_ok() {
-            for slot in self.0.replicas.slots().iter() {
+            for slot in self.replicas.slots().iter() {
                 self.update_routing_slot(slot);
             }
         }
@@ -134,12 +134,12 @@ impl ClusterView {
     /// Polls every node that is configured, was saved to disk by an earlier run, or is a known member.
     async fn poll_all_peers(&self) {
         let mut changes = self.watch_changes();
-        let mut polled_nodes = BTreeSet::from([self.0.config.node]);
+        let mut polled_nodes = BTreeSet::from([self.config.node]);
         let mut pollers = FuturesUnordered::new();
         loop {
             let mut nodes = self.nodes();
             nodes.extend(
-                self.0.config.peer_addresses.keys().chain(self.0.stored_at_startup.peer_addresses.keys()),
+                self.config.peer_addresses.keys().chain(self.stored_at_startup.peer_addresses.keys()),
             );
             for node in nodes {
                 if polled_nodes.insert(node) {
@@ -166,8 +166,8 @@ impl ClusterView {
     /// Merges the updates from `node` until that node is retired (removed from the cluster).
     async fn poll_until_retired(&self, node: NodeId) {
         let mut cursor = FeedCursor::default();
-        while !self.0.peer_registry.retired_nodes().contains(&node) {
-            let is_connected = self.0.peers.connected_nodes().contains(&node);
+        while !self.peer_registry.retired_nodes().contains(&node) {
+            let is_connected = self.peers.connected_nodes().contains(&node);
             sleep(if is_connected { self.poll_once(node, &mut cursor).await } else { RECONNECT_PAUSE }).await;
         }
     }
@@ -177,8 +177,7 @@ impl ClusterView {
         let request =
             FeedRequest { cursor: *cursor, layout_version: self.layout().map(|layout| layout.version) };
         let deadline = Instant::now() + POLL_TIMEOUT;
-        let update = match PollClusterViewCall::send(&self.0.peers, node, ANY_SHARD, &request, deadline).await
-        {
+        let update = match PollClusterViewCall::send(&self.peers, node, ANY_SHARD, &request, deadline).await {
             Ok(update) => update,
             Err(Error::InvalidResponse { .. }) => return OLD_RELEASE_PAUSE,
             Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => return OLD_RELEASE_PAUSE,

@@ -25,19 +25,19 @@ impl ClusterView {
     /// Asks the leader of `shard` for the current membership. The leader first confirms with a quorum that it
     /// still leads. Returns `None` if no leader confirms that, or if a membership change is uncommitted.
     pub(crate) async fn fetch_confirmed_members(&self, shard: ShardId) -> Option<Members> {
-        self.0.replicas.slot(shard)?;
+        self.replicas.slot(shard)?;
         // Use the leader that other nodes report, because the local `ReplicaSlot::leader` may be stale: a
         // replica that was removed from the shard no longer hears from any leader.
         let leader = self.merged_view().shard(shard).leader?.node;
-        if leader == self.0.config.node {
+        if leader == self.config.node {
             return self.confirm_members_as_leader(shard).await;
         }
         let deadline = Instant::now() + CONFIRM_MEMBERS_TIMEOUT;
-        ConfirmedMembersCall::send(&self.0.peers, leader, shard, &(), deadline).await.ok()?
+        ConfirmedMembersCall::send(&self.peers, leader, shard, &(), deadline).await.ok()?
     }
 
     pub(crate) async fn confirm_members_as_leader(&self, shard: ShardId) -> Option<Members> {
-        let replica = self.0.replicas.get(shard)?;
+        let replica = self.replicas.get(shard)?;
         // `leader_info` is set only after this leader has applied an entry of its own term. By then it knows
         // every committed membership change.
         let leader_term = replica.leader_info.borrow().as_ref()?.leader_term;
@@ -66,13 +66,13 @@ impl ClusterView {
         deadline: Instant,
     ) -> Result<Bytes, SubmitError> {
         let preferred_voter =
-            self.0.preferred_voters.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
+            self.preferred_voters.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
         let mut may_have_executed = false;
         let mut is_rejected = false;
         while !is_rejected && Instant::now() < deadline {
             let voters = self.connected_voters_starting_with(shard, preferred_voter.load(Ordering::Relaxed));
             for (index, &node) in voters.iter().enumerate() {
-                let error = match self.0.peers.call(node, shard.0, kind, body.clone(), deadline).await {
+                let error = match self.peers.call(node, shard.0, kind, body.clone(), deadline).await {
                     Ok(response) => {
                         preferred_voter.store(node, Ordering::Relaxed);
                         return Ok(response);
@@ -99,10 +99,9 @@ impl ClusterView {
     /// voters.
     fn connected_voters_starting_with(&self, shard: ShardId, first: NodeId) -> Vec<NodeId> {
         let members = self.members(shard);
-        let mut voters = self.0.peers.connected_nodes();
+        let mut voters = self.peers.connected_nodes();
         voters.retain(|&node| members.is_voter(node));
-        let default_start =
-            usize::try_from(self.0.config.node).unwrap_or(0).wrapping_add(usize::from(shard.0));
+        let default_start = usize::try_from(self.config.node).unwrap_or(0).wrapping_add(usize::from(shard.0));
         let start =
             voters.iter().position(|&node| node == first).unwrap_or(default_start % voters.len().max(1));
         voters.rotate_left(start);

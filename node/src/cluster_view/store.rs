@@ -78,10 +78,10 @@ impl ClusterView {
     /// Rewrites the file whenever the stored part of the view changes.
     pub(super) async fn persist_changes(&self) {
         let mut changes = self.watch_changes();
-        let mut last_written_view = self.0.stored_at_startup.clone();
+        let mut last_written_view = self.stored_at_startup.clone();
         loop {
             if let Some(stored) = self.to_stored().filter(|stored| *stored != last_written_view) {
-                if let Err(error) = self.0.store.write(stored.clone()).await {
+                if let Err(error) = self.store.write(stored.clone()).await {
                     warn!(%error, "cannot save the cluster's layout; retrying");
                     sleep(RETRY_PAUSE).await;
                     continue;
@@ -95,19 +95,19 @@ impl ClusterView {
 
     /// Returns the content for the file, or `None` if the node's own Raft logs already contain all of it.
     fn to_stored(&self) -> Option<StoredClusterView> {
-        let own_id = self.0.config.node;
+        let own_id = self.config.node;
         let layout = self.layout();
-        let shards = || self.0.replicas.slots().iter().map(|slot| slot.shard);
+        let shards = || self.replicas.slots().iter().map(|slot| slot.shard);
         let known_shards = Vec::from_iter(shards().filter(|&shard| self.is_raft_group_known(shard)));
         if layout.is_none() && known_shards.iter().all(|&shard| self.members(shard).contains(own_id)) {
             return None;
         }
         // Start from the addresses that the file held at startup. Just after a restart, no peer has confirmed
         // its address yet, and the new file would otherwise lose them.
-        let mut peer_addresses = self.0.stored_at_startup.peer_addresses.clone();
+        let mut peer_addresses = self.stored_at_startup.peer_addresses.clone();
         peer_addresses
-            .extend(self.nodes().into_iter().filter_map(|node| Some((node, self.0.peers.address(node)?))));
-        let retired_nodes = self.0.peer_registry.retired_nodes();
+            .extend(self.nodes().into_iter().filter_map(|node| Some((node, self.peers.address(node)?))));
+        let retired_nodes = self.peer_registry.retired_nodes();
         peer_addresses.retain(|node, _| !retired_nodes.contains(node));
         let existing_shards = known_shards.into_iter().map(|shard| shard.0).collect();
         Some(StoredClusterView { peer_addresses, existing_shards, layout: layout.as_deref().cloned() })

@@ -3,8 +3,8 @@
 use engine::{Event, ShardId, codec};
 
 use super::destination::EventDestination;
-use crate::Node;
 use crate::event_journal::JournalReadError;
+use crate::event_journal::read::EventReader;
 
 /// A batch ends once its encoded events reach this size. A hundred events with maximum-size metadata fit.
 const BATCH_BYTES_MAX: usize = 4 << 20;
@@ -28,7 +28,7 @@ pub(super) struct PendingEvents {
 /// Reads the events after sequence number `cursor` and up to `last_sequence`, until the destination has a
 /// full batch. The result has no events if the next event is not readable yet.
 pub(super) async fn read_next_batch(
-    node: &Node,
+    reader: &EventReader,
     shard: ShardId,
     cursor: u64,
     last_sequence: u64,
@@ -49,7 +49,7 @@ pub(super) async fn read_next_batch(
             }
         };
         let after_sequence = batch.events.last().map_or(cursor + batch.missed_count, |event| event.sequence);
-        let events = match node.read_events(shard, after_sequence, limit).await {
+        let events = match reader.read_events(shard, after_sequence, limit).await {
             Ok(events) => events,
             Err(JournalReadError::Missed { resume_after })
                 if batch.events.is_empty() && resume_after > after_sequence =>

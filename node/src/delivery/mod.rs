@@ -19,6 +19,6 @@ pub use destination::{ConsumerPosition, DeliveryError, EventBatch, EventDestinat
 pub use progress::{DeliveryStats, ShardDeliveryStats};
 pub use replay::{ReplayError, ReplayStart};
 pub use shard_delivery_loop::deliver;
-pub use status::ConsumerStatus;
-pub(crate) use status::{DeliveryProgressByConsumer, DeliveryStatusCall};
+pub(crate) use status::DeliveryStatusCall;
+pub use status::{ConsumerStatus, Delivery};
 pub use subscriptions::sync_subscriptions;

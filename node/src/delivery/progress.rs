@@ -10,7 +10,7 @@ use tracing::{info, warn};
 
 use super::consumer::{Consumer, ConsumerKind};
 use super::destination::{ConsumerPosition, DeliveryError};
-use crate::Node;
+use crate::replicas::Replicas;
 
 /// Maximum number of different errors that are logged during one outage of the consumer.
 const LOGGED_ERRORS_MAX: usize = 8;
@@ -90,7 +90,7 @@ impl ProgressState {
     }
 }
 
-pub(super) struct DeliveryProgress {
+pub(crate) struct DeliveryProgress {
     consumer: Consumer,
     state: Mutex<ProgressState>,
 }
@@ -190,15 +190,15 @@ impl DeliveryProgress {
         self.state().shard(shard).report.clone()
     }
 
-    pub(super) fn stats(&self, node: &Node) -> DeliveryStats {
+    pub(super) fn stats(&self, replicas: &Replicas) -> DeliveryStats {
         let state = self.state();
-        let shards = state.shards.iter().zip(node.shard_stats()).map(|(progress, (shard, stats))| {
+        let shards = state.shards.iter().zip(replicas.shard_stats()).map(|(progress, (shard, stats))| {
             let newest_sequence = *stats.watch_event_sequence().borrow();
             let lag_events =
                 progress.last_delivered_sequence.map_or(0, |cursor| newest_sequence.saturating_sub(cursor));
             let pending_at = progress.oldest_pending_at.filter(|_| lag_events > 0);
             let lag_duration =
-                Duration::from_millis(pending_at.map_or(0, |at| node.log_clock_time(shard).since(at).0));
+                Duration::from_millis(pending_at.map_or(0, |at| replicas.log_clock_time(shard).since(at).0));
             ShardDeliveryStats {
                 consecutive_failures: progress.report.consecutive_failures,
                 lag_events,

@@ -9,7 +9,7 @@ use futures_util::future::{try_join, try_join_all};
 use tokio::time::{Instant, sleep};
 
 use super::destination::ConsumerPosition;
-use crate::Node;
+use crate::delivery::Delivery;
 use crate::shard::request::ShardOp;
 
 /// Interval between checks of whether a replica has applied the command that moves the cursor.
@@ -37,7 +37,7 @@ pub enum ReplayError {
 
 const UNAVAILABLE: ReplayError = ReplayError::Submit(SubmitError::Unavailable);
 
-impl Node {
+impl Delivery {
     /// Moves the cursor of `consumer` on every shard, and returns the number of events after the new cursors.
     ///
     /// # Errors
@@ -63,7 +63,7 @@ impl Node {
         shard: ShardId,
         consumer: &ConsumerName,
     ) -> Option<ConsumerPosition> {
-        self.consumer_positions(shard).await?.1.remove(consumer)
+        self.events.consumer_positions(shard).await?.1.remove(consumer)
     }
 
     async fn plan_replay(
@@ -74,19 +74,20 @@ impl Node {
         deadline: Instant,
     ) -> Result<ReplayPlan, ReplayError> {
         let newest_sequence =
-            self.newest_event_sequence(shard, deadline).await.map_err(ReplayError::Submit)?;
+            self.router.newest_event_sequence(shard, deadline).await.map_err(ReplayError::Submit)?;
         let ConsumerPosition { cursor: current_cursor, replay_count } =
             self.consumer_position(shard, consumer).await.ok_or(UNAVAILABLE)?;
         let cursor = match start {
             ReplayStart::Beginning => Ok(0),
             ReplayStart::OldestRetained => {
-                self.oldest_cluster_wide_event_cursor(shard).await.map(|at| at.min(current_cursor))
+                self.events.oldest_cluster_wide_event_cursor(shard).await.map(|at| at.min(current_cursor))
             }
-            ReplayStart::Time(time) => {
-                try_join(self.event_cursor_at(shard, time), self.oldest_cluster_wide_event_cursor(shard))
-                    .await
-                    .map(|(at, oldest)| at.max(oldest).min(current_cursor))
-            }
+            ReplayStart::Time(time) => try_join(
+                self.events.event_cursor_at(shard, time),
+                self.events.oldest_cluster_wide_event_cursor(shard),
+            )
+            .await
+            .map(|(at, oldest)| at.max(oldest).min(current_cursor)),
             ReplayStart::Now => Ok(newest_sequence),
         };
         let cursor = cursor.map_err(|_| UNAVAILABLE)?;
@@ -101,7 +102,7 @@ impl Node {
     ) -> Result<(), ReplayError> {
         let replay =
             Command::ReplayEvents(ReplayEvents { consumer: consumer.clone(), sequence: plan.cursor });
-        let result = self.request(plan.shard, ShardOp::Command(replay, None), deadline).await;
+        let result = self.router.request(plan.shard, ShardOp::Command(replay, None), deadline).await;
         if let CommandResult::Refused(refusal) = result.map_err(ReplayError::Submit)? {
             return Err(ReplayError::Refused(refusal));
         }

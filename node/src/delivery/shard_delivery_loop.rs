@@ -15,7 +15,7 @@ use super::consumer::{Consumer, DeliveryTiming};
 use super::destination::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 use super::progress::{DeliveryProgress, ShardDeliveryReport};
 use super::subscriptions::{propose_consumer_command, run_while_leader};
-use crate::Node;
+use crate::delivery::Delivery;
 use crate::replica::Replica;
 
 /// Delay before rereading a cursor or events that are not available yet.
@@ -31,18 +31,18 @@ const BATCHES_IN_MEMORY_MAX: usize = 64;
 /// Delivers to `destination` the events of the shards that this node leads, until the future is dropped.
 /// Delivery starts once [`super::sync_subscriptions`] has subscribed `consumer`.
 pub async fn deliver(
-    node: &Node,
+    delivery: &Delivery,
     consumer: &Consumer,
     destination: &impl EventDestination,
     policy: DeliveryTiming,
 ) {
-    let progress = &*node.delivery_progress.register(consumer, node.config.shard_count);
+    let progress = &*delivery.register(consumer);
     let consumer_name = &consumer.cursor_name();
     let batch_permits = &Semaphore::new(BATCHES_IN_MEMORY_MAX);
-    let loops = node.replicas.run_for_each(|replica| async move {
+    let loops = delivery.replicas.run_for_each(|replica| async move {
         let replica = &*replica;
         ShardDeliveryLoop {
-            node,
+            delivery,
             replica,
             shard: replica.shard,
             consumer_name,
@@ -58,7 +58,7 @@ pub async fn deliver(
 }
 
 struct ShardDeliveryLoop<'a, D> {
-    node: &'a Node,
+    delivery: &'a Delivery,
     replica: &'a Replica,
     shard: ShardId,
     consumer_name: &'a ConsumerName,
@@ -96,7 +96,8 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
     /// Delivers events, starting at the cursor in the shard's replicated state. Returns when an operator
     /// requests a replay, or when the destination's own copy of the cursor changes unexpectedly.
     async fn run_until_cursor_reset(&self) {
-        let Some(start_position) = self.node.consumer_position(self.shard, self.consumer_name).await else {
+        let Some(start_position) = self.delivery.consumer_position(self.shard, self.consumer_name).await
+        else {
             return sleep(RETRY_DELAY).await;
         };
         self.progress.set_cursor(self.shard, start_position.cursor);
@@ -196,7 +197,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
     ) -> DeliveryOutcome {
         let _permit = self.batch_permits.acquire().await;
         let PendingEvents { missed_count, events, wanted_count } = batch::read_next_batch(
-            self.node,
+            &self.delivery.events,
             self.shard,
             start_position.cursor,
             last_sequence_max,
@@ -232,7 +233,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
             _ => 0,
         };
         if counted_until(&self.progress.report(self.shard)) < start_position.cursor + missed_count {
-            let reports = self.node.delivery_reports(self.shard).await;
+            let reports = self.delivery.delivery_reports(self.shard).await;
             let counted_until_sequence =
                 reports.values().filter_map(|report| report.get(self.consumer_name)).map(counted_until).max();
             self.progress.record_missed(
@@ -257,7 +258,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
             let consumer = self.consumer_name.clone();
             let replay_count = OmittedIfDefault(start_position.replay_count);
             let command = Command::AcknowledgeEvents(AcknowledgeEvents { consumer, replay_count, sequence });
-            if propose_consumer_command(self.node, self.shard, command).await {
+            if propose_consumer_command(self.delivery, self.shard, command).await {
                 committed_cursor = sequence;
             }
             sleep(self.policy.acknowledge_interval).await;
@@ -274,7 +275,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
             sleep(MONITOR_INTERVAL).await;
             let applied_index = stats.applied_index();
             if last_checked_applied_index.replace(applied_index) != Some(applied_index) {
-                let position = self.node.consumer_position(self.shard, self.consumer_name).await;
+                let position = self.delivery.consumer_position(self.shard, self.consumer_name).await;
                 if position.is_none_or(|position| position.replay_count != replay_count) {
                     return;
                 }
@@ -284,8 +285,9 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
                 self.progress.set_oldest_pending(self.shard, None);
             } else if last_lag_check_cursor.replace(cursor) != Some(cursor) {
                 // If the event cannot be read, its time is unknown, so the lag is measured from now.
-                let occurred_at = self.node.next_event_time(self.shard, cursor).await;
-                let oldest_pending_at = occurred_at.unwrap_or_else(|| self.node.log_clock_time(self.shard));
+                let occurred_at = self.delivery.events.next_event_time(self.shard, cursor).await;
+                let oldest_pending_at =
+                    occurred_at.unwrap_or_else(|| self.delivery.replicas.log_clock_time(self.shard));
                 self.progress.set_oldest_pending(self.shard, Some(oldest_pending_at));
             }
         }

@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use engine::{CommandResult, ConsumerName, Query, ShardId, ShardResponse, SubmitError, UnixMillis};
+use engine::{ConsumerName, ShardId};
 use futures_util::future::join_all;
+use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
 use super::consumer::Consumer;
-use super::destination::ConsumerPosition;
 use super::progress::{DeliveryProgress, DeliveryStats, ShardDeliveryReport};
-use crate::Node;
-use crate::event_journal::JournalReadError;
+use crate::Config;
+use crate::cluster_view::ClusterView;
+use crate::event_journal::read::EventReader;
 use crate::peer_call::{Call, call};
-use crate::remote_reads::RemoteRead;
-use crate::shard::request::ShardOp;
+use crate::replicas::Replicas;
+use crate::route::ShardRouter;
 
 /// Timeout for a call to a peer. It is short, so that a client that requests the delivery status gets a
 /// response in time even if a peer hangs.
@@ -30,22 +31,90 @@ call!(pub(crate) DeliveryStatusCall = 13: () => NodeDeliveryReport);
 /// One node's response to [`DeliveryStatusCall`]: an entry for each consumer in its configuration.
 pub(crate) type NodeDeliveryReport = BTreeMap<ConsumerName, ShardDeliveryReport>;
 
-/// The progress of each consumer that this node is configured with. Clones share it.
-#[derive(Clone, Default)]
-pub(crate) struct DeliveryProgressByConsumer(Arc<Mutex<BTreeMap<ConsumerName, Arc<DeliveryProgress>>>>);
+/// Reports and changes the delivery of events. Clones share the progress of this node's consumers.
+#[derive(Clone)]
+pub struct Delivery {
+    pub(crate) config: Arc<Config>,
+    pub(crate) replicas: Replicas,
+    pub(crate) peers: PeerPool,
+    pub(crate) cluster_view: ClusterView,
+    pub(crate) router: ShardRouter,
+    pub(crate) events: EventReader,
+    pub(crate) progress: Arc<Mutex<BTreeMap<ConsumerName, Arc<DeliveryProgress>>>>,
+}
 
-impl DeliveryProgressByConsumer {
+impl Delivery {
     fn consumers(&self) -> MutexGuard<'_, BTreeMap<ConsumerName, Arc<DeliveryProgress>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn register(&self, consumer: &Consumer, shard_count: u16) -> Arc<DeliveryProgress> {
-        let new_progress = || Arc::new(DeliveryProgress::new(consumer.clone(), shard_count));
+    pub(super) fn register(&self, consumer: &Consumer) -> Arc<DeliveryProgress> {
+        let new_progress = || Arc::new(DeliveryProgress::new(consumer.clone(), self.config.shard_count));
         Arc::clone(self.consumers().entry(consumer.cursor_name()).or_insert_with(new_progress))
     }
 
     pub(crate) fn report(&self, shard: ShardId) -> NodeDeliveryReport {
         self.consumers().iter().map(|(name, progress)| (name.clone(), progress.report(shard))).collect()
+    }
+
+    /// Returns this node's counters and lag for each consumer.
+    pub fn delivery_stats(&self) -> Vec<DeliveryStats> {
+        self.consumers().values().map(|progress| progress.stats(&self.replicas)).collect()
+    }
+
+    /// Returns the status of each of `consumers` on `shard`, in the same order.
+    pub async fn consumer_statuses(&self, shard: ShardId, consumers: &[Consumer]) -> Vec<ConsumerStatus> {
+        let newest_sequence_fetch = self.router.newest_event_sequence(shard, Instant::now() + PEER_TIMEOUT);
+        let (leader_sequence, reports, replica_state) = tokio::join!(
+            newest_sequence_fetch,
+            self.delivery_reports(shard),
+            self.events.consumer_positions(shard)
+        );
+        let has_replica_state = replica_state.is_some();
+        let (replica_sequence, positions) = replica_state.unwrap_or_default();
+        let newest_sequence = leader_sequence.unwrap_or(replica_sequence);
+        let leader = self.replicas.slot(shard).and_then(|slot| *slot.leader.borrow());
+        let mut statuses = Vec::new();
+        for consumer in consumers {
+            let name = consumer.cursor_name();
+            let cursor = positions.get(&name).map_or(newest_sequence, |position| position.cursor);
+            let oldest_pending_event_time = if newest_sequence > cursor {
+                self.events.next_event_time(shard, cursor).await
+            } else {
+                None
+            };
+            let (consecutive_failures, error) = leader_delivery_failures(&name, leader, &reports);
+            let error = error.or_else(|| (!has_replica_state).then(|| NO_REPLICA_ERROR.to_owned()));
+            let consumer_reports = reports.values().filter_map(|report| report.get(&name));
+            statuses.push(ConsumerStatus {
+                leader,
+                cursor,
+                lag_events: newest_sequence.saturating_sub(cursor),
+                lag: Duration::from_millis(
+                    oldest_pending_event_time.map_or(0, |at| self.replicas.log_clock_time(shard).since(at).0),
+                ),
+                missed_events: consumer_reports
+                    .map(|report| report.missed_events)
+                    .fold(0, u64::saturating_add),
+                consecutive_failures,
+                error,
+            });
+        }
+        statuses
+    }
+
+    /// Collects the delivery reports of this node and of each member of the shard that responds.
+    pub(super) async fn delivery_reports(&self, shard: ShardId) -> BTreeMap<NodeId, NodeDeliveryReport> {
+        let deadline = Instant::now() + PEER_TIMEOUT;
+        let fetch = |peer| async move {
+            Some((peer, DeliveryStatusCall::send(&self.peers, peer, shard, &(), deadline).await.ok()?))
+        };
+        let members = self.cluster_view.members(shard);
+        let mut peers = self.peers.connected_nodes();
+        peers.retain(|&peer| members.contains(peer));
+        let peer_reports = join_all(peers.into_iter().map(fetch)).await;
+        let own_report = (self.config.node, self.report(shard));
+        peer_reports.into_iter().flatten().chain([own_report]).collect()
     }
 }
 
@@ -64,100 +133,6 @@ pub struct ConsumerStatus {
     /// The number of consecutive failed delivery attempts.
     pub consecutive_failures: u32,
     pub error: Option<String>,
-}
-
-impl Node {
-    /// Returns this node's counters and lag for each consumer.
-    pub fn delivery_stats(&self) -> Vec<DeliveryStats> {
-        self.delivery_progress.consumers().values().map(|progress| progress.stats(self)).collect()
-    }
-
-    /// Returns the status of each of `consumers` on `shard`, in the same order.
-    pub async fn consumer_statuses(&self, shard: ShardId, consumers: &[Consumer]) -> Vec<ConsumerStatus> {
-        let newest_sequence_fetch = self.newest_event_sequence(shard, Instant::now() + PEER_TIMEOUT);
-        let (leader_sequence, reports, replica_state) =
-            tokio::join!(newest_sequence_fetch, self.delivery_reports(shard), self.consumer_positions(shard));
-        let has_replica_state = replica_state.is_some();
-        let (replica_sequence, positions) = replica_state.unwrap_or_default();
-        let newest_sequence = leader_sequence.unwrap_or(replica_sequence);
-        let leader = self.replicas.slot(shard).and_then(|slot| *slot.leader.borrow());
-        let mut statuses = Vec::new();
-        for consumer in consumers {
-            let name = consumer.cursor_name();
-            let cursor = positions.get(&name).map_or(newest_sequence, |position| position.cursor);
-            let oldest_pending_event_time =
-                if newest_sequence > cursor { self.next_event_time(shard, cursor).await } else { None };
-            let (consecutive_failures, error) = leader_delivery_failures(&name, leader, &reports);
-            let error = error.or_else(|| (!has_replica_state).then(|| NO_REPLICA_ERROR.to_owned()));
-            let consumer_reports = reports.values().filter_map(|report| report.get(&name));
-            statuses.push(ConsumerStatus {
-                leader,
-                cursor,
-                lag_events: newest_sequence.saturating_sub(cursor),
-                lag: Duration::from_millis(
-                    oldest_pending_event_time.map_or(0, |at| self.log_clock_time(shard).since(at).0),
-                ),
-                missed_events: consumer_reports
-                    .map(|report| report.missed_events)
-                    .fold(0, u64::saturating_add),
-                consecutive_failures,
-                error,
-            });
-        }
-        statuses
-    }
-
-    /// Reads from a replica of `shard` the sequence number of the newest event and each consumer's position.
-    pub(crate) async fn consumer_positions(
-        &self,
-        shard: ShardId,
-    ) -> Option<(u64, BTreeMap<ConsumerName, ConsumerPosition>)> {
-        if !self.serves_shard(shard) {
-            return self.read_remote(shard, RemoteRead::EventConsumerPositions, PEER_TIMEOUT).await.ok();
-        }
-        let read = |engine: &engine::Shard| {
-            let positions = engine.consumers().map(|(name, cursor)| {
-                (name.clone(), ConsumerPosition { cursor, replay_count: engine.replay_count(name) })
-            });
-            (engine.event_sequence(), positions.collect::<BTreeMap<_, _>>())
-        };
-        self.inspect_shard(shard, read).await
-    }
-
-    /// Collects the delivery reports of this node and of each member of the shard that responds.
-    pub(super) async fn delivery_reports(&self, shard: ShardId) -> BTreeMap<NodeId, NodeDeliveryReport> {
-        let deadline = Instant::now() + PEER_TIMEOUT;
-        let fetch = |peer| async move {
-            Some((peer, DeliveryStatusCall::send(&self.peer_pool, peer, shard, &(), deadline).await.ok()?))
-        };
-        let members = self.cluster_view.members(shard);
-        let mut peers = self.peer_pool.connected_nodes();
-        peers.retain(|&peer| members.contains(peer));
-        let peer_reports = join_all(peers.into_iter().map(fetch)).await;
-        let own_report = (self.config.node, self.delivery_progress.report(shard));
-        peer_reports.into_iter().flatten().chain([own_report]).collect()
-    }
-
-    /// Fetches the sequence number of the newest event from the shard's leader.
-    pub(crate) async fn newest_event_sequence(
-        &self,
-        shard: ShardId,
-        deadline: Instant,
-    ) -> Result<u64, SubmitError> {
-        match self.request(shard, ShardOp::Query(Query::EventSequence), deadline).await? {
-            CommandResult::Done { response: ShardResponse::EventSequence(newest), .. } => Ok(newest),
-            CommandResult::Done { .. } | CommandResult::Refused(_) => Err(SubmitError::Unavailable),
-        }
-    }
-
-    /// Returns the time of the first retained event after `cursor`, if this node can read it.
-    pub(super) async fn next_event_time(&self, shard: ShardId, cursor: u64) -> Option<UnixMillis> {
-        let events = match self.read_events(shard, cursor, 1).await {
-            Err(JournalReadError::Missed { resume_after }) => self.read_events(shard, resume_after, 1).await,
-            result => result,
-        };
-        Some(events.ok()?.first()?.occurred_at)
-    }
 }
 
 /// Returns how many of the leader's deliveries to `consumer` have failed in a row, and the reason why events

@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use crate::Node;
+use crate::delivery::Delivery;
 use crate::replica::Replica;
 use crate::shard::request::ShardOp;
 
@@ -28,12 +28,12 @@ const REMOVAL_GRACE: Duration = Duration::from_secs(3_600);
 /// On each shard that this node leads, subscribes the `configured` consumers and unsubscribes all others.
 /// Runs until the future is dropped. Run it on the same thread as the node's shard tasks, so that a new
 /// leader subscribes the consumers before it handles the first client request.
-pub async fn sync_subscriptions(node: &Node, configured: &BTreeSet<ConsumerName>) {
+pub async fn sync_subscriptions(delivery: &Delivery, configured: &BTreeSet<ConsumerName>) {
     let sync = |replica: Arc<Replica>| async move {
         let mut sync = ConsumerSync::new(configured);
-        while run_while_leader(&replica, sync.run(node, &replica)).await {}
+        while run_while_leader(&replica, sync.run(delivery, &replica)).await {}
     };
-    node.replicas.run_for_each(sync).await;
+    delivery.replicas.run_for_each(sync).await;
 }
 
 /// Waits until this node leads the shard, then runs `task` until it completes or the term ends. Returns
@@ -67,36 +67,38 @@ impl ConsumerSync<'_> {
     }
 
     /// Syncs the shard's consumers periodically.
-    async fn run(&mut self, node: &Node, replica: &Replica) {
+    async fn run(&mut self, delivery: &Delivery, replica: &Replica) {
         if *replica.stats.watch_event_sequence().borrow() == 0 {
             // The shard is new, so subscribe at once, without first reading its consumers. A consumer gets
             // only the events after its subscription. If this task yielded first, a waiting client request
             // could create an event that the consumers would miss.
             let subscribe = |name: &ConsumerName| {
                 let command = ShardOp::Command(Command::Subscribe(name.clone()), None);
-                node.request(replica.shard, command, Instant::now() + COMMIT_TIMEOUT)
+                delivery.router.request(replica.shard, command, Instant::now() + COMMIT_TIMEOUT)
             };
             join_all(self.configured.iter().map(subscribe)).await;
         }
         loop {
-            let is_synced = self.sync(node, replica.shard).await;
+            let is_synced = self.sync(delivery, replica.shard).await;
             sleep(if is_synced { SYNC_INTERVAL } else { RETRY_DELAY }).await;
         }
     }
 
     /// Proposes the necessary changes, and returns whether all of them were committed.
-    async fn sync(&mut self, node: &Node, shard: ShardId) -> bool {
+    async fn sync(&mut self, delivery: &Delivery, shard: ShardId) -> bool {
         let consumer_names = |engine: &engine::Shard| -> BTreeSet<ConsumerName> {
             engine.consumers().map(|(name, _)| name.clone()).collect()
         };
-        let Some(current) = node.inspect_shard(shard, consumer_names).await else { return false };
+        let Some(current) = delivery.replicas.inspect_shard(shard, consumer_names).await else {
+            return false;
+        };
         if !self.unconfigured_since.is_empty() {
-            let reports = node.delivery_reports(shard).await;
+            let reports = delivery.delivery_reports(shard).await;
             self.restart_removal_grace(reports.into_values().flat_map(BTreeMap::into_keys));
         }
         for change in self.plan_changes(&current, Instant::now()) {
             info!(%shard, ?change, "updating the shard's event consumers");
-            if !propose_consumer_command(node, shard, change).await {
+            if !propose_consumer_command(delivery, shard, change).await {
                 return false;
             }
         }
@@ -134,9 +136,9 @@ impl ConsumerSync<'_> {
 }
 
 /// Proposes a consumer command, and returns whether it is known to have taken effect.
-pub(super) async fn propose_consumer_command(node: &Node, shard: ShardId, change: Command) -> bool {
+pub(super) async fn propose_consumer_command(delivery: &Delivery, shard: ShardId, change: Command) -> bool {
     let deadline = Instant::now() + COMMIT_TIMEOUT;
-    match node.request(shard, ShardOp::Command(change, None), deadline).await {
+    match delivery.router.request(shard, ShardOp::Command(change, None), deadline).await {
         Ok(CommandResult::Done { .. }) => true,
         Ok(CommandResult::Refused(refusal)) => {
             warn!(%shard, ?refusal, "cannot update the shard's event consumers");

@@ -38,7 +38,7 @@ const READ_BYTES_TARGET: usize = 1 << 20;
 /// One shard's journal on this node. Clones refer to the same journal.
 #[derive(Clone)]
 pub(crate) struct Journal {
-    pub(super) store: Arc<JournalStore>,
+    pub(crate) store: Arc<JournalStore>,
     flush_delay: Duration,
     closed: CancellationToken,
 }
@@ -161,7 +161,7 @@ impl Journal {
         self.run_blocking(read).await.map_err(|_| JournalReadError::Unavailable)?
     }
 
-    /// Like [`crate::Node::read_events`], but does not redact buyers whose personal data has been erased.
+    /// Like `EventReader::read_events`, but does not redact buyers whose personal data has been erased.
     pub(super) async fn read_events(&self, after: u64, limit: usize) -> Result<Vec<Event>, JournalReadError> {
         let sequences = self.applied_range(after, after.saturating_add(limit as u64));
         if sequences.is_empty() {

@@ -42,7 +42,7 @@ pub(super) enum EventLocation {
 
 /// The index of one journal. Each event is in at most one segment file or queued block.
 #[derive(Default)]
-pub(super) struct JournalIndex {
+pub(crate) struct JournalIndex {
     pub(super) watermarks: EventWatermarks,
     /// Sequence number up to which the retention policy has dropped the events.
     pub(super) retention_floor: u64,
@@ -189,7 +189,7 @@ impl JournalIndex {
         }
     }
 
-    pub(super) fn stats(&self) -> JournalStats {
+    pub(crate) fn stats(&self) -> JournalStats {
         // Events have similar sizes, so estimate a segment's unacknowledged bytes from its share of
         // unacknowledged events.
         let unacknowledged_bytes = |segment: &Segment| {

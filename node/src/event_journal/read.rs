@@ -1,21 +1,27 @@
 //! Reads a shard's events from the local journal, or from a node that has a replica of the shard. A cursor is
 //! the sequence number after which a read starts.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use engine::{Event, EventBlock, ShardId, UnixMillis, codec};
+use engine::{ConsumerName, Event, EventBlock, ShardId, UnixMillis, codec};
+use raft::peer::PeerPool;
 
 use super::index::EventWatermarks;
-use super::{JournalReadError, JournalStats, repair, retention};
-use crate::Node;
-use crate::remote_reads::{JournalReply, REMOTE_READ_TIMEOUT, RemoteRead};
+use super::{JournalReadError, repair, retention};
+use crate::delivery::ConsumerPosition;
+use crate::remote_reads::{JournalReply, REMOTE_READ_TIMEOUT, RemoteRead, RemoteReadState};
 use crate::replica::Replica;
+use crate::replicas::Replicas;
 use crate::shard::clock::ClockReading;
 
 /// A response takes no more events once its encoded size reaches this limit. The limit is half of the maximum
 /// size of a message between nodes.
 const PAGE_BYTES_MAX: usize = 4 << 20;
+/// Short, because a status request waits for the consumers' positions.
+const POSITIONS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The events in one response to another node.
 #[derive(Encode, Decode)]
@@ -25,7 +31,16 @@ pub(crate) struct RemoteEventPage {
     is_truncated: bool,
 }
 
-impl Node {
+/// Reads the events of any shard.
+#[derive(Clone)]
+pub struct EventReader {
+    pub(crate) max_age: Duration,
+    pub(crate) replicas: Replicas,
+    pub(crate) peers: PeerPool,
+    pub(crate) remote_reads: RemoteReadState,
+}
+
+impl EventReader {
     /// Reads up to `limit` consecutive events after the sequence number `after`. Removes the personal data of
     /// buyers who asked for its erasure. The result is empty if the replica has applied no later event. It is
     /// shorter than `limit` only if it reaches the newest event or a missing event.
@@ -76,7 +91,7 @@ impl Node {
         }
     }
 
-    /// Like [`Node::read_events`], but truncates the events to fit one response to another node.
+    /// Like [`Self::read_events`], but truncates the events to fit one response to another node.
     pub(crate) async fn read_event_page(
         &self,
         shard: ShardId,
@@ -98,20 +113,21 @@ impl Node {
     /// Returns the sequence number of the newest event that a local or remote replica of `shard` has applied.
     /// Later reads on this node see a state that includes that event.
     pub async fn applied_event_sequence(&self, shard: ShardId) -> Result<u64, JournalReadError> {
-        if self.serves_shard(shard) {
+        if self.replicas.serves_shard(shard) {
             return self
+                .replicas
                 .inspect_shard(shard, engine::Shard::event_sequence)
                 .await
                 .ok_or(JournalReadError::Unavailable);
         }
         let sequence = self.read_remote_journal(shard, RemoteRead::AppliedEventSequence).await?;
-        self.require_event_sequence(shard, sequence);
+        self.remote_reads.require_event_sequence(shard, sequence);
         Ok(sequence)
     }
 
     /// Reads consecutive events from `after + 1` up to at most `last_sequence`, about 1 MiB per call, for a
     /// backup. The result is empty if this replica has applied none of those events. Unlike
-    /// [`Node::read_events`], this keeps the personal data of erased buyers.
+    /// [`Self::read_events`], this keeps the personal data of erased buyers.
     pub async fn read_event_blocks(
         &self,
         shard: ShardId,
@@ -128,20 +144,20 @@ impl Node {
         let replica = self.require_open_replica(shard)?;
         let index = replica.event_journal.store.index();
         let now = UnixMillis(ClockReading::now().wall_ms);
-        Ok(index.skip_missed(retention::expired_through(&index, self.config.journal_retention.max_age, now)))
+        Ok(index.skip_missed(retention::expired_through(&index, self.max_age, now)))
     }
 
-    /// Like [`Node::oldest_event_cursor`], but also skips the events that another node may have deleted, so
+    /// Like [`Self::oldest_event_cursor`], but also skips the events that another node may have deleted, so
     /// that other nodes can read from the cursor too. Nodes keep different events because they delete whole
     /// segment files, and the file boundaries differ between nodes.
     pub async fn oldest_cluster_wide_event_cursor(&self, shard: ShardId) -> Result<u64, JournalReadError> {
         let Some(replica) = self.replicas.get_serving(shard) else {
             return self.read_remote_journal(shard, RemoteRead::OldestEventCursor).await;
         };
-        let max_age_ms = u64::try_from(self.config.journal_retention.max_age.as_millis()).unwrap_or(u64::MAX);
+        let max_age_ms = u64::try_from(self.max_age.as_millis()).unwrap_or(u64::MAX);
         let expired_before = UnixMillis(ClockReading::now().wall_ms.saturating_sub(max_age_ms));
         let unexpired_cursor = self.event_cursor_at(shard, expired_before).await?;
-        let peer_deleted_through = repair::highest_peer_retention_floor(&replica, &self.peer_pool).await;
+        let peer_deleted_through = repair::highest_peer_retention_floor(&replica, &self.peers).await;
         let index = replica.event_journal.store.index();
         let EventWatermarks { last_applied, journal_start_cursor, acknowledged_through } = index.watermarks;
         let cursor = unexpired_cursor
@@ -171,12 +187,31 @@ impl Node {
         Ok(journal.store.index().skip_missed(low))
     }
 
-    /// Returns the state of each open replica's journal.
-    pub fn journal_stats(&self) -> impl Iterator<Item = (ShardId, JournalStats)> {
-        self.replicas.open_replicas().into_iter().map(|replica| {
-            let stats = replica.event_journal.store.index().stats();
-            (replica.shard, stats)
-        })
+    /// Reads from a replica of `shard` the sequence number of the newest event and each consumer's position.
+    pub(crate) async fn consumer_positions(
+        &self,
+        shard: ShardId,
+    ) -> Option<(u64, BTreeMap<ConsumerName, ConsumerPosition>)> {
+        if !self.replicas.serves_shard(shard) {
+            let read = RemoteRead::EventConsumerPositions;
+            return self.remote_reads.read_remote(shard, read, POSITIONS_TIMEOUT).await.ok();
+        }
+        let read = |engine: &engine::Shard| {
+            let positions = engine.consumers().map(|(name, cursor)| {
+                (name.clone(), ConsumerPosition { cursor, replay_count: engine.replay_count(name) })
+            });
+            (engine.event_sequence(), positions.collect::<BTreeMap<_, _>>())
+        };
+        self.replicas.inspect_shard(shard, read).await
+    }
+
+    /// Returns the time of the first retained event after `cursor`, if this node can read it.
+    pub(crate) async fn next_event_time(&self, shard: ShardId, cursor: u64) -> Option<UnixMillis> {
+        let events = match self.read_events(shard, cursor, 1).await {
+            Err(JournalReadError::Missed { resume_after }) => self.read_events(shard, resume_after, 1).await,
+            result => result,
+        };
+        Some(events.ok()?.first()?.occurred_at)
     }
 
     fn require_open_replica(&self, shard: ShardId) -> Result<Arc<Replica>, JournalReadError> {
@@ -188,6 +223,9 @@ impl Node {
         shard: ShardId,
         read: impl FnOnce(JournalReply<T>) -> RemoteRead,
     ) -> Result<T, JournalReadError> {
-        self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await.unwrap_or(Err(JournalReadError::Unavailable))
+        self.remote_reads
+            .read_remote(shard, read, REMOTE_READ_TIMEOUT)
+            .await
+            .unwrap_or(Err(JournalReadError::Unavailable))
     }
 }

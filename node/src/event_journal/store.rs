@@ -33,7 +33,7 @@ pub(super) const SEGMENT_SPAN_MAX: DurationMillis = DurationMillis::from_secs(3_
 /// so one per consumer is enough.
 const CACHED_FRAME_INDEXES_MAX: usize = engine::limits::EVENT_CONSUMERS_MAX;
 
-pub(super) struct JournalStore {
+pub(crate) struct JournalStore {
     pub(super) shard: ShardId,
     disk: Arc<dyn Disk>,
     dir: PathBuf,
@@ -192,7 +192,7 @@ impl JournalStore {
         Ok(segment::none_if_data_lost(blocks)?.unwrap_or_default())
     }
 
-    pub(super) fn index(&self) -> MutexGuard<'_, JournalIndex> {
+    pub(crate) fn index(&self) -> MutexGuard<'_, JournalIndex> {
         lock(&self.index)
     }
 

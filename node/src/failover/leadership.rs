@@ -141,9 +141,10 @@ pub struct RaftGroupStatus {
     pub purged_index: Option<u64>,
 }
 
-/// Returns this node's status in a group. It counts as the leader only if a quorum acknowledged it within the
-/// last `ack_age_max`.
-pub(crate) fn raft_group_status(raft: &Raft, ack_age_max: Duration) -> RaftGroupStatus {
+/// Returns this node's status in a group. It counts as the leader only if a quorum acknowledged it within
+/// twice the election timeout.
+pub(crate) fn raft_group_status(raft: &Raft) -> RaftGroupStatus {
+    let ack_age_max = Duration::from_millis(2 * raft.config().election_timeout_max);
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let is_recently_acked =

@@ -12,7 +12,7 @@ use tokio::sync::RwLock;
 use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
-use crate::Node;
+use crate::lanes::LanesHandle;
 use crate::route::ShardRouter;
 use crate::shard::request::ShardOp;
 
@@ -21,20 +21,17 @@ use crate::shard::request::ShardOp;
 pub(super) const LANE_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
-pub(super) struct LaneClient {
+pub struct LaneClient {
     router: ShardRouter,
-    shard_count: u16,
     /// Each command holds the read lock, so a backup can pause the commands by taking the write lock.
     backup_pause_lock: Arc<RwLock<()>>,
 }
 
 impl LaneClient {
-    pub(super) fn new(node: &Node) -> LaneClient {
-        let backup_pause_lock = Arc::clone(&node.stock_lanes.backup_pause_lock);
+    pub(crate) fn new(router: &ShardRouter, lanes: &LanesHandle) -> LaneClient {
         LaneClient {
-            router: node.router().for_lane_refills(),
-            shard_count: node.config().shard_count,
-            backup_pause_lock,
+            router: router.for_lane_refills(),
+            backup_pause_lock: Arc::clone(&lanes.backup_pause_lock),
         }
     }
 
@@ -62,8 +59,13 @@ impl LaneClient {
         join_all((0..lane_count).map(|lane| self.read_lane(product, lane, deadline))).await
     }
 
-    /// Copies lane 0's sale terms to each lane that is missing or has outdated terms.
-    pub(super) async fn sync_terms(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
+    /// Creates the product's missing lanes, and copies to all of them every edit that was acknowledged before
+    /// the call. Does nothing if the product is unknown or has no lanes.
+    ///
+    /// # Errors
+    /// Fails if a lane is not confirmed to be up to date by `deadline`. The coordinator updates that lane
+    /// later.
+    pub async fn sync_terms(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
         let query = ShardOp::Query(Query::LaneTerms(product.clone()));
         let Some(ShardResponse::LaneTerms(source)) = self.request(product, 0, query, deadline).await? else {
             return Ok(());
@@ -149,7 +151,7 @@ impl LaneClient {
         op: ShardOp,
         deadline: Instant,
     ) -> Result<Option<ShardResponse>, SubmitError> {
-        match self.router.request(lane_shard(product, lane, self.shard_count), op, deadline).await? {
+        match self.router.request(lane_shard(product, lane, self.router.shard_count), op, deadline).await? {
             CommandResult::Done { response, .. } => Ok(Some(response)),
             CommandResult::Refused(Refusal::NotFound) => Ok(None),
             CommandResult::Refused(refusal) => {

@@ -23,7 +23,6 @@ use tokio_util::sync::CancellationToken;
 use super::client::LaneClient;
 use super::coordinator::{CoordinatorJob, LaneCoordinator, QUEUED_JOBS_MAX};
 use super::{LaneStats, PendingUnitsRequest, REQUEST_TIMEOUT};
-use crate::Node;
 use crate::lanes::RequestLaneStockCall;
 use crate::peer_call::Call;
 use crate::product_cache::ProductCache;
@@ -59,14 +58,21 @@ struct CoordinatorHandle {
 }
 
 impl LaneDispatcher {
-    pub(crate) fn new(node: &Node) -> LaneDispatcher {
+    pub(crate) fn new(
+        shard_count: u16,
+        replicas: Replicas,
+        peers: PeerPool,
+        product_cache: Arc<ProductCache>,
+        lane_client: LaneClient,
+        stats: Arc<LaneStats>,
+    ) -> LaneDispatcher {
         LaneDispatcher {
-            shard_count: node.config().shard_count,
-            replicas: node.replicas.clone(),
-            peers: node.peers().clone(),
-            product_cache: Arc::clone(&node.product_cache),
-            lane_client: LaneClient::new(node),
-            stats: Arc::clone(&node.stock_lanes.stats),
+            shard_count,
+            replicas,
+            peers,
+            product_cache,
+            lane_client,
+            stats,
             coordinators: BTreeMap::new(),
             tasks: FuturesUnordered::new(),
         }

@@ -14,16 +14,14 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::lane::LaneView;
 use engine::lanes::{LaneDemand, StockBound};
 use engine::{ProductId, SubmitError};
 use raft::peer::PeerRefusal;
 use tokio::sync::{RwLock, mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use self::client::LaneClient;
+pub use self::client::LaneClient;
 pub(crate) use self::dispatcher::LaneDispatcher;
-use crate::Node;
 use crate::peer_call::{Call, call};
 
 /// Maximum requests that wait for [`LaneDispatcher`] to pass them to a coordinator. A lane sends one request
@@ -59,12 +57,12 @@ pub(crate) struct PendingUnitsRequest {
 
 /// Handle for sending requests to coordinators, on this node or another.
 #[derive(Clone)]
-pub(crate) struct LanesHandle {
+pub struct LanesHandle {
     request_sender: mpsc::Sender<PendingUnitsRequest>,
     /// Lets a backup pause the commands that coordinate lanes, so that its snapshots of different shards are
     /// likely to agree. Each such command holds the read lock, and a backup holds the write lock.
     pub(crate) backup_pause_lock: Arc<RwLock<()>>,
-    stats: Arc<LaneStats>,
+    pub stats: Arc<LaneStats>,
 }
 
 /// Counts the work of this node's coordinators. In a check, a coordinator tries to prove that its product has
@@ -117,22 +115,6 @@ impl LanesHandle {
         let answer = timeout_at(Instant::now() + REQUEST_TIMEOUT, reply_receiver).await;
         answer.ok().and_then(Result::ok).ok_or(SubmitError::Unavailable)
     }
-}
-
-impl Node {
-    pub fn lane_stats(&self) -> &LaneStats {
-        &self.stock_lanes.stats
-    }
-
-    /// Creates the product's missing lanes, and copies to all of them every edit that was acknowledged before
-    /// the call. Does nothing if the product is unknown or has no lanes.
-    ///
-    /// # Errors
-    /// Fails if a lane is not confirmed to be up to date by `deadline`. The coordinator updates that lane
-    /// later.
-    pub async fn sync_lanes(&self, product: &ProductId, deadline: Instant) -> Result<(), SubmitError> {
-        LaneClient::new(self).sync_terms(product, deadline).await
-    }
 
     /// Moves units to lane 0 until it has `units` available, and keeps them there for a second or until the
     /// next stock adjustment. If the whole product has fewer than `units`, succeeds without moving any.
@@ -149,25 +131,10 @@ impl Node {
         let demand = LaneDemand { lane: 0, first_request_units: units, other_request_units: 0 };
         let request = UnitsRequest { product: product.clone(), demand, should_keep_units: true };
         let gather = async {
-            while self.stock_lanes.send(request.clone(), false).await.is_err() {
+            while self.send(request.clone(), false).await.is_err() {
                 sleep(RETRY_INTERVAL).await;
             }
         };
         timeout_at(deadline, gather).await.map_err(|_| SubmitError::Unavailable)
-    }
-
-    /// Reads the product's `lane_count` lanes. Each read is linearizable, but the reads happen at different
-    /// instants. Leaves out a lane that does not exist yet.
-    ///
-    /// # Errors
-    /// Fails if a lane's shard does not respond by `deadline`.
-    pub async fn read_lanes(
-        &self,
-        product: &ProductId,
-        lane_count: u16,
-        deadline: Instant,
-    ) -> Result<Vec<LaneView>, SubmitError> {
-        let reads = LaneClient::new(self).read_all_lanes(product, lane_count, deadline).await;
-        reads.into_iter().filter_map(Result::transpose).collect()
     }
 }

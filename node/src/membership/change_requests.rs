@@ -12,7 +12,6 @@ use raft::types::NodeId;
 use tokio::time::{Instant, timeout};
 use tracing::info;
 
-use crate::Node;
 use crate::membership::change_lock::NodeReplacementLock;
 use crate::membership::coordinator::{MembershipCoordinator, MoveStages, StoredLayout};
 use crate::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode};
@@ -67,7 +66,7 @@ pub enum ChangeError {
     Unavailable(String),
 }
 
-impl Node {
+impl MembershipCoordinator {
     /// Records `request` in the layout. The cluster then carries out the change in the background. If the
     /// request is already recorded, reports its progress. A dry run only validates and plans. This method is
     /// cancel safe.
@@ -79,12 +78,11 @@ impl Node {
         request: &'a ClusterChange,
         is_dry_run: bool,
     ) -> BoxFuture<'a, Result<ChangeProgress, ChangeError>> {
-        let coordinator = &self.membership_coordinator;
         match request {
             ClusterChange::SetAddress { node, address } => {
-                Box::pin(coordinator.set_address(*node, address, is_dry_run))
+                Box::pin(self.set_address(*node, address, is_dry_run))
             }
-            _ => Box::pin(coordinator.submit_change(request, is_dry_run)),
+            _ => Box::pin(self.submit_change(request, is_dry_run)),
         }
     }
 
@@ -102,16 +100,15 @@ impl Node {
     /// # Errors
     /// Fails if this node knows no node of the cluster.
     pub async fn cluster_layout(&self) -> Result<(ClusterLayout, ChangeProgress), ChangeError> {
-        let coordinator = &self.membership_coordinator;
         let mut layout = match self.cluster_view.layout() {
             Some(layout) => ClusterLayout::clone(&layout),
-            None => coordinator.derive_layout(&coordinator.known_shard_memberships()),
+            None => self.derive_layout(&self.known_shard_memberships()),
         };
         if layout.nodes.is_empty() {
             return Err(ChangeError::Unavailable("this node has not reached the cluster yet".to_owned()));
         }
-        let report_fetches = Vec::from_iter(layout.nodes.keys().map(|&node| coordinator.fetch_report(node)));
-        let (progress, reports) = tokio::join!(coordinator.progress(&layout), join_all(report_fetches));
+        let report_fetches = Vec::from_iter(layout.nodes.keys().map(|&node| self.fetch_report(node)));
+        let (progress, reports) = tokio::join!(self.progress(&layout), join_all(report_fetches));
         for (node, report) in layout.nodes.values_mut().zip(reports) {
             if let Ok(report) = report {
                 node.zone = report.node.zone;
@@ -120,9 +117,7 @@ impl Node {
         }
         Ok((layout, progress))
     }
-}
 
-impl MembershipCoordinator {
     async fn submit_change(
         &self,
         request: &ClusterChange,

@@ -61,7 +61,7 @@ call!(pub(crate) ReplicaMoveProgressCall = 24: () => (u64, MoveStages));
 
 /// Records and carries out cluster changes. Clones share their state.
 #[derive(Clone)]
-pub(crate) struct MembershipCoordinator {
+pub struct MembershipCoordinator {
     pub(crate) config: Arc<Config>,
     pub(crate) replicas: Replicas,
     pub(crate) cluster_view: ClusterView,

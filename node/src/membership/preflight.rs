@@ -10,9 +10,9 @@ use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
-use crate::Node;
+use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::layout::ClusterLayout;
-use crate::membership::status::{self, NodeStatusCall, PeerStatus, STATUS_TIMEOUT, StatusRequest};
+use crate::membership::status::{NodeStatusCall, PeerStatus, STATUS_TIMEOUT, StatusRequest};
 use crate::peer_call::{ANY_SHARD, Call};
 
 /// The state of the cluster before a step of a node replacement, merged from the responses of its members.
@@ -33,13 +33,13 @@ struct MemberView {
     replacements: ReplacementHistory,
 }
 
-impl Node {
+impl MembershipCoordinator {
     /// Requests the status of every voter except `new` and the nodes that `new` replaces.
     pub(crate) async fn run_replacement_preflight(&self, old: NodeId, new: NodeId) -> ReplacementPreflight {
         let replacements = self.peer_registry.replacements();
         let mut skipped = replacements.nodes_to_remove(old, new).unwrap_or_default();
         skipped.extend([old, new]);
-        let shard_memberships = self.membership_coordinator.known_shard_memberships();
+        let shard_memberships = self.known_shard_memberships();
         let mut preflight =
             ReplacementPreflight { shard_memberships, replacements, responses: BTreeMap::new() };
         let deadline = Instant::now() + STATUS_TIMEOUT;
@@ -64,21 +64,9 @@ impl Node {
     async fn fetch_status(&self, node: NodeId, deadline: Instant) -> Result<PeerStatus, String> {
         let request = StatusRequest { include_hash_secrets: false };
         if node == self.config.node {
-            let http = &self.config.http_address;
-            let peers = &self.peer_pool;
-            let registry = &self.peer_registry;
-            return Ok(status::local_status(
-                node,
-                http,
-                peers,
-                registry,
-                &self.replicas,
-                &self.cluster_view,
-                request,
-            )
-            .await);
+            return Ok(self.cluster_view.local_status(request).await);
         }
-        let status = NodeStatusCall::send(&self.peer_pool, node, ANY_SHARD, &request, deadline).await;
+        let status = NodeStatusCall::send(&self.peers, node, ANY_SHARD, &request, deadline).await;
         status.map_err(|error| error.to_string())
     }
 }

@@ -19,16 +19,17 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 use tracing::info;
 
+use crate::Role;
 use crate::membership::change_lock::NodeReplacementLock;
 use crate::membership::change_requests::ChangeError;
+use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::layout::{ClusterChange, ClusterLayout};
 use crate::membership::preflight::{self, ReplacementPreflight};
 use crate::membership::replica_change::{self, MembershipChangeRequest, NewNodeState, ReplicaChangeStage};
 use crate::membership::status::{NodeStatusCall, PeerShardStatus, STATUS_TIMEOUT, StatusRequest};
 use crate::peer_call::{ANY_SHARD, Call, call};
-use crate::{Node, Role};
 
-/// Timeout of one call to [`Node::replace_node`]. Shorter than the client's timeout.
+/// Timeout of one call to [`Self::replace_node`]. Shorter than the client's timeout.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Number of shards processed concurrently.
 const CONCURRENT_SHARDS_MAX: usize = 16;
@@ -70,7 +71,7 @@ pub enum ReplaceError {
     WrongNode,
 }
 
-impl Node {
+impl MembershipCoordinator {
     /// Advances `replacement` as far as is currently possible. Call repeatedly until it is done. Cancel safe.
     ///
     /// # Errors
@@ -89,10 +90,8 @@ impl Node {
                 "node {new_node_id} cannot replace itself: the new node needs an unused id"
             )));
         }
-        let (mut preflight, layout) = tokio::join!(
-            self.run_replacement_preflight(old, new_node_id),
-            self.membership_coordinator.layout_for_replacement()
-        );
+        let (mut preflight, layout) =
+            tokio::join!(self.run_replacement_preflight(old, new_node_id), self.layout_for_replacement());
         if let Some(layout) = &layout {
             // The nodes copy the layout's retired ids to their histories only after a delay.
             preflight.replacements =
@@ -129,9 +128,9 @@ impl Node {
                 return Ok(waiting_progress(&involved_shards, &reason));
             }
             if !self.config.peer_addresses.contains_key(&new_node_id) {
-                self.peer_pool.set_address(new_node_id, &replacement.address);
+                self.peers.set_address(new_node_id, &replacement.address);
                 // Connecting fails only during shutdown, so the error is ignored.
-                drop(self.peer_pool.connect_all());
+                drop(self.peers.connect_all());
             }
             shard_wait_reasons = preflight.wait_reasons(&outgoing_nodes, new_node_id);
         }
@@ -172,11 +171,10 @@ impl Node {
         if all_done {
             // Update the cluster layout (the stored list of nodes) before retiring the old node. Once that
             // node is retired, other cluster changes may start, and they must see the new layout.
-            wait_reason =
-                match self.membership_coordinator.record_replacement(replacement, &outgoing_nodes).await {
-                    Ok(()) => self.retire_nodes(&preflight, outgoing_nodes, new_node_id, deadline).await,
-                    Err(error) => Some(error.to_string()),
-                };
+            wait_reason = match self.record_replacement(replacement, &outgoing_nodes).await {
+                Ok(()) => self.retire_nodes(&preflight, outgoing_nodes, new_node_id, deadline).await,
+                Err(error) => Some(error.to_string()),
+            };
         }
         Ok(ReplaceProgress {
             is_done: all_done && wait_reason.is_none(),
@@ -226,15 +224,12 @@ impl Node {
         };
         let request = StatusRequest { include_hash_secrets: true };
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        let status = self
-            .membership_coordinator
-            .call_joining_node::<NodeStatusCall>(*new, address, &request, deadline)
-            .await;
+        let status = self.call_joining_node::<NodeStatusCall>(*new, address, &request, deadline).await;
         let status = status.map_err(|error| refuse(error.to_string()))?;
         // If this node's configuration has another address for the new node, connections use that address, so
         // check it too.
         if self.config.peer_addresses.get(new).is_some_and(|configured| configured != address) {
-            let fetched = NodeStatusCall::send(&self.peer_pool, *new, ANY_SHARD, &request, deadline).await;
+            let fetched = NodeStatusCall::send(&self.peers, *new, ANY_SHARD, &request, deadline).await;
             fetched.map_err(|error| refuse(error.to_string()))?;
         }
         if status.shards.len() != preflight.shard_memberships.len() {
@@ -251,7 +246,7 @@ impl Node {
         };
         let new_node_states: Vec<NewNodeState> = status.shards.into_iter().map(new_node_state).collect();
         if !is_started {
-            let report = self.membership_coordinator.fetch_joining_node_report(*new, address).await;
+            let report = self.fetch_joining_node_report(*new, address).await;
             if report.is_ok_and(|report| report.node.role == Role::Gateway) {
                 return Err(refuse(
                     "it is a gateway and holds no shards; give it the role \"storage\"".to_owned(),
@@ -283,7 +278,7 @@ impl Node {
         Ok(())
     }
 
-    /// Like [`Node::record_start`], but prevents another cluster change (add, remove or rebalance) from
+    /// Like [`Self::record_start`], but prevents another cluster change (add, remove or rebalance) from
     /// starting at the same time; see [`super::change_lock`].
     async fn start_exclusively(
         &self,
@@ -298,18 +293,16 @@ impl Node {
             .shard_memberships
             .iter()
             .any(|members| members.log_index.is_some() && members.contains(new));
-        if has_joined || !self.membership_coordinator.can_record_change() {
+        if has_joined || !self.can_record_change() {
             return self.record_start(replacement, preflight, outgoing_nodes, deadline).await;
         }
-        if let Some(reason) = self
-            .membership_coordinator
-            .set_replacement_lock(Some(NodeReplacementLock::new(old, new)), layout, deadline)
-            .await?
+        if let Some(reason) =
+            self.set_replacement_lock(Some(NodeReplacementLock::new(old, new)), layout, deadline).await?
         {
             return Ok(Some(reason));
         }
         let recorded = self.record_start(replacement, preflight, outgoing_nodes, deadline).await;
-        let released = self.membership_coordinator.set_replacement_lock(None, layout, deadline).await;
+        let released = self.set_replacement_lock(None, layout, deadline).await;
         Ok(recorded?.or(released?))
     }
 
@@ -361,17 +354,14 @@ impl Node {
         deadline: Instant,
     ) -> Result<Option<String>, String> {
         if node == self.config.node {
-            let result =
-                record_replacements(node, &self.peer_registry, &self.peer_pool, update.clone()).await;
+            let result = record_replacements(node, &self.peer_registry, &self.peers, update.clone()).await;
             return result.map_err(|refusal| refusal.to_string());
         }
         let response = match address {
             Some(address) => {
-                self.membership_coordinator
-                    .call_joining_node::<ReplacementHistoryCall>(node, address, update, deadline)
-                    .await
+                self.call_joining_node::<ReplacementHistoryCall>(node, address, update, deadline).await
             }
-            None => ReplacementHistoryCall::send(&self.peer_pool, node, ANY_SHARD, update, deadline).await,
+            None => ReplacementHistoryCall::send(&self.peers, node, ANY_SHARD, update, deadline).await,
         };
         response.map_err(|error| error.to_string())
     }
@@ -383,19 +373,15 @@ impl Node {
         deadline: Instant,
     ) -> ReplicaChangeStage {
         let timed_out = || ReplicaChangeStage::Waiting("the leader did not respond in time".into());
-        match (self.membership_coordinator.leader(shard), self.replicas.get(shard)) {
+        match (self.leader(shard), self.replicas.get(shard)) {
             (None, _) => ReplicaChangeStage::Waiting("no leader is known".into()),
             (Some(leader), Some(replica)) if leader == self.config.node => {
-                let step = replica.while_open(replica_change::take_replacement_step(
-                    &replica,
-                    &self.membership_coordinator,
-                    &request,
-                ));
+                let step =
+                    replica.while_open(replica_change::take_replacement_step(&replica, self, &request));
                 tokio::time::timeout_at(deadline, step).await.ok().flatten().unwrap_or_else(timed_out)
             }
             (Some(leader), _) => {
-                let stage =
-                    ReplacementStepCall::send(&self.peer_pool, leader, shard, &request, deadline).await;
+                let stage = ReplacementStepCall::send(&self.peers, leader, shard, &request, deadline).await;
                 stage.unwrap_or_else(|error| ReplicaChangeStage::Waiting(error.to_string()))
             }
         }
@@ -411,12 +397,8 @@ impl Node {
         new: NodeId,
         deadline: Instant,
     ) -> Option<String> {
-        let mut other_members: BTreeSet<NodeId> = self
-            .membership_coordinator
-            .known_shard_memberships()
-            .iter()
-            .flat_map(Members::all_voters)
-            .collect();
+        let mut other_members: BTreeSet<NodeId> =
+            self.known_shard_memberships().iter().flat_map(Members::all_voters).collect();
         other_members.extend(preflight.voters());
         other_members.insert(new);
         other_members.retain(|node| !outgoing_nodes.contains(node) && *node != self.config.node);

@@ -6,16 +6,15 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use engine::ShardId;
 use raft::members::Members;
-use raft::peer::{PeerPool, PeerRegistry};
+use raft::peer::PeerPool;
 use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
-use crate::Node;
 use crate::cluster_view::ClusterView;
 use crate::peer_call::{ANY_SHARD, Call, call};
 use crate::replica::Replica;
-use crate::replicas::{ReplicaSlot, Replicas};
+use crate::replicas::ReplicaSlot;
 
 pub(crate) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -62,25 +61,16 @@ pub struct ClusterTopology {
     pub members: BTreeMap<ShardId, Members>,
 }
 
-impl Node {
-    /// Returns the ids of all cluster nodes that this node knows of, including gateways.
-    pub fn cluster_nodes(&self) -> BTreeSet<NodeId> {
-        self.cluster_view.nodes()
-    }
-
+impl ClusterView {
     /// Queries all known nodes and merges their views of the cluster.
     pub async fn topology(&self) -> ClusterTopology {
         let own_id = self.config.node;
-        let mut members: BTreeMap<ShardId, Members> = self
-            .replicas
-            .slots()
-            .iter()
-            .map(|slot| (slot.shard, self.cluster_view.members(slot.shard)))
-            .collect();
-        let nodes = self.cluster_view.nodes();
+        let mut members: BTreeMap<ShardId, Members> =
+            self.replicas.slots().iter().map(|slot| (slot.shard, self.members(slot.shard))).collect();
+        let nodes = self.nodes();
         let mut http_addresses = BTreeMap::from([(own_id, self.config.http_address.clone())]);
         let peer_ids = nodes.into_iter().filter(|&node| node != own_id).collect();
-        for status in fetch_statuses(&self.peer_pool, peer_ids, STATUS_TIMEOUT).await {
+        for status in fetch_statuses(&self.peers, peer_ids, STATUS_TIMEOUT).await {
             http_addresses.insert(status.node, status.http_address);
             for (newest, reported) in members.values_mut().zip(status.shards) {
                 *newest = std::mem::take(newest).newer(reported.members.unwrap_or_default());
@@ -88,25 +78,21 @@ impl Node {
         }
         ClusterTopology { http_addresses, members }
     }
-}
 
-/// Returns this node's own status.
-pub(crate) async fn local_status(
-    node: NodeId,
-    http_address: &str,
-    peers: &PeerPool,
-    registry: &PeerRegistry,
-    replicas: &Replicas,
-    cluster_view: &ClusterView,
-    request: StatusRequest,
-) -> PeerStatus {
-    let mut shards = Vec::new();
-    for slot in replicas.slots() {
-        shards.push(shard_status(slot, cluster_view, request).await);
+    pub(crate) async fn local_status(&self, request: StatusRequest) -> PeerStatus {
+        let mut shards = Vec::new();
+        for slot in self.replicas.slots() {
+            shards.push(shard_status(slot, self, request).await);
+        }
+
+        PeerStatus {
+            node: self.config.node,
+            http_address: self.config.http_address.clone(),
+            connected_peers: self.peers.connected_nodes().into_iter().collect(),
+            replacements: self.peer_registry.replacements(),
+            shards,
+        }
     }
-    let connected_peers = peers.connected_nodes().into_iter().collect();
-    let replacements = registry.replacements();
-    PeerStatus { node, http_address: http_address.to_owned(), connected_peers, replacements, shards }
 }
 
 async fn shard_status(

@@ -37,7 +37,7 @@ pub(super) type PositionsByFile = BTreeMap<u64, Vec<u16>>;
 
 /// A value by which archived orders can be found.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum OrderKey {
+pub(crate) enum OrderKey {
     Order(OrderId),
     Buyer(BuyerId),
     Reference(MerchantReference),

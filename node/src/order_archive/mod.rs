@@ -29,18 +29,19 @@ use bytes::Bytes;
 use engine::archive::{ArchiveFile, ArchiveFileId, ArchivedOrder};
 use engine::{ErasedBuyers, ShardId};
 pub use format::{file_name, parse_file_name};
+pub(crate) use index::OrderKey;
 use index::{ArchiveIndex, IndexEntryBuilder};
 use raft::blocking;
 use raft::disk::Disk;
 use raft::peer::PeerPool;
 pub use read::ArchiveView;
+pub use requests::Orders;
 pub(crate) use requests::{OrderLocation, OrderRef};
 use store::ArchiveFileStore;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use crate::Node;
 use crate::replicas::Replicas;
 use crate::route::ShardRouter;
 
@@ -82,7 +83,7 @@ impl From<io::Error> for ArchiveUnavailable {
 
 /// A node's archive files and index. Clones share them.
 #[derive(Clone)]
-pub(crate) struct Archive {
+pub struct Archive {
     shards: Arc<[ShardArchive]>,
     index: Arc<ArchiveIndex>,
     /// Notified to start maintenance early, when a reader is waiting for it.
@@ -230,9 +231,7 @@ impl Archive {
         })
         .await?
     }
-}
 
-impl Node {
     /// Reads the orders in `file`, except those that were moved back into memory. Redacts the personal data
     /// of the buyers in `erasures`.
     ///
@@ -247,7 +246,7 @@ impl Node {
     ) -> Result<Vec<ArchivedOrder>, ArchiveUnavailable> {
         let file = file.clone();
         let erasures = erasures.clone();
-        let orders = self.order_archive.run_blocking(shard, move |shard, _| {
+        let orders = self.run_blocking(shard, move |shard, _| {
             let content = shard.files.read_orders(&file)?;
             let mut orders: Vec<_> =
                 format::unrestored_orders(&file, &content).map(|(_, order)| order.clone()).collect();
@@ -260,17 +259,17 @@ impl Node {
     }
 
     /// Reads a file's verified bytes, for a backup. It fails in the same cases as
-    /// [`Node::read_archive_file`].
+    /// [`Self::read_archive_file`].
     pub async fn read_archive_bytes(
         &self,
         shard: ShardId,
         id: ArchiveFileId,
     ) -> Result<Bytes, ArchiveUnavailable> {
-        Ok(self.order_archive.run_blocking(shard, move |shard, _| shard.files.read_bytes(id)).await?.into())
+        Ok(self.run_blocking(shard, move |shard, _| shard.files.read_bytes(id)).await?.into())
     }
 
     pub fn archive_stats(&self) -> impl Iterator<Item = (ShardId, ArchiveStats)> {
-        self.order_archive.shards.iter().map(|shard| {
+        self.shards.iter().map(|shard| {
             let is_failing = shard.archiver_outage.is_ongoing() || shard.maintenance_outage.is_ongoing();
             (shard.id, ArchiveStats { is_failing, ..*lock(&shard.stats) })
         })

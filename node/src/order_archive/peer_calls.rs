@@ -16,7 +16,7 @@ use raft::types::NodeId;
 use tokio::time::{Instant, timeout};
 
 use super::{Archive, ArchiveContext, ArchiveView, file_name, maintenance};
-use crate::Node;
+use crate::cluster_view::ClusterView;
 use crate::peer_call::{Call, PerVariant, Reply, call};
 use crate::replica::Replica;
 use crate::replicas::ReplicaSlot;
@@ -136,13 +136,16 @@ impl Archive {
                 .map(|&first_file| DamageReport { file_count: damaged_ids.len() as u64, first_file }),
         )
     }
-}
 
-impl Node {
     /// Makes every reachable replica of `shard` verify its archive files, or only those of `product`. Returns
     /// a message for each replica that has a missing or damaged file.
-    pub async fn audit_archive(&self, shard: ShardId, product: Option<&ProductId>) -> Vec<String> {
-        let replica = self.replicas.get_serving(shard);
+    pub async fn audit_archive(
+        &self,
+        cluster_view: &ClusterView,
+        shard: ShardId,
+        product: Option<&ProductId>,
+    ) -> Vec<String> {
+        let replica = cluster_view.replicas.get_serving(shard);
         let replica = replica.as_deref();
         if let Some(replica) = replica
             && archive_view(replica).await.is_none_or(|view| view.is_empty())
@@ -152,10 +155,10 @@ impl Node {
         let request = |reply| ArchiveRequest::Audit(product.cloned(), reply);
         let deadline = Instant::now() + CALL_TIMEOUT;
         let audit_node = |node: NodeId| async move {
-            let DamageReport { file_count, first_file } = if node == self.config.node {
-                self.order_archive.audit(replica?, product).await??
+            let DamageReport { file_count, first_file } = if node == cluster_view.config.node {
+                self.audit(replica?, product).await??
             } else {
-                OrderArchiveCall::ask(&self.peer_pool, node, shard, request, deadline).await.ok()??
+                OrderArchiveCall::ask(&cluster_view.peers, node, shard, request, deadline).await.ok()??
             };
             Some(format!(
                 "shard {shard} on node {node}: {file_count} archive files are missing or damaged, such as {}; the \
@@ -163,7 +166,7 @@ impl Node {
                 file_name(first_file)
             ))
         };
-        join_all(self.cluster_view.members(shard).all_voters().into_iter().map(audit_node))
+        join_all(cluster_view.members(shard).all_voters().into_iter().map(audit_node))
             .await
             .into_iter()
             .flatten()

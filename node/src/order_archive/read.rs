@@ -9,15 +9,14 @@ use std::time::Duration;
 use engine::archive::{ArchiveFile, ArchivedOrder, RestoreOrder};
 use engine::record_lists::{ListCursor, ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView};
-use engine::{ArchiveManifest, ErasedBuyers, OrderId, Query, Shard, ShardId, ShardResponse, StateSnapshot};
+use engine::{ArchiveManifest, ErasedBuyers, Shard, ShardId, StateSnapshot};
 use tokio::time::timeout;
 
 use super::format::FileOrders;
 use super::index::{ArchiveIndex, OrderKey, PositionsByFile};
 use super::store::OrderReader;
 use super::{Archive, ArchiveUnavailable, ShardArchive, format};
-use crate::Node;
-use crate::remote_reads::{PageQuery, REMOTE_READ_TIMEOUT, RemoteRead};
+use crate::remote_reads::PageQuery;
 
 /// How long a read waits for the background maintenance task to fetch or index missing files.
 const MAINTENANCE_WAIT: Duration = Duration::from_secs(1);
@@ -104,7 +103,7 @@ impl OrderPageQuery {
 impl Archive {
     /// Returns up to `limit` archived orders that matched `key` when they were archived. Each order is
     /// wrapped in the command that would move it back into memory. Erased personal data is redacted.
-    pub(super) async fn find(
+    pub(crate) async fn find(
         &self,
         view: &ArchiveView,
         key: &OrderKey,
@@ -146,6 +145,32 @@ impl Archive {
             read(shard, index, &view)
         };
         self.run_blocking(shard, read).await
+    }
+
+    /// Merges archived orders into `in_memory_page`. That page and `views` must have been read from the same
+    /// state of each shard.
+    pub async fn merge_archived_orders(
+        &self,
+        views: &[ArchiveView],
+        filter: &ListFilter<OrderStatus>,
+        after: Option<ListCursor>,
+        limit: usize,
+        in_memory_page: ListPage<OrderView>,
+    ) -> Result<ListPage<OrderView>, ArchiveUnavailable> {
+        // Read one extra order to learn whether another page follows.
+        let query = OrderPageQuery { filter: filter.clone(), after, limit: limit.saturating_add(1) };
+        let mut merged_orders = in_memory_page.items;
+        for view in views.iter().filter(|view| view.manifest.files().any(|file| query.may_match(file))) {
+            let query = query.clone();
+            let merge = move |shard: &ShardArchive, index: &ArchiveIndex, view: &ArchiveView| {
+                let mut page = merged_orders;
+                shard.merge_into(index, view, &query, &mut page).map(|()| page)
+            };
+            merged_orders = self.read_with_retry(view, merge).await?;
+        }
+        let has_more = in_memory_page.has_more || merged_orders.len() > limit;
+        merged_orders.truncate(limit);
+        Ok(ListPage { items: merged_orders, has_more })
     }
 }
 
@@ -259,51 +284,4 @@ fn positions_after<'a>(
         }
     }
     Ok(&positions[low..])
-}
-
-impl Node {
-    /// Merges archived orders into `in_memory_page`. That page and `views` must have been read from the same
-    /// state of each shard.
-    pub async fn merge_archived_orders(
-        &self,
-        views: &[ArchiveView],
-        filter: &ListFilter<OrderStatus>,
-        after: Option<ListCursor>,
-        limit: usize,
-        in_memory_page: ListPage<OrderView>,
-    ) -> Result<ListPage<OrderView>, ArchiveUnavailable> {
-        // Read one extra order to learn whether another page follows.
-        let query = OrderPageQuery { filter: filter.clone(), after, limit: limit.saturating_add(1) };
-        let mut merged_orders = in_memory_page.items;
-        for view in views.iter().filter(|view| view.manifest.files().any(|file| query.may_match(file))) {
-            let query = query.clone();
-            let merge = move |shard: &ShardArchive, index: &ArchiveIndex, view: &ArchiveView| {
-                let mut page = merged_orders;
-                shard.merge_into(index, view, &query, &mut page).map(|()| page)
-            };
-            merged_orders = self.order_archive.read_with_retry(view, merge).await?;
-        }
-        let has_more = in_memory_page.has_more || merged_orders.len() > limit;
-        merged_orders.truncate(limit);
-        Ok(ListPage { items: merged_orders, has_more })
-    }
-
-    /// Returns the pagination cursor of an order in memory or in the archive. If the order is unknown, the
-    /// cursor is estimated from the timestamp in `id`. This works even if `id` names a nonexistent shard.
-    pub async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ArchiveUnavailable> {
-        let shard = ShardId(id.shard().0 % self.config.shard_count);
-        if !self.serves_shard(shard) {
-            let read = |reply| RemoteRead::OrderPageCursor(id, reply);
-            let cursor = self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await;
-            return cursor.map_err(|error| ArchiveUnavailable(error.to_string()));
-        }
-        let inspection = self.inspect_shard(shard, move |shard| {
-            let is_in_memory = matches!(shard.query(&Query::Order(id, None)), Ok(ShardResponse::Order(_)));
-            (shard.order_cursor(id), (!is_in_memory).then(|| ArchiveView::from_shard(shard)))
-        });
-        let (cursor, view) = inspection.await.ok_or_else(|| io::Error::other("the node is stopping"))?;
-        let Some(view) = view else { return Ok(cursor) };
-        let found = self.order_archive.find(&view, &OrderKey::Order(id), 1).await?;
-        Ok(found.first().map_or(cursor, |found| ListCursor::of_order(&found.order.view())))
-    }
 }

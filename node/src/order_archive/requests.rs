@@ -2,6 +2,7 @@
 //!
 //! A command can change an archived order only after the order is restored, that is, moved back into memory.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
@@ -11,13 +12,16 @@ use engine::{
     ReservationId, Shard, ShardId, ShardResponse, SubmitError,
 };
 use futures_util::future::{BoxFuture, join_all};
+use raft::peer::PeerPool;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::debug;
 
 use super::index::OrderKey;
 use super::{ArchiveView, peer_calls};
-use crate::Node;
-use crate::remote_reads::RemoteRead;
+use crate::Config;
+use crate::order_archive::Archive;
+use crate::remote_reads::{RemoteRead, RemoteReadState};
+use crate::replicas::Replicas;
 use crate::route::ShardRouter;
 use crate::shard::clock::ClockReading;
 use crate::shard::request::ShardOp;
@@ -89,8 +93,18 @@ pub(crate) enum OrderLocation {
     NotFound,
 }
 
-impl Node {
-    /// Like [`Node::request`], but also finds archived orders. A query reads the order from disk, and a
+/// Reads and changes orders, whether they are in memory, in the archive or on another node.
+pub struct Orders {
+    pub(crate) config: Arc<Config>,
+    pub(crate) replicas: Replicas,
+    pub(crate) peers: PeerPool,
+    pub(crate) router: ShardRouter,
+    pub(crate) archive: Archive,
+    pub(crate) remote_reads: RemoteReadState,
+}
+
+impl Orders {
+    /// Like [`ShardRouter::request`], but also finds archived orders. A query reads the order from disk, and a
     /// command restores the order before changing it. For `date_us`, see
     /// [`ShardRouter::request_without_timeout`].
     pub fn request_with_archive(
@@ -103,7 +117,7 @@ impl Node {
         Box::pin(async move {
             match OrderRef::from_op(&op) {
                 Some(target) => self.request_for_order(shard, op, &target, date_us, deadline).await,
-                None => self.router().dated_request(shard, op, date_us, deadline).await,
+                None => self.router.dated_request(shard, op, date_us, deadline).await,
             }
         })
     }
@@ -120,12 +134,12 @@ impl Node {
         // the restore, the leader may refuse a client's retry with the same idempotency key. This request
         // must then not run either, and the leader ensures that by rejecting requests that predate the
         // refusal.
-        let request = self.router().dated_request(shard, op.clone(), date_us, deadline);
+        let request = self.router.dated_request(shard, op.clone(), date_us, deadline);
         if matches!(op, ShardOp::Command(..))
             && let Ok(Some((_, OrderLocation::Archive(order)))) =
                 timeout_at(deadline, self.locate_order(shard, target, 0)).await
         {
-            restore_order(self.router(), shard, *order, deadline).await.or(Err(SubmitError::Unavailable))?;
+            restore_order(&self.router, shard, *order, deadline).await.or(Err(SubmitError::Unavailable))?;
         }
         let mut result = request.await?;
 
@@ -142,7 +156,7 @@ impl Node {
                     return Ok(answer_from_archive(query, &found.order));
                 }
                 ((_, OrderLocation::Archive(order)), ShardOp::Command(..)) => {
-                    restore_order(self.router(), shard, *order, deadline)
+                    restore_order(&self.router, shard, *order, deadline)
                         .await
                         .or(Err(SubmitError::Unavailable))?;
                 }
@@ -156,12 +170,12 @@ impl Node {
                 }
             }
             sleep(RETRY_INTERVAL).await;
-            result = self.router().dated_request(shard, op.clone(), Some(date_us), deadline).await?;
+            result = self.router.dated_request(shard, op.clone(), Some(date_us), deadline).await?;
         }
         Ok(result)
     }
 
-    /// Like [`Node::locate_order`], but sees every change to the archive that completed before the call.
+    /// Like [`Self::locate_order`], but sees every change to the archive that completed before the call.
     /// Retries until the future is dropped.
     async fn locate_order_linearizably(
         &self,
@@ -191,12 +205,12 @@ impl Node {
         archive_generation_min: u64,
     ) -> Option<(u64, OrderLocation)> {
         let owned_target = target.clone();
-        if !self.serves_shard(shard) {
+        if !self.replicas.serves_shard(shard) {
             let read =
                 |reply| RemoteRead::LocateOrder { target: owned_target, archive_generation_min, reply };
-            return self.read_remote(shard, read, REMOTE_LOOKUP_TIMEOUT).await.ok();
+            return self.remote_reads.read_remote(shard, read, REMOTE_LOOKUP_TIMEOUT).await.ok();
         }
-        let inspection = self.inspect_shard(shard, move |shard| {
+        let inspection = self.replicas.inspect_shard(shard, move |shard| {
             (ArchiveView::from_shard(shard), owned_target.is_in_memory(shard))
         });
         let (view, is_in_memory) = inspection.await?;
@@ -204,7 +218,7 @@ impl Node {
         if is_in_memory {
             return Some((generation, OrderLocation::Memory));
         }
-        let found = self.order_archive.find(&view, &target.index_key(), 1).await;
+        let found = self.archive.find(&view, &target.index_key(), 1).await;
         let found = found.inspect_err(|error| debug!(%shard, %error, "archive lookup failed")).ok()?.pop();
         let is_target = |found: &RestoreOrder| match target {
             OrderRef::Payment(reservation, intent) => {
@@ -223,9 +237,9 @@ impl Node {
         // The initial state machine version has no archive, and a leader that runs the previous release
         // cannot decode the query below. So while this replica is at the initial version, first ask for the
         // leader's version. If the leader's is newer, wait for this replica to catch up.
-        while !self.has(Feature::Archive, shard) {
+        while !self.replicas.has(Feature::Archive, shard) {
             let slot = self.replicas.slot(shard).ok_or(SubmitError::Unavailable)?;
-            if peer_calls::leader_lacks_archive(slot, self.config.node, &self.peer_pool, deadline).await {
+            if peer_calls::leader_lacks_archive(slot, self.config.node, &self.peers, deadline).await {
                 return Ok(0);
             }
             if Instant::now() >= deadline {
@@ -233,7 +247,7 @@ impl Node {
             }
             sleep(RETRY_INTERVAL).await;
         }
-        match self.request(shard, ShardOp::Query(Query::ArchiveGeneration), deadline).await {
+        match self.router.request(shard, ShardOp::Query(Query::ArchiveGeneration), deadline).await {
             Ok(CommandResult::Done { response: ShardResponse::ArchiveGeneration(generation), .. }) => {
                 Ok(generation)
             }
@@ -257,7 +271,9 @@ impl Node {
         let can_erase_query = ShardOp::Query(Query::CanErase(buyer.clone()));
         let erase = if gives_up_limit { Command::ForceEraseBuyer } else { Command::EraseBuyer };
         for op in [can_erase_query, ShardOp::Command(erase(buyer.clone()), None)] {
-            for result in join_all(shards().map(|shard| self.request(shard, op.clone(), deadline))).await {
+            for result in
+                join_all(shards().map(|shard| self.router.request(shard, op.clone(), deadline))).await
+            {
                 // Other shards may have erased the buyer, so the error must not claim that nothing happened.
                 let is_command = matches!(op, ShardOp::Command(..));
                 let result =
@@ -283,21 +299,25 @@ impl Node {
         buyer: &BuyerId,
         deadline: Instant,
     ) -> Result<(), SubmitError> {
-        if !self.serves_shard(shard) {
+        if !self.replicas.serves_shard(shard) {
             // Later reads may go to any replica and must not show the buyer. So require a replica that has
             // applied the shard's newest event.
-            self.require_event_sequence(shard, self.newest_event_sequence(shard, deadline).await?);
+            self.remote_reads
+                .require_event_sequence(shard, self.router.newest_event_sequence(shard, deadline).await?);
             let timeout = deadline.saturating_duration_since(Instant::now());
             let read = |reply| RemoteRead::RestoreErasedOrders(buyer.clone(), reply);
-            return self.read_remote(shard, read, timeout).await;
+            return self.remote_reads.read_remote(shard, read, timeout).await;
         }
         let generation = self.archive_generation(shard, deadline).await?;
         let key = OrderKey::Buyer(buyer.clone());
         loop {
-            let view =
-                self.inspect_shard(shard, ArchiveView::from_shard).await.ok_or(SubmitError::Unavailable)?;
+            let view = self
+                .replicas
+                .inspect_shard(shard, ArchiveView::from_shard)
+                .await
+                .ok_or(SubmitError::Unavailable)?;
             if view.manifest.generation() >= generation
-                && let Ok(mut orders) = self.order_archive.find(&view, &key, CONCURRENT_RESTORES_MAX).await
+                && let Ok(mut orders) = self.archive.find(&view, &key, CONCURRENT_RESTORES_MAX).await
             {
                 // Skip orders that still show the buyer: they were placed with the same buyer id after the
                 // erasure.
@@ -306,7 +326,7 @@ impl Node {
                     return Ok(());
                 }
                 let restores =
-                    orders.into_iter().map(|order| restore_order(self.router(), shard, order, deadline));
+                    orders.into_iter().map(|order| restore_order(&self.router, shard, order, deadline));
                 join_all(restores).await.into_iter().collect::<Result<(), _>>()?;
             }
             sleep(RETRY_INTERVAL).await;

@@ -14,8 +14,10 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use engine::view::ProductView;
+use engine::view::{AlarmCounts, ProductView};
 use engine::{ProductFilter, ProductId, ProductStatus, ReservationId, SalesStats, ShardId, Sku};
+use hmac::{Hmac, Mac};
+use sha2::Sha256;
 
 use self::change_feed::ShardChangeFeed;
 pub(crate) use self::change_feed::{ChangesPage, ChangesRequest, ShardSummary};
@@ -148,6 +150,32 @@ impl ProductCache {
         self.read().products.get(product).map(CachedProduct::lane_views).unwrap_or_default()
     }
 
+    /// Derives the key for `purpose` from the random secret in the shard's replicated state. The key is the
+    /// same on every node and never changes. Returns `None` if this node does not know the secret yet.
+    pub fn derive_key(&self, shard: ShardId, purpose: &str) -> Option<[u8; 32]> {
+        self.summary(shard).hash_key.map(|secret| derive_key_from_secret(&secret, purpose))
+    }
+
+    /// See [`engine::Shard::restore_id`].
+    pub fn restore_id(&self, shard: ShardId) -> u64 {
+        *self.summary(shard).restore_id
+    }
+
+    /// Returns `name`, followed by `/` and a random id if `shard` was restored from a backup. Each restore has
+    /// another id. Returns `None` if this node does not know the shard's state yet.
+    pub fn with_restore_id(&self, shard: ShardId, name: &str) -> Option<String> {
+        let summary = self.summary(shard);
+        summary.hash_key.map(|_| match *summary.restore_id {
+            0 => name.to_owned(),
+            id => format!("{name}/{id:016x}"),
+        })
+    }
+
+    /// Returns how many of the shard's payments need an operator's attention. The counts may be stale.
+    pub fn payment_alarm_counts(&self, shard: ShardId) -> AlarmCounts {
+        self.summary(shard).alarms
+    }
+
     /// Stores the changes of the local replica of `shard`.
     pub(crate) fn update(&self, shard: ShardId, update: ReplicaUpdate) -> UpdateResult {
         let ReplicaUpdate { summary, changed_products, sales_stats, changed_reservations, is_snapshot } =
@@ -265,4 +293,9 @@ fn range_after<'a, T>(
     after: Option<&ProductId>,
 ) -> std::collections::btree_map::Range<'a, ProductId, T> {
     map.range::<ProductId, _>((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+}
+
+fn derive_key_from_secret(secret: &[u8; 16], purpose: &str) -> [u8; 32] {
+    let mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC accepts keys of any length");
+    mac.chain_update(purpose).finalize().into_bytes().into()
 }

@@ -216,3 +216,11 @@ fn copying_cache_misses_no_change_and_never_reverts_a_product() {
         }
     }
 }
+
+#[test]
+fn key_depends_on_secret_and_purpose() {
+    let key = derive_key_from_secret(&[7; 16], "tickets");
+    assert_eq!(key, derive_key_from_secret(&[7; 16], "tickets"));
+    assert_ne!(key, derive_key_from_secret(&[7; 16], "other tickets"));
+    assert_ne!(key, derive_key_from_secret(&[8; 16], "tickets"));
+}

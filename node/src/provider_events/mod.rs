@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use crate::Node;
+use crate::order_archive::Orders;
 use crate::shard::request::ShardOp;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub enum RecordEventError {
 /// # Errors
 /// Returns a [`RecordEventError`] if the event is not known to be committed by `deadline`.
 pub async fn record_event(
-    node: &Node,
+    orders: &Orders,
     provider: &Provider,
     event: &VerifiedEvent,
     deadline: Instant,
@@ -61,11 +61,11 @@ pub async fn record_event(
         }
         (reservation, _) => reservation,
     };
-    let Some(reservation) = reservation.filter(|id| id.shard().0 < node.config().shard_count) else {
+    let Some(reservation) = reservation.filter(|id| id.shard().0 < orders.config.shard_count) else {
         debug!(event = %event.id, "provider event does not reference a reservation of this cluster");
         return Ok(EventOutcome::UnknownPayment);
     };
-    let submit_command = async |command| match node
+    let submit_command = async |command| match orders
         .request_with_archive(reservation.shard(), ShardOp::Command(command, None), None, deadline)
         .await
     {
@@ -90,7 +90,7 @@ pub async fn record_event(
     if let Some(intent) = event
         .intent
         .clone()
-        .filter(|_| !is_about_intent && node.has(Feature::PaymentSync, reservation.shard()))
+        .filter(|_| !is_about_intent && orders.replicas.has(Feature::PaymentSync, reservation.shard()))
     {
         let changed = PaymentChanged { event: event.id.clone(), reservation, intent };
         if submit_command(Command::PaymentChanged(Box::new(changed))).await? {

@@ -25,7 +25,7 @@ use tokio_util::task::TaskTracker;
 use tracing::warn;
 
 use super::{EventOutcome, record_event};
-use crate::Node;
+use crate::order_archive::Orders;
 use crate::shard::request::ShardOp;
 
 /// The shard whose leader polls, and which stores the cursors.
@@ -65,13 +65,13 @@ pub struct EventPoller {
 }
 
 impl EventPoller {
-    /// Polls every `interval` while `node` leads shard 0, starting as soon as it does.
-    pub(crate) fn start(node: &Arc<Node>, provider: Arc<Provider>, interval: Duration) -> EventPoller {
+    /// Polls every `interval` while this node leads shard 0, starting as soon as it does.
+    pub(crate) fn start(orders: &Arc<Orders>, provider: Arc<Provider>, interval: Duration) -> EventPoller {
         let (sender, stats) = watch::channel(PollerStats::default());
         let tasks = TaskTracker::new();
         let stop = CancellationToken::new();
         let task_stop = stop.clone();
-        let polling = run(Arc::downgrade(node), provider, interval, sender);
+        let polling = run(Arc::downgrade(orders), provider, interval, sender);
         tasks.spawn_local(abort_on_panic(async move {
             task_stop.run_until_cancelled(polling).await;
         }));
@@ -91,22 +91,23 @@ impl EventPoller {
 
 /// Returns only when the node has stopped.
 async fn run(
-    node: Weak<Node>,
+    orders: Weak<Orders>,
     provider: Arc<Provider>,
     interval: Duration,
     stats: watch::Sender<PollerStats>,
 ) -> Option<()> {
-    let mut leader_info = node.upgrade()?.watch_leader_info(CURSOR_SHARD)?;
+    let mut leader_info = orders.upgrade()?.replicas.watch_leader_info(CURSOR_SHARD)?;
     let mut poll_states: Vec<_> =
         provider.accounts().iter().map(|account| AccountPollState::new(account.name.clone())).collect();
     loop {
         drop(leader_info.wait_for(Option::is_some).await.ok()?);
-        let node = node.upgrade()?;
-        let is_upgrading = node.shard_stats().any(|(shard, _)| !node.has(Feature::PaymentSync, shard));
+        let orders = orders.upgrade()?;
+        let is_upgrading =
+            orders.replicas.shard_stats().any(|(shard, _)| !orders.replicas.has(Feature::PaymentSync, shard));
         // Accounts have separate rate limits, so poll them concurrently: an account with many events must not
         // delay the other accounts.
         let polls = poll_states.iter_mut().filter(|_| !is_upgrading).map(async |poll_state| {
-            match poll_state.poll(&node, &provider).await {
+            match poll_state.poll(&orders, &provider).await {
                 Ok(()) => stats.send_modify(|stats| stats.completed_polls += 1),
                 Err(cause) => {
                     stats.send_modify(|stats| stats.failed_polls += 1);
@@ -115,7 +116,7 @@ async fn run(
             }
         });
         join_all(polls).await;
-        drop(node);
+        drop(orders);
         sleep(if is_upgrading { UPGRADE_CHECK_INTERVAL.min(interval) } else { interval }).await;
     }
 }
@@ -136,10 +137,11 @@ impl AccountPollState {
     }
 
     /// Records all events since the cursor, then advances the cursor. An error is a description for the log.
-    async fn poll(&mut self, node: &Node, provider: &Provider) -> Result<(), String> {
-        let started_at = node.log_clock_time(CURSOR_SHARD);
+    async fn poll(&mut self, orders: &Orders, provider: &Provider) -> Result<(), String> {
+        let started_at = orders.replicas.log_clock_time(CURSOR_SHARD);
         let account = self.account.clone();
-        let replicated_cursor = node
+        let replicated_cursor = orders
+            .replicas
             .inspect_shard(CURSOR_SHARD, move |shard| shard.payment_event_cursor(&account))
             .await
             .flatten();
@@ -157,7 +159,7 @@ impl AccountPollState {
             for event in &page.data {
                 // Each event is recorded in its order's shard. Continue after a failure, so that one
                 // unavailable shard does not delay the events of other shards.
-                match self.record_if_new(node, provider, event).await {
+                match self.record_if_new(orders, provider, event).await {
                     Ok(is_new) => has_new_events |= is_new,
                     Err(cause) => result = Err(cause),
                 }
@@ -174,12 +176,14 @@ impl AccountPollState {
             let advance_cursor = Command::AdvanceProviderCursor(self.account.clone(), started_at);
             // Ignore a failure: the next leader would start from the older cursor and only repeat some work.
             drop(
-                node.request(
-                    CURSOR_SHARD,
-                    ShardOp::Command(advance_cursor, None),
-                    Instant::now() + RECORD_TIMEOUT,
-                )
-                .await,
+                orders
+                    .router
+                    .request(
+                        CURSOR_SHARD,
+                        ShardOp::Command(advance_cursor, None),
+                        Instant::now() + RECORD_TIMEOUT,
+                    )
+                    .await,
             );
         }
         Ok(())
@@ -212,7 +216,7 @@ impl AccountPollState {
     /// Records `listed_event` unless an earlier poll did. Returns whether it was new.
     async fn record_if_new(
         &mut self,
-        node: &Node,
+        orders: &Orders,
         provider: &Provider,
         listed_event: &Event,
     ) -> Result<bool, String> {
@@ -220,7 +224,7 @@ impl AccountPollState {
         let Some(event) = event.filter(|event| !self.recorded_events.contains_key(&event.id)) else {
             return Ok(false);
         };
-        let outcome = record_event(node, provider, &event, Instant::now() + RECORD_TIMEOUT)
+        let outcome = record_event(orders, provider, &event, Instant::now() + RECORD_TIMEOUT)
             .await
             .map_err(|error| error.to_string())?;
         // If the event's payment has no order yet, do not remember the event. The order may be created a

@@ -15,18 +15,18 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::view::AlarmCounts;
-use engine::{ShardId, codec};
+use engine::{Query, Refusal, ShardId, ShardResponse, codec};
 use futures_util::future::join_all;
 use raft::peer::{CallKind, PeerPool, PeerRefusal};
-use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use self::queries::RemoteQueryQueue;
+use crate::Config;
 use crate::access::draw_proof_cache::{DrawProofCall, ProofCache};
+use crate::access::local_reads::{answer_query, run_queries};
 use crate::access::views::{AccessViewsCall, RemoteAccessViews};
 use crate::access::{local_reads, views};
 use crate::cluster_view::ClusterView;
@@ -36,19 +36,17 @@ use crate::remote_cache::poller::PollProductChangesCall;
 use crate::remote_cache::queries::LocalQueriesCall;
 use crate::replica::Replica;
 use crate::replicas::Replicas;
-use crate::{Config, Node};
 
 /// Cached data from the shards of which this node has no voting replica. Clones share the state.
 #[derive(Clone)]
-pub(crate) struct RemoteShardCache {
-    node: NodeId,
-    election_timeout_max: Duration,
-    replicas: Replicas,
+pub struct RemoteShardCache {
+    pub(crate) shard_count: u16,
+    pub(crate) replicas: Replicas,
     cluster_view: ClusterView,
     peers: PeerPool,
-    product_cache: Arc<ProductCache>,
+    pub(crate) product_cache: Arc<ProductCache>,
     shards: Arc<[RemoteShardState]>,
-    draw_proofs: Arc<ProofCache>,
+    pub(crate) draw_proofs: Arc<ProofCache>,
 }
 
 #[derive(Default)]
@@ -80,8 +78,7 @@ impl RemoteShardCache {
         product_cache: Arc<ProductCache>,
     ) -> RemoteShardCache {
         RemoteShardCache {
-            node: config.node,
-            election_timeout_max: config.timing.election_max,
+            shard_count: config.shard_count,
             replicas,
             cluster_view,
             peers,
@@ -138,8 +135,7 @@ impl RemoteShardCache {
                 PollProductChangesCall::KIND => poller::handle_poll(&self.product_cache, shard, body).await,
                 LocalQueriesCall::KIND => queries::handle_queries(&replica, body).await,
                 AccessViewsCall::KIND => {
-                    let shard_count = u16::try_from(self.shards.len()).map_err(PeerRefusal::failed)?;
-                    views::handle_views_request(&replica, &self.product_cache, shard_count, body).await
+                    views::handle_views_request(&replica, &self.product_cache, self.shard_count, body).await
                 }
                 DrawProofCall::KIND => self.draw_proofs.handle_chunk_request(&replica, body).await,
                 _ => Err(PeerRefusal::UnknownCallKind),
@@ -151,21 +147,14 @@ impl RemoteShardCache {
     /// Returns the local replica if it is a voter, is in contact with a leader and is not catching up.
     pub(crate) fn up_to_date_replica(&self, shard: ShardId) -> Option<Arc<Replica>> {
         let replica = self.replicas.get_serving(shard)?;
-        local_reads::is_replica_current(&replica, self.node, &self.peers, self.election_timeout_max)
-            .then_some(replica)
+        local_reads::is_replica_current(&replica, &self.peers).then_some(replica)
     }
 
-    pub(crate) fn draw_proofs(&self) -> &Arc<ProofCache> {
-        &self.draw_proofs
-    }
-}
-
-impl Node {
     /// Returns whether the product cache has loaded every shard that has no voting replica here. A shard
     /// whose replicas do not answer is skipped, so that it does not keep the node from serving the other
     /// shards.
     pub fn is_remote_cache_loaded(&self) -> bool {
-        let mut shards = self.replicas.slots().iter().zip(self.remote_cache.shards.iter());
+        let mut shards = self.replicas.slots().iter().zip(self.shards.iter());
         shards.all(|(slot, state)| {
             slot.is_serving()
                 || state.is_loaded.load(Ordering::Relaxed)
@@ -177,9 +166,9 @@ impl Node {
     /// replica, also waits until that replica has applied them. Returns `None` for an unknown shard.
     pub async fn wait_for_event_sequence(&self, shard: ShardId, sequence: u64) -> Option<()> {
         let slot = self.replicas.slot(shard)?;
-        let state = self.remote_cache.shard(shard)?;
+        let state = self.shard(shard)?;
         state.awaited_sequence.send_modify(|wanted| *wanted = sequence.max(*wanted));
-        self.product_cache().wait_for_summary(shard, |summary| summary.event_sequence >= sequence).await;
+        self.product_cache.wait_for_summary(shard, |summary| summary.event_sequence >= sequence).await;
         // Wait for the local replica too, because it can be behind the cache just after it becomes a voter.
         let mut applied_sequence = slot.stats.watch_event_sequence();
         let mut serving = slot.watch_serving();
@@ -190,8 +179,14 @@ impl Node {
         }
     }
 
-    /// Returns how many of the shard's payments need an operator's attention. The counts may be stale.
-    pub fn payment_alarm_counts(&self, shard: ShardId) -> AlarmCounts {
-        self.product_cache().summary(shard).alarms
+    /// Answers `query` from the local replica, or from another node if this node has no voting replica of the
+    /// shard. The answer may lack the latest writes. Returns `None` if the replica may be far behind, because
+    /// it is out of contact with a leader or still catching up.
+    pub async fn local_query(&self, shard: ShardId, query: Query) -> Option<Result<ShardResponse, Refusal>> {
+        if !self.replicas.serves_shard(shard) {
+            return Box::pin(self.shard(shard)?.queries.query(query)).await;
+        }
+        let replica = self.up_to_date_replica(shard)?;
+        run_queries(&replica, 1, move |engine| answer_query(engine, &query)).await?
     }
 }

@@ -1,7 +1,7 @@
 //! Forwards reads of a shard that this node does not store, using the peer call [`RemoteReadCall`].
 //!
-//! If a read method of [`Node`] finds no usable local replica, it sends a [`RemoteRead`] to a node that has
-//! one. There, [`Node::serve_remote_reads`] runs the same method.
+//! If a read finds no usable local replica, it sends a [`RemoteRead`] to a node that has
+//! one. There, `Node::serve_remote_reads` runs the same method.
 
 mod reservation_and_order_pages;
 mod serve;
@@ -24,8 +24,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
-use crate::Node;
+use crate::Config;
 use crate::backup::exports::SnapshotHandle;
+use crate::cluster_view::ClusterView;
 use crate::delivery::ConsumerPosition;
 use crate::event_journal::JournalReadError;
 use crate::event_journal::read::RemoteEventPage;
@@ -106,7 +107,10 @@ struct QueuedRead {
 /// Queues the reads that other nodes send to this node, and tracks how up to date a replica must be to answer
 /// this node's own reads. Clones share this state.
 #[derive(Clone)]
-pub(crate) struct RemoteReadState {
+pub struct RemoteReadState {
+    node: NodeId,
+    peers: PeerPool,
+    cluster_view: ClusterView,
     queue_sender: mpsc::Sender<QueuedRead>,
     queue_receiver: Arc<Mutex<Option<mpsc::Receiver<QueuedRead>>>>,
     /// For each shard, the event sequence number that a replica must have applied to answer this node's
@@ -115,10 +119,13 @@ pub(crate) struct RemoteReadState {
 }
 
 impl RemoteReadState {
-    pub(crate) fn new(shard_count: u16) -> RemoteReadState {
+    pub(crate) fn new(config: &Config, peers: PeerPool, cluster_view: ClusterView) -> RemoteReadState {
         let (queue_sender, receiver) = mpsc::channel(PENDING_READS_MAX);
-        let required_event_sequences = (0..shard_count).map(|_| AtomicU64::new(0)).collect();
+        let required_event_sequences = (0..config.shard_count).map(|_| AtomicU64::new(0)).collect();
         RemoteReadState {
+            node: config.node,
+            peers,
+            cluster_view,
             queue_sender,
             queue_receiver: Arc::new(Mutex::new(Some(receiver))),
             required_event_sequences,
@@ -135,15 +142,45 @@ impl RemoteReadState {
         })?;
         response.await.map_err(|_| PeerRefusal::Stopping)?
     }
+
+    /// Makes this node's later remote reads of `shard` include all events up to `sequence`.
+    pub fn require_event_sequence(&self, shard: ShardId, sequence: u64) {
+        if let Some(sequence_min) = self.required_event_sequences.get(usize::from(shard.0)) {
+            sequence_min.fetch_max(sequence, Ordering::Relaxed);
+        }
+    }
+
+    /// Runs `read` on another node that has a usable replica of `shard`.
+    pub(crate) async fn read_remote<T: Decode<()>>(
+        &self,
+        shard: ShardId,
+        read: impl FnOnce(Reply<T>) -> RemoteRead,
+        timeout: Duration,
+    ) -> Result<T, SubmitError> {
+        let sequence_min =
+            self.required_event_sequences.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
+        let deadline = Instant::now() + timeout;
+        let body =
+            RemoteReadRequest::to_bytes(read(Reply::new()), sequence_min.load(Ordering::Relaxed), deadline);
+        // Boxed so that this path does not enlarge the futures of local reads.
+        let response =
+            Box::pin(self.cluster_view.call_replica(shard, RemoteReadCall::KIND, body, deadline)).await?;
+        codec::decode(&response).map_err(|error| {
+            debug!(%shard, %error, "cannot decode the response to a remote read");
+            SubmitError::Unavailable
+        })
+    }
+
+    pub(crate) fn backup_peer_client(&self, node: NodeId) -> BackupPeerClient {
+        BackupPeerClient { node, remote_reads: self.clone() }
+    }
 }
 
 /// Sends [`BackupRequest`]s to one node, which may be this one.
 #[derive(Clone)]
 pub(crate) struct BackupPeerClient {
     node: NodeId,
-    is_local: bool,
     remote_reads: RemoteReadState,
-    peers: PeerPool,
 }
 
 impl BackupPeerClient {
@@ -165,56 +202,14 @@ impl BackupPeerClient {
         deadline: Instant,
     ) -> Result<T, String> {
         let body = RemoteReadRequest::to_bytes(read(Reply::new()), 0, deadline);
-        let response = if self.is_local {
+        let response = if self.node == self.remote_reads.node {
             let response = timeout_at(deadline, self.remote_reads.handle_call(shard, &body)).await;
             response.unwrap_or(Err(PeerRefusal::Expired)).map_err(|refusal| refusal.to_string())?
         } else {
-            let response = self.peers.call(self.node, shard.0, RemoteReadCall::KIND, body, deadline).await;
+            let response =
+                self.remote_reads.peers.call(self.node, shard.0, RemoteReadCall::KIND, body, deadline).await;
             response.map_err(|error| error.to_string())?
         };
         codec::decode(&response).map_err(|error| error.to_string())
-    }
-}
-
-impl Node {
-    /// Makes this node's later remote reads of `shard` include all events up to `sequence`.
-    pub fn require_event_sequence(&self, shard: ShardId, sequence: u64) {
-        if let Some(sequence_min) = self.remote_reads.required_event_sequences.get(usize::from(shard.0)) {
-            sequence_min.fetch_max(sequence, Ordering::Relaxed);
-        }
-    }
-
-    /// Runs `read` on another node that has a usable replica of `shard`.
-    pub(crate) async fn read_remote<T: Decode<()>>(
-        &self,
-        shard: ShardId,
-        read: impl FnOnce(Reply<T>) -> RemoteRead,
-        timeout: Duration,
-    ) -> Result<T, SubmitError> {
-        let sequence_min = self
-            .remote_reads
-            .required_event_sequences
-            .get(usize::from(shard.0))
-            .ok_or(SubmitError::Unavailable)?;
-        let deadline = Instant::now() + timeout;
-        let body =
-            RemoteReadRequest::to_bytes(read(Reply::new()), sequence_min.load(Ordering::Relaxed), deadline);
-        // Boxed so that this path does not enlarge the futures of local reads.
-        let response =
-            Box::pin(self.cluster_view.call_replica(shard, RemoteReadCall::KIND, body, deadline)).await?;
-        codec::decode(&response).map_err(|error| {
-            debug!(%shard, %error, "cannot decode the response to a remote read");
-            SubmitError::Unavailable
-        })
-    }
-
-    pub(crate) fn backup_peer_client(&self, node: NodeId) -> BackupPeerClient {
-        let is_local = node == self.config.node;
-        BackupPeerClient {
-            node,
-            is_local,
-            remote_reads: self.remote_reads.clone(),
-            peers: self.peer_pool.clone(),
-        }
     }
 }

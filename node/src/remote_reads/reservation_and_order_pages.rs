@@ -1,12 +1,14 @@
 //! Reads pages of a shard's reservations or orders from another node that has a replica of the shard.
 
+use std::io;
+
 use bincode::{Decode, Encode};
 use engine::record_lists::{ListCursor, ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
-use engine::{Feature, ReservationId, ShardId, SubmitError};
+use engine::{Feature, OrderId, Query, ReservationId, ShardId, ShardResponse, SubmitError};
 
 use super::{REMOTE_READ_TIMEOUT, RemoteRead};
-use crate::Node;
+use crate::order_archive::{ArchiveUnavailable, ArchiveView, OrderKey, Orders};
 
 /// The parameters of one page of a list. `S` is the status type.
 #[derive(Clone, Encode, Decode)]
@@ -36,14 +38,16 @@ pub trait LocalReservationsAndOrders {
     ) -> impl Future<Output = Option<ListPage<OrderView>>>;
 }
 
-impl Node {
+impl Orders {
     /// Fetches a page of a shard's reservations from another node.
     pub async fn fetch_remote_reservations(
         &self,
         shard: ShardId,
         query: PageQuery<ReservationStatus>,
     ) -> Result<ListPage<ReservationView>, SubmitError> {
-        self.read_remote(shard, |reply| RemoteRead::Reservations(query, reply), REMOTE_READ_TIMEOUT).await
+        self.remote_reads
+            .read_remote(shard, |reply| RemoteRead::Reservations(query, reply), REMOTE_READ_TIMEOUT)
+            .await
     }
 
     /// Fetches a page of a shard's orders from another node. Refuses a search until every member of the shard
@@ -53,22 +57,44 @@ impl Node {
         shard: ShardId,
         query: PageQuery<OrderStatus>,
     ) -> Result<ListPage<OrderView>, SubmitError> {
-        if query.filter.search.is_some() && !self.has(Feature::OrderSearch, shard) {
+        if query.filter.search.is_some() && !self.replicas.has(Feature::OrderSearch, shard) {
             return Err(SubmitError::Unavailable);
         }
-        self.read_remote(shard, |reply| RemoteRead::Orders(query, reply), REMOTE_READ_TIMEOUT).await
+        self.remote_reads
+            .read_remote(shard, |reply| RemoteRead::Orders(query, reply), REMOTE_READ_TIMEOUT)
+            .await
     }
 
     /// Returns the pagination cursor of a reservation. If the reservation is unknown, the cursor is estimated
     /// from the timestamp in `id`, even if `id` refers to a shard that does not exist.
     pub async fn reservation_cursor(&self, id: ReservationId) -> Result<ListCursor, SubmitError> {
         let shard = ShardId(id.shard().0 % self.config.shard_count);
-        if !self.serves_shard(shard) {
+        if !self.replicas.serves_shard(shard) {
             let read = |reply| RemoteRead::ReservationPageCursor(id, reply);
-            return self.read_remote(shard, read, REMOTE_READ_TIMEOUT).await;
+            return self.remote_reads.read_remote(shard, read, REMOTE_READ_TIMEOUT).await;
         }
-        self.inspect_shard(shard, move |state| state.reservation_cursor(id))
+        self.replicas
+            .inspect_shard(shard, move |state| state.reservation_cursor(id))
             .await
             .ok_or(SubmitError::Unavailable)
+    }
+
+    /// Returns the pagination cursor of an order in memory or in the archive. If the order is unknown, the
+    /// cursor is estimated from the timestamp in `id`. This works even if `id` names a nonexistent shard.
+    pub async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ArchiveUnavailable> {
+        let shard = ShardId(id.shard().0 % self.config.shard_count);
+        if !self.replicas.serves_shard(shard) {
+            let read = |reply| RemoteRead::OrderPageCursor(id, reply);
+            let cursor = self.remote_reads.read_remote(shard, read, REMOTE_READ_TIMEOUT).await;
+            return cursor.map_err(|error| ArchiveUnavailable(error.to_string()));
+        }
+        let inspection = self.replicas.inspect_shard(shard, move |shard| {
+            let is_in_memory = matches!(shard.query(&Query::Order(id, None)), Ok(ShardResponse::Order(_)));
+            (shard.order_cursor(id), (!is_in_memory).then(|| ArchiveView::from_shard(shard)))
+        });
+        let (cursor, view) = inspection.await.ok_or_else(|| io::Error::other("the node is stopping"))?;
+        let Some(view) = view else { return Ok(cursor) };
+        let found = self.archive.find(&view, &OrderKey::Order(id), 1).await?;
+        Ok(found.first().map_or(cursor, |found| ListCursor::of_order(&found.order.view())))
     }
 }

@@ -59,47 +59,52 @@ impl Node {
         }
         match read {
             RemoteRead::Events { after_sequence, limit, reply } => {
-                respond_from_journal(reply, self.read_event_page(shard, after_sequence, limit).await)
+                respond_from_journal(reply, self.events.read_event_page(shard, after_sequence, limit).await)
             }
             RemoteRead::AppliedEventSequence(reply) => {
-                respond_from_journal(reply, self.applied_event_sequence(shard).await)
+                respond_from_journal(reply, self.events.applied_event_sequence(shard).await)
             }
             RemoteRead::OldestEventCursor(reply) => {
-                respond_from_journal(reply, self.oldest_cluster_wide_event_cursor(shard).await)
+                respond_from_journal(reply, self.events.oldest_cluster_wide_event_cursor(shard).await)
             }
             RemoteRead::EventCursorAt(time, reply) => {
-                respond_from_journal(reply, self.event_cursor_at(shard, time).await)
+                respond_from_journal(reply, self.events.event_cursor_at(shard, time).await)
             }
-            RemoteRead::EventConsumerPositions(reply) => respond(reply, self.consumer_positions(shard).await),
+            RemoteRead::EventConsumerPositions(reply) => {
+                respond(reply, self.events.consumer_positions(shard).await)
+            }
             RemoteRead::LocateOrder { target, archive_generation_min, reply } => {
-                respond(reply, self.locate_order(shard, &target, archive_generation_min).await)
+                respond(reply, self.orders.locate_order(shard, &target, archive_generation_min).await)
             }
             RemoteRead::RestoreErasedOrders(buyer, reply) => {
-                respond(reply, self.restore_erased_orders(shard, &buyer, deadline).await.ok())
+                respond(reply, self.orders.restore_erased_orders(shard, &buyer, deadline).await.ok())
             }
             RemoteRead::ReservationPageCursor(id, reply) => {
-                respond(reply, self.reservation_cursor(id).await.ok())
+                respond(reply, self.orders.reservation_cursor(id).await.ok())
             }
-            RemoteRead::OrderPageCursor(id, reply) => respond(reply, self.order_cursor(id).await.ok()),
+            RemoteRead::OrderPageCursor(id, reply) => respond(reply, self.orders.order_cursor(id).await.ok()),
             RemoteRead::Reservations(query, reply) => {
                 respond(reply, local_records.shard_reservations(shard, sequence_min, query).await)
             }
             RemoteRead::Orders(query, reply) => {
                 respond(reply, local_records.shard_orders(shard, sequence_min, query).await)
             }
-            RemoteRead::EventJournalPage { after_sequence, through_sequence, reply } => {
-                respond_with_file(reply, self.journal_page(shard, after_sequence, through_sequence).await)
-            }
+            RemoteRead::EventJournalPage { after_sequence, through_sequence, reply } => respond_with_file(
+                reply,
+                self.backups.journal_page(shard, after_sequence, through_sequence).await,
+            ),
             RemoteRead::ArchiveFile { id, log_index, reply } => {
-                respond_with_file(reply, self.archive_file_for_backup(shard, id, log_index).await)
+                respond_with_file(reply, self.backups.archive_file_for_backup(shard, id, log_index).await)
             }
             RemoteRead::OpenBackupSnapshot(reply) => {
-                let file = self.take_backup_snapshot(shard, deadline).await.ok();
+                let file = self.backups.take_backup_snapshot(shard, deadline).await.ok();
                 respond(reply, file.map(|file| snapshot_exports.export_file(self.config.node, shard, file)))
             }
-            RemoteRead::CompactLog(reply) => reply.with(&Box::pin(self.compact_local_log(deadline)).await),
+            RemoteRead::CompactLog(reply) => {
+                reply.with(&Box::pin(self.backups.compact_local_log(&self.raft_log, deadline)).await)
+            }
             RemoteRead::Backup(request) => {
-                snapshot_exports.handle_request(self, shard, request, deadline).await
+                snapshot_exports.handle_request(&self.backups, shard, request, deadline).await
             }
         }
     }

@@ -8,7 +8,7 @@ use engine::{Command, CommandResult, ProductId, Refusal, ShardId, SubmitError};
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
-use crate::Node;
+use crate::route::ShardRouter;
 use crate::shard::request::ShardOp;
 
 const PRODUCTS_PER_COMMAND: usize = 1_000;
@@ -63,14 +63,14 @@ fn sold_out_product<'a>(command: &'a Command, refusal: &'a Refusal) -> Option<&'
     }
 }
 
-impl Node {
+impl ShardRouter {
     /// Submits the counts since the last call, in one command per shard. Counts that were certainly not applied
     /// stay for the next call. After an unknown outcome they are dropped, so that a report never counts too many.
     pub async fn submit_refusal_counts(&self) {
-        let pending = &self.router().refusal_counts;
+        let pending = &self.refusal_counts;
         let mut by_shard = BTreeMap::<ShardId, Vec<_>>::new();
         for (product, count) in std::mem::take(&mut *pending.lock()) {
-            by_shard.entry(product.shard(self.config.shard_count)).or_default().push((product, count));
+            by_shard.entry(product.shard(self.shard_count)).or_default().push((product, count));
         }
         let chunks = by_shard
             .iter()

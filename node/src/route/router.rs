@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::{AttemptKey, Command, CommandResult, KeyScope, Refusal, ShardId, SubmitError};
+use engine::{
+    AttemptKey, Command, CommandResult, KeyScope, Query, Refusal, ShardId, ShardResponse, SubmitError,
+};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use raft::fatal_exit::abort_on_panic;
@@ -36,6 +38,7 @@ const STATE_MACHINE_UPGRADE_WAIT_MS: u64 = 1_000;
 
 #[derive(Clone)]
 pub struct ShardRouter {
+    pub(crate) shard_count: u16,
     routes: Arc<[ShardRoute]>,
     /// A second route to each shard, used by [`ShardRouter::for_lane_refills`].
     lane_refill_routes: Arc<[ShardRoute]>,
@@ -94,6 +97,7 @@ impl ShardRouter {
             short_path
         };
         ShardRouter {
+            shard_count: routes.len().try_into().expect("shard ids have 16 bits"),
             short_paths: routes.iter().map(start_short_path).collect(),
             routes: routes.into(),
             lane_refill_routes: lane_refill_routes.into(),
@@ -138,6 +142,18 @@ impl ShardRouter {
         deadline: Instant,
     ) -> Result<CommandResult, SubmitError> {
         self.dated_request(shard, op, None, deadline).await
+    }
+
+    /// Fetches the sequence number of the newest event from the shard's leader.
+    pub(crate) async fn newest_event_sequence(
+        &self,
+        shard: ShardId,
+        deadline: Instant,
+    ) -> Result<u64, SubmitError> {
+        match self.request(shard, ShardOp::Query(Query::EventSequence), deadline).await? {
+            CommandResult::Done { response: ShardResponse::EventSequence(newest), .. } => Ok(newest),
+            CommandResult::Done { .. } | CommandResult::Refused(_) => Err(SubmitError::Unavailable),
+        }
     }
 
     /// Like [`ShardRouter::request`], with the `date_us` of [`ShardRouter::request_without_timeout`].

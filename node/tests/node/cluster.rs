@@ -61,7 +61,7 @@ impl Cluster {
         }
         let cluster = Cluster { leader: nodes.remove(0), followers: nodes, data_dir };
         wait_until("all nodes know node 1 as the leader", async || {
-            cluster.nodes().all(|node| node.leaders().all(|(_, leader)| leader == Some(1)))
+            cluster.nodes().all(|node| node.replicas.leaders().all(|(_, leader)| leader == Some(1)))
         })
         .await;
         cluster
@@ -110,7 +110,7 @@ pub(crate) fn node_config(node: u64, peer_addresses: BTreeMap<u64, String>, data
 }
 
 pub(crate) fn shard_stats(node: &Node) -> &ShardStats {
-    node.shard_stats().next().expect("the node hosts one shard").1
+    node.replicas.shard_stats().next().expect("the node hosts one shard").1
 }
 
 pub(crate) async fn wait_until(description: &str, mut condition: impl AsyncFnMut() -> bool) {
@@ -125,7 +125,7 @@ pub(crate) async fn wait_until(description: &str, mut condition: impl AsyncFnMut
 pub(crate) async fn put_products(node: &Node, product_numbers: std::ops::Range<usize>) {
     let puts = futures_util::stream::iter(product_numbers.map(|number| async move {
         let command = Command::PutProduct(Box::new(put_product_command(number)));
-        node.request(SHARD, ShardOp::Command(command, None), Instant::now() + TEST_TIMEOUT).await
+        node.router.request(SHARD, ShardOp::Command(command, None), Instant::now() + TEST_TIMEOUT).await
     }));
     let mut results = puts.buffer_unordered(PRODUCT_PUT_CONCURRENCY);
     while let Some(result) = results.next().await {

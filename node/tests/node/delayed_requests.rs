@@ -27,7 +27,7 @@ fn adjust_stock_op(delta: i64) -> ShardOp {
 async fn delayed_request_is_rejected_if_its_key_was_refused_meanwhile() {
     let cluster = Cluster::start().await;
     put_products(&cluster.leader, 0..1).await;
-    let (date_us, router) = (ClockReading::now().since_boot_us, cluster.leader.router());
+    let (date_us, router) = (ClockReading::now().since_boot_us, &cluster.leader.router);
     let deadline = Instant::now() + TEST_TIMEOUT;
     wait_until("the key is refused", async || {
         let result = router.request(SHARD, adjust_stock_op(-8), deadline).await;
@@ -51,17 +51,17 @@ async fn own_requests_wait_for_the_followers_round_trip_after_a_restock() {
     put_products(&cluster.leader, 0..1).await;
     let (product, deadline) = (put_product_command(0).product, Instant::now() + TEST_TIMEOUT);
     let run = async |op| {
-        let result = cluster.leader.request(SHARD, op, deadline).await;
+        let result = cluster.leader.router.request(SHARD, op, deadline).await;
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
     };
     // A leader rejects requests with a key just after its election.
     wait_until("the product is sold out", async || {
-        let result = cluster.leader.request(SHARD, adjust_stock_op(-7), deadline).await;
+        let result = cluster.leader.router.request(SHARD, adjust_stock_op(-7), deadline).await;
         matches!(result, Ok(CommandResult::Done { .. }))
     })
     .await;
-    let leader = cluster.leader.config().node;
-    let peers = cluster.followers[0].peers();
+    let leader = cluster.leader.config.node;
+    let peers = &cluster.followers[0].peers;
     let info = LeaderInfoCall::send(peers, leader, SHARD, &(), deadline).await.unwrap();
     let refusal = Refusal::SoldOut { available: 0, may_become_available: false };
     let round = RefusalRound {

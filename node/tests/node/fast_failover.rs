@@ -16,7 +16,7 @@ use crate::cluster::{Cluster, RAFT_TIMING, TEST_TIMEOUT, put_products, shard_sta
 
 /// Returns the leader that each node currently knows.
 fn known_leaders<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Vec<Option<u64>> {
-    nodes.into_iter().flat_map(|node| node.leaders().map(|(_, leader)| leader)).collect()
+    nodes.into_iter().flat_map(|node| node.replicas.leaders().map(|(_, leader)| leader)).collect()
 }
 
 /// Starts a cluster whose election timeouts exceed the test's timeout.
@@ -45,7 +45,7 @@ async fn follower_that_is_shutting_down_still_votes_to_replace_dead_leader() {
         let Cluster { leader, followers, data_dir: _data_dir } = cluster;
         followers[departing_index].transfer_leadership().await;
         leader.stop().await;
-        let successor = followers[1 - departing_index].config().node;
+        let successor = followers[1 - departing_index].config.node;
         wait_until("the remaining follower is the leader", async || {
             known_leaders(&followers) == [Some(successor); 2]
         })
@@ -138,16 +138,15 @@ async fn live_leader_survives_refused_connections_and_partition() {
 
     let [refused_follower, partitioned_follower] = &cluster.followers[..] else { panic!("three nodes") };
     // Node 2 cannot connect to the leader, but still receives its heartbeats.
-    let failures_before = refused_follower.peers().counters().connect_failures();
+    let failures_before = refused_follower.peers.counters().connect_failures();
     wait_until("node 2 has failed to connect repeatedly", async || {
-        refused_follower.peers().counters().connect_failures() > failures_before + 10
+        refused_follower.peers.counters().connect_failures() > failures_before + 10
     })
     .await;
     partition_trigger.cancel();
     // Node 3 is now cut off from the leader, so it requests a pre-vote from node 2. A second request shows
     // that node 2 denied the first.
-    let pre_vote_count =
-        || partitioned_follower.peers().counters().frames(Direction::Out, FrameKind::PreVote);
+    let pre_vote_count = || partitioned_follower.peers.counters().frames(Direction::Out, FrameKind::PreVote);
     let pre_votes_before = pre_vote_count();
     wait_until("the leader changes or the pre-vote is denied", async || {
         known_leaders([refused_follower]) != [Some(1)] || pre_vote_count() >= pre_votes_before + 2
@@ -188,7 +187,7 @@ async fn silent_leader_is_replaced_only_when_a_quorum_misses_it() {
         cluster.wait_until_all_applied().await;
         partition_trigger.cancel();
         if cut_off == [3] {
-            let counters = cluster.followers[1].peers().counters();
+            let counters = cluster.followers[1].peers.counters();
             let pre_votes = counters.frames(Direction::Out, FrameKind::PreVote);
             wait_until("node 3 has asked node 2 repeatedly", async || {
                 counters.calls(node::IsLeaderSilentCall::KIND) > 8

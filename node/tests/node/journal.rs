@@ -91,26 +91,26 @@ impl JournalCluster {
 
     async fn submit_with_key(&self, command: Command, key: Option<ScopedIdempotencyKey>) {
         let op = ShardOp::Command(command, key);
-        let result = self.nodes[&1].request(SHARD, op, Instant::now() + TEST_TIMEOUT).await;
+        let result = self.nodes[&1].router.request(SHARD, op, Instant::now() + TEST_TIMEOUT).await;
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
     }
 
     async fn snapshot_all(&self) {
         for node in self.nodes.values() {
-            node.take_backup_snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
+            node.backups.take_backup_snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
         }
     }
 
     /// Returns the events of node 1, after checking that they are complete.
     async fn events(&self) -> Vec<Event> {
-        let events = self.nodes[&1].read_events(SHARD, 0, usize::MAX).await.unwrap();
+        let events = self.nodes[&1].events.read_events(SHARD, 0, usize::MAX).await.unwrap();
         assert!(events.iter().map(|event| event.sequence).eq(1..=newest_event_sequence(&self.nodes[&1])));
         events
     }
 
     async fn wait_for_events(&self, id: u64, expected: &[Event]) {
         wait_until("the node has every event", async || {
-            let result = self.nodes[&id].read_events(SHARD, 0, expected.len()).await;
+            let result = self.nodes[&id].events.read_events(SHARD, 0, expected.len()).await;
             assert!(!matches!(result, Err(JournalReadError::Missed { .. })), "{result:?}");
             result.is_ok_and(|events| events == expected)
         })
@@ -135,7 +135,7 @@ fn newest_event_sequence(node: &Node) -> u64 {
 }
 
 fn journal_stats(node: &Node) -> JournalStats {
-    node.journal_stats().next().unwrap().1
+    node.replicas.journal_stats().next().unwrap().1
 }
 
 /// Flips a bit in the first frame's body.
@@ -158,7 +158,7 @@ async fn follower_fetches_events_after_snapshot_install_and_damage() {
     // openraft postpones purging the entries that it is still trying to send. Wait for the purge, or node 3
     // could catch up from the log instead of a snapshot.
     wait_until("the entries that node 3 lacks are purged", async || {
-        let mut statuses = cluster.nodes.values().flat_map(Node::raft_group_statuses);
+        let mut statuses = cluster.nodes.values().flat_map(|node| node.replicas.raft_group_statuses());
         statuses.all(|(_, status)| status.purged_index > Some(missed_index))
     })
     .await;
@@ -166,7 +166,7 @@ async fn follower_fetches_events_after_snapshot_install_and_damage() {
     let events = cluster.events().await;
     cluster.wait_for_events(3, &events).await;
     wait_until("node 3 has installed a snapshot", async || {
-        let reports = cluster.nodes[&1].replica_reports(SHARD, false, None).await;
+        let reports = cluster.nodes[&1].cluster_view.replica_reports(SHARD, false, None).await;
         reports.iter().any(|report| report.node == 3 && report.snapshot_index > 0)
     })
     .await;
@@ -193,13 +193,13 @@ async fn single_node_reports_damaged_events_as_missed() {
     cluster.start_node(1).await;
     let node = &cluster.nodes[&1];
     wait_until("the events are missed", async || {
-        matches!(node.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { .. }))
+        matches!(node.events.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { .. }))
     })
     .await;
-    let resume_after = node.oldest_event_cursor(SHARD).await.unwrap();
-    assert_eq!(node.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { resume_after }));
-    assert_eq!(node.event_cursor_at(SHARD, UnixMillis(0)).await, Ok(resume_after));
-    let remaining_events = node.read_events(SHARD, resume_after, usize::MAX).await.unwrap();
+    let resume_after = node.events.oldest_event_cursor(SHARD).await.unwrap();
+    assert_eq!(node.events.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { resume_after }));
+    assert_eq!(node.events.event_cursor_at(SHARD, UnixMillis(0)).await, Ok(resume_after));
+    let remaining_events = node.events.read_events(SHARD, resume_after, usize::MAX).await.unwrap();
     assert!(
         !remaining_events.is_empty() && remaining_events == events[usize::try_from(resume_after).unwrap()..]
     );
@@ -230,8 +230,8 @@ async fn age_limit_drops_only_acknowledged_events() {
         }))
         .await;
     let node = &cluster.nodes[&1];
-    wait_until("old events are dropped", async || node.read_events(SHARD, 0, 1).await.is_err()).await;
-    let resume_after = node.oldest_event_cursor(SHARD).await.unwrap();
+    wait_until("old events are dropped", async || node.events.read_events(SHARD, 0, 1).await.is_err()).await;
+    let resume_after = node.events.oldest_event_cursor(SHARD).await.unwrap();
     assert!((1..=sequence).contains(&resume_after), "{resume_after}");
 
     // Replaying the Raft log after a restart must not bring the dropped events back.
@@ -239,8 +239,8 @@ async fn age_limit_drops_only_acknowledged_events() {
     cluster.start_node(1).await;
     let node = &cluster.nodes[&1];
     wait_until("the log is replayed", async || newest_event_sequence(node) == events.len() as u64).await;
-    assert_eq!(node.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { resume_after }));
-    assert!(node.read_events(SHARD, sequence, usize::MAX).await.unwrap() == events[2_000..]);
+    assert_eq!(node.events.read_events(SHARD, 0, 1).await, Err(JournalReadError::Missed { resume_after }));
+    assert!(node.events.read_events(SHARD, sequence, usize::MAX).await.unwrap() == events[2_000..]);
     cluster.stop().await;
 }
 
@@ -252,11 +252,14 @@ async fn size_limit_drops_unacknowledged_events() {
     let node = &cluster.nodes[&1];
     put_products(node, 0..4_000).await;
     wait_until("the oldest events are dropped", async || {
-        node.read_events(SHARD, 0, 1).await.is_err() && journal_stats(node).bytes <= max_bytes
+        node.events.read_events(SHARD, 0, 1).await.is_err() && journal_stats(node).bytes <= max_bytes
     })
     .await;
     assert_eq!(journal_stats(node).unacknowledged_bytes, journal_stats(node).bytes);
-    assert_eq!(node.read_events(SHARD, newest_event_sequence(node) - 10, 100).await.unwrap().len(), 10);
+    assert_eq!(
+        node.events.read_events(SHARD, newest_event_sequence(node) - 10, 100).await.unwrap().len(),
+        10
+    );
     cluster.stop().await;
 }
 
@@ -275,17 +278,21 @@ async fn new_node_votes_only_once_it_has_every_event() {
     let replacement = NodeReplacement { old: 3, new: 4, address: cluster.addresses[&4].clone() };
     let copying_stage = ReplicaChangeStage::Waiting("node 4 is copying the event journal".into());
     wait_until("the replacement waits for the journal", async || {
-        let Ok(progress) = cluster.nodes[&1].replace_node(&replacement).await else { return false };
-        assert!(!cluster.nodes[&1].members(SHARD).is_voter(4));
+        let Ok(progress) = cluster.nodes[&1].membership.replace_node(&replacement).await else {
+            return false;
+        };
+        assert!(!cluster.nodes[&1].replicas.members(SHARD).is_voter(4));
         progress.shard_stages[0].1 == copying_stage && journal_stats(&cluster.nodes[&4]).is_write_failing
     })
     .await;
     std::fs::remove_file(blocking_file).unwrap();
     wait_until("the replacement is done", async || {
-        cluster.nodes[&1].replace_node(&replacement).await.is_ok_and(|progress| progress.is_done)
+        cluster.nodes[&1].membership.replace_node(&replacement).await.is_ok_and(|progress| progress.is_done)
     })
     .await;
-    assert!(cluster.nodes[&4].read_events(SHARD, 0, usize::MAX).await.unwrap() == cluster.events().await);
+    assert!(
+        cluster.nodes[&4].events.read_events(SHARD, 0, usize::MAX).await.unwrap() == cluster.events().await
+    );
     cluster.stop().await;
 }
 
@@ -323,13 +330,13 @@ async fn events_can_be_found_by_time_and_read_as_blocks() {
     let events = cluster.events().await;
     for time in events.iter().step_by(7).map(|event| event.occurred_at).chain([UnixMillis::NEVER]) {
         let expected = events.partition_point(|event| event.occurred_at < time) as u64;
-        assert_eq!(node.event_cursor_at(SHARD, time).await, Ok(expected));
+        assert_eq!(node.events.event_cursor_at(SHARD, time).await, Ok(expected));
     }
-    let blocks = node.read_event_blocks(SHARD, 15, 155).await.unwrap();
+    let blocks = node.events.read_event_blocks(SHARD, 15, 155).await.unwrap();
     let copied: Vec<Event> =
         blocks.iter().flat_map(|block| block.events_after(0)).map(Result::unwrap).collect();
     assert!(copied == events[15..155]);
-    assert_eq!(node.read_events(SHARD, u64::MAX, 10).await, Ok(Vec::new()));
+    assert_eq!(node.events.read_events(SHARD, u64::MAX, 10).await, Ok(Vec::new()));
     cluster.stop().await;
 }
 
@@ -374,11 +381,12 @@ async fn oldest_shared_cursor_skips_events_that_another_node_dropped() {
     cluster.start_node(3).await;
     put_products(&cluster.nodes[&1], 0..3_000).await;
     let (complete_node, trimmed_node) = (&cluster.nodes[&1], &cluster.nodes[&3]);
-    wait_until("node 3 drops events", async || trimmed_node.read_events(SHARD, 0, 1).await.is_err()).await;
-    let oldest_trimmed_cursor = trimmed_node.oldest_event_cursor(SHARD).await.unwrap();
-    assert_eq!(complete_node.oldest_event_cursor(SHARD).await, Ok(0));
+    wait_until("node 3 drops events", async || trimmed_node.events.read_events(SHARD, 0, 1).await.is_err())
+        .await;
+    let oldest_trimmed_cursor = trimmed_node.events.oldest_event_cursor(SHARD).await.unwrap();
+    assert_eq!(complete_node.events.oldest_event_cursor(SHARD).await, Ok(0));
     wait_until("node 1 skips them", async || {
-        complete_node.oldest_cluster_wide_event_cursor(SHARD).await.unwrap() >= oldest_trimmed_cursor
+        complete_node.events.oldest_cluster_wide_event_cursor(SHARD).await.unwrap() >= oldest_trimmed_cursor
     })
     .await;
     cluster.stop().await;
@@ -387,7 +395,7 @@ async fn oldest_shared_cursor_skips_events_that_another_node_dropped() {
 #[tokio::test(flavor = "local")]
 async fn leader_with_an_unwritable_journal_transfers_leadership_and_loses_nothing() {
     let cluster = JournalCluster::start(3, |_| {}).await;
-    let leader = || cluster.nodes[&1].leaders().next().unwrap().1;
+    let leader = || cluster.nodes[&1].replicas.leaders().next().unwrap().1;
     let failing_node = leader().unwrap();
     let dir = cluster.journal_dir(failing_node);
     // A file in place of the directory makes every attempt to create a segment fail.

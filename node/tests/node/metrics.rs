@@ -10,7 +10,11 @@ use tokio::time::Instant;
 use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_products, shard_stats, wait_until};
 
 fn replication_lags(node: &Node) -> BTreeMap<u64, u64> {
-    node.replication_lags().filter(|(shard, ..)| *shard == SHARD).map(|(_, node, lag)| (node, lag)).collect()
+    node.replicas
+        .replication_lags()
+        .filter(|(shard, ..)| *shard == SHARD)
+        .map(|(_, node, lag)| (node, lag))
+        .collect()
 }
 
 #[tokio::test(flavor = "local")]
@@ -68,7 +72,7 @@ async fn forwarded_reads_skip_leadership_check() {
     let check_count = || shard_stats(&cluster.leader).leadership_check_us.count();
     let query = async |node: &Node| {
         let op = ShardOp::Query(Query::Product("missing".parse().unwrap()));
-        let result = node.request(SHARD, op, Instant::now() + TEST_TIMEOUT).await;
+        let result = node.router.request(SHARD, op, Instant::now() + TEST_TIMEOUT).await;
         assert_eq!(result, Ok(CommandResult::Refused(Refusal::NotFound)));
     };
     let before = check_count();
@@ -87,7 +91,7 @@ async fn replica_reports_include_all_products_of_a_large_shard() {
     let cluster = Cluster::start().await;
     put_products(&cluster.leader, 0..PRODUCT_COUNT).await;
     cluster.wait_until_all_applied().await;
-    let reports = cluster.followers[1].replica_reports(SHARD, true, None).await;
+    let reports = cluster.followers[1].cluster_view.replica_reports(SHARD, true, None).await;
     assert_eq!(reports.iter().map(|report| report.node).collect::<Vec<_>>(), [3, 1, 2]);
     for report in &reports {
         let audit = report.audit.as_ref().unwrap();
@@ -96,11 +100,19 @@ async fn replica_reports_include_all_products_of_a_large_shard() {
         assert_eq!(audit.products, reports[0].audit.as_ref().unwrap().products, "node {}", report.node);
         assert!(audit.products.iter().all(engine::ProductAudit::is_consistent));
     }
-    let filtered =
-        cluster.followers[1].replica_reports(SHARD, true, Some("product-7".parse().unwrap())).await;
+    let filtered = cluster.followers[1]
+        .cluster_view
+        .replica_reports(SHARD, true, Some("product-7".parse().unwrap()))
+        .await;
     assert!(filtered.iter().all(|report| report.audit.as_ref().unwrap().products.len() == 1));
     assert!(
-        cluster.leader.replica_reports(SHARD, false, None).await.iter().all(|report| report.audit.is_none())
+        cluster
+            .leader
+            .cluster_view
+            .replica_reports(SHARD, false, None)
+            .await
+            .iter()
+            .all(|report| report.audit.is_none())
     );
     cluster.stop().await;
 }

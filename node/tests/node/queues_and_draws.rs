@@ -72,14 +72,15 @@ fn buyer_id(number: u16) -> BuyerId {
 
 async fn submit(node: &Node, command: AccessCommand) -> ShardResponse {
     let op = ShardOp::Command(Command::Access(Box::new(command)), None);
-    match node.request(SHARD, op, Instant::now() + TEST_TIMEOUT).await {
+    match node.router.request(SHARD, op, Instant::now() + TEST_TIMEOUT).await {
         Ok(CommandResult::Done { response, .. }) => response,
         other => panic!("{other:?}"),
     }
 }
 
 async fn access_view(node: &Node, group_number: usize) -> AccessView {
-    node.inspect_shard(SHARD, move |engine| engine.group_access(&group_id(group_number)))
+    node.replicas
+        .inspect_shard(SHARD, move |engine| engine.group_access(&group_id(group_number)))
         .await
         .unwrap()
         .unwrap()
@@ -116,7 +117,7 @@ async fn join_queue(node: &Node, group_number: usize, buyer_count: u16) -> Vec<S
 
 /// Opens a draw that closes soon, and enters `buyer_count` buyers, who ask for one or two units each.
 async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16) {
-    let (chain, closes_at) = (test_beacon().chain(), node.log_clock_time(SHARD).after(JOIN_PERIOD));
+    let (chain, closes_at) = (test_beacon().chain(), node.replicas.log_clock_time(SHARD).after(JOIN_PERIOD));
     let round = chain.round_at_or_after(closes_at.0 + 1_000);
     let beacon_round =
         BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) };
@@ -144,7 +145,7 @@ async fn wait_and_verify_draw(node: &Node, group_number: usize) {
     wait_until("the draw is done", async || draw_progress(node, group_number).await.phase == DrawPhase::Done)
         .await;
     let snapshot =
-        node.inspect_shard(SHARD, move |engine| engine.draw_snapshot(&group_id(group_number))).await;
+        node.replicas.inspect_shard(SHARD, move |engine| engine.draw_snapshot(&group_id(group_number))).await;
     let proof = node::access::build_proof(snapshot.flatten().unwrap().into_contents()).unwrap();
     // A draw must publish the hash of its entries before the beacon's signature is due. These tests allow one
     // second for that, and a busy machine can take longer, so ignore whether the hash was late.
@@ -157,7 +158,8 @@ async fn wait_and_verify_draw(node: &Node, group_number: usize) {
 async fn leader_shuffles_each_queue_with_its_own_seed() {
     const BUYER_COUNT: u16 = 30;
     let cluster = start_cluster(Vec::new()).await;
-    let (node, opens_at) = (&cluster.followers[0], cluster.leader.log_clock_time(SHARD).after(JOIN_PERIOD));
+    let (node, opens_at) =
+        (&cluster.followers[0], cluster.leader.replicas.log_clock_time(SHARD).after(JOIN_PERIOD));
     for group_number in 0..2 {
         open_queue(node, group_number, Some(opens_at)).await;
         join_queue(node, group_number, BUYER_COUNT).await;
@@ -198,7 +200,7 @@ async fn new_leader_finishes_a_partly_decided_draw() {
             (decided_count, access_view(node, 0).await.waitlisted_count),
             (BUYER_COUNT.into(), (decided_count - winner_count).into())
         );
-        let held = node.product_cache().product(&put_product_command(0).product).unwrap().stock.held;
+        let held = node.product_cache.product(&put_product_command(0).product).unwrap().stock.held;
         assert_eq!(held, put_product_command(0).terms.stock);
     }
     join_all(followers.into_iter().map(Node::stop)).await;
@@ -209,14 +211,14 @@ async fn draw_waits_for_a_valid_signature_without_delaying_other_groups() {
     let invalid_relay = TestBeaconRelay::new(LocalRandomnessBeacon::new([2; 32], 1_700_000_000, 1));
     let valid_relay = Arc::new(TestBeaconRelay::default());
     let cluster = start_cluster(vec![invalid_relay, valid_relay.clone()]).await;
-    let (node, fetch_stats) = (&cluster.leader, cluster.leader.beacon_fetch_stats());
+    let (node, fetch_stats) = (&cluster.leader, &cluster.leader.beacon_fetch_stats);
     open_and_enter_draw(node, 0, 10).await;
     wait_until("both relays have failed twice", async || {
         fetch_stats.invalid.load(Ordering::Relaxed) >= 2 && fetch_stats.failed.load(Ordering::Relaxed) >= 2
     })
     .await;
 
-    open_queue(node, 1, Some(node.log_clock_time(SHARD).after(JOIN_PERIOD))).await;
+    open_queue(node, 1, Some(node.replicas.log_clock_time(SHARD).after(JOIN_PERIOD))).await;
     join_queue(node, 1, 2).await;
     open_and_enter_draw(node, 2, 0).await;
     wait_until("the other groups advance", async || {
@@ -229,7 +231,7 @@ async fn draw_waits_for_a_valid_signature_without_delaying_other_groups() {
     *valid_relay.0.lock().unwrap() = Some(test_beacon());
     wait_and_verify_draw(node, 0).await;
     wait_and_verify_draw(node, 2).await;
-    let follower_stats = cluster.followers[0].beacon_fetch_stats();
+    let follower_stats = &cluster.followers[0].beacon_fetch_stats;
     assert_eq!(follower_stats.invalid.load(Ordering::Relaxed), 0, "only the leader fetches");
     cluster.stop().await;
 }
@@ -266,7 +268,9 @@ async fn repeated_queue_joins_propose_no_commands() {
 #[tokio::test(flavor = "local")]
 async fn replica_answers_polls_only_while_in_contact_with_a_quorum() {
     let poll = async |node: &Node| {
-        node.local_query(SHARD, Query::Entry(AccessListName::Queue(group_id(0)), buyer_id(0))).await
+        node.remote_cache
+            .local_query(SHARD, Query::Entry(AccessListName::Queue(group_id(0)), buyer_id(0)))
+            .await
     };
     for survivor_index in 0..2 {
         let cluster = start_cluster(Vec::new()).await;

@@ -63,7 +63,7 @@ async fn cluster_with_winners() -> Cluster {
     // A leader rejects requests with a key just after its election.
     wait_until("the buyers have their holds", async || {
         let attempts = (0..8).map(|buyer| attempt(usize::from(buyer == 7), buyer)).collect();
-        cluster.leader.router().attempt_all(attempts, options(TEST_TIMEOUT)).await.iter().all(Result::is_ok)
+        cluster.leader.router.attempt_all(attempts, options(TEST_TIMEOUT)).await.iter().all(Result::is_ok)
     })
     .await;
     cluster
@@ -77,7 +77,7 @@ async fn only_winners_and_open_products_take_the_full_path() {
         // A follower must first learn the leader's secret, and catch up.
         wait_until("the node refuses on the short path", async || {
             BUYERS_ON_FULL_PATH.take();
-            let results = node.router().attempt_all(attempts.to_vec(), options(TEST_TIMEOUT)).await;
+            let results = node.router.attempt_all(attempts.to_vec(), options(TEST_TIMEOUT)).await;
             assert_eq!([&results[0], &results[2], &results[4]], [&SOLD_OUT; 3]);
             for result in [&results[1], &results[3]] {
                 assert!(matches!(result, Ok(CommandResult::Done { replayed: true, .. })), "{result:?}");
@@ -87,7 +87,7 @@ async fn only_winners_and_open_products_take_the_full_path() {
         .await;
     }
     wait_until("the leader refuses a single attempt on the short path", async || {
-        assert_eq!(cluster.leader.router().attempt(attempt(0, 13), options(TEST_TIMEOUT)).await, SOLD_OUT);
+        assert_eq!(cluster.leader.router.attempt(attempt(0, 13), options(TEST_TIMEOUT)).await, SOLD_OUT);
         BUYERS_ON_FULL_PATH.take().is_empty()
     })
     .await;
@@ -100,7 +100,7 @@ async fn leader_without_a_quorum_refuses_nothing() {
     for follower in std::mem::take(&mut cluster.followers) {
         follower.stop().await;
     }
-    let result = cluster.leader.router().attempt(attempt(0, 10), options(Duration::from_millis(200))).await;
+    let result = cluster.leader.router.attempt(attempt(0, 10), options(Duration::from_millis(200))).await;
     assert_eq!(result, Err(SubmitError::Unavailable));
 }
 
@@ -116,7 +116,7 @@ async fn minimal_result_agrees_with_the_view_of_a_retry() {
     for (buyer, node) in (20..).zip(cluster.nodes()) {
         let send = async |buyer, is_minimal| {
             let options = AttemptOptions { is_minimal, ..options(TEST_TIMEOUT) };
-            match node.router().attempt_all(vec![attempt(1, buyer)], options).await.remove(0) {
+            match node.router.attempt_all(vec![attempt(1, buyer)], options).await.remove(0) {
                 Ok(CommandResult::Done { response, .. }) => response,
                 other => panic!("{other:?}"),
             }

@@ -61,7 +61,7 @@ impl UpgradeCluster {
         let terms = SaleTerms { stock: 1_000_000, ..put_product_command(0).terms };
         let put = Command::PutProduct(Box::new(PutProduct { terms, ..put_product_command(0) }));
         let result =
-            nodes[&1].request(SHARD, ShardOp::Command(put, None), Instant::now() + TEST_TIMEOUT).await;
+            nodes[&1].router.request(SHARD, ShardOp::Command(put, None), Instant::now() + TEST_TIMEOUT).await;
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
         UpgradeCluster { addresses, data_dir, nodes, reservation_count: Cell::new(0) }
     }
@@ -105,7 +105,7 @@ impl UpgradeCluster {
         let receiving_node = self.nodes.values().next_back().unwrap();
         // An error leaves the outcome unknown, so retry with the same idempotency key, as clients do.
         wait_until("a unit is reserved", async || {
-            match receiving_node.request(SHARD, op.clone(), Instant::now() + TEST_TIMEOUT).await {
+            match receiving_node.router.request(SHARD, op.clone(), Instant::now() + TEST_TIMEOUT).await {
                 Ok(CommandResult::Done { .. }) => true,
                 Ok(CommandResult::Refused(refusal)) => panic!("buyer {number} was refused: {refusal:?}"),
                 Err(_) => false,
@@ -126,7 +126,7 @@ impl UpgradeCluster {
             self.nodes.values().all(|node| shard_stats(node).applied_index() >= last_index)
         })
         .await;
-        let reports = self.nodes[&1].replica_reports(SHARD, true, None).await;
+        let reports = self.nodes[&1].cluster_view.replica_reports(SHARD, true, None).await;
         let hashes = |replica: usize| reports[replica].audit.as_ref().unwrap().recent_state_hashes.clone();
         assert_eq!(reports.len(), 3);
         let first_hashes: BTreeMap<u64, u64> = hashes(0).into_iter().collect();
@@ -176,7 +176,7 @@ async fn version_2_activates_once_all_nodes_support_it_and_old_nodes_cannot_rejo
     let node_3 = cluster.nodes.remove(&3).unwrap();
     let restarted = start_node(2, 2, &cluster.addresses, cluster.data_dir.path()).await.unwrap();
     cluster.nodes.insert(2, restarted);
-    node_3.take_backup_snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
+    node_3.backups.take_backup_snapshot(SHARD, Instant::now() + TEST_TIMEOUT).await.unwrap();
     node_3.stop().await;
     let error =
         start_node(3, 1, &cluster.addresses, cluster.data_dir.path()).await.err().unwrap().to_string();

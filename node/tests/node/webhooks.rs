@@ -120,7 +120,7 @@ fn webhook_consumer() -> Consumer {
 async fn wait_for_cursor(node: &Node, shard: ShardId, cursor: u64) {
     let read = |engine: &engine::Shard| engine.consumer_cursor(&webhook_consumer().cursor_name());
     wait_until("the cursor is committed", async || {
-        node.inspect_shard(shard, read).await == Some(Some(cursor))
+        node.replicas.inspect_shard(shard, read).await == Some(Some(cursor))
     })
     .await;
 }
@@ -138,15 +138,16 @@ async fn with_delivery(
     let run = async {
         wait_for_cursor(&cluster.leader, SHARD, 0).await;
         put_products(&cluster.leader, 0..event_count).await;
-        let loops =
-            cluster.nodes().map(|node| delivery::deliver(node, &consumer, &destination, DELIVERY_POLICY));
+        let loops = cluster
+            .nodes()
+            .map(|node| delivery::deliver(&node.delivery, &consumer, &destination, DELIVERY_POLICY));
         tokio::select! {
             _ = futures_util::future::join_all(loops) => panic!("delivery ended"),
             () = test(&cluster, DeliveryReceiver(received)) => {}
         }
     };
     tokio::select! {
-        () = delivery::sync_subscriptions(&cluster.leader, &configured_consumers) => panic!("subscriptions ended"),
+        () = delivery::sync_subscriptions(&cluster.leader.delivery, &configured_consumers) => panic!("subscriptions ended"),
         () = run => {}
     }
     cluster.stop().await;
@@ -161,7 +162,7 @@ async fn failed_batch_is_retried_unchanged_and_reported_by_every_node() {
         let (_, result_sender) = receiver.expect_delivery(&[1]).await;
         cluster.wait_until_all_applied().await;
         for node in cluster.nodes() {
-            let status = node.consumer_statuses(SHARD, &[webhook_consumer()]).await.remove(0);
+            let status = node.delivery.consumer_statuses(SHARD, &[webhook_consumer()]).await.remove(0);
             assert_eq!(
                 (status.leader, status.cursor, status.lag_events, status.consecutive_failures),
                 (Some(1), 0, 4, 1)
@@ -172,7 +173,7 @@ async fn failed_batch_is_retried_unchanged_and_reported_by_every_node() {
         receiver.accept_delivery(&[2, 3]).await;
         receiver.accept_delivery(&[4]).await;
         wait_for_cursor(&cluster.leader, SHARD, 4).await;
-        let stats = cluster.leader.delivery_stats().remove(0);
+        let stats = cluster.leader.delivery.delivery_stats().remove(0);
         assert_eq!(
             (stats.successful_attempts, stats.refused_attempts, stats.shards[0]),
             (3, 1, Default::default())
@@ -209,7 +210,8 @@ async fn new_leader_resumes_from_acknowledged_cursor() {
 async fn replay_interrupts_delivery_and_skips_events_only_when_starting_from_now() {
     with_delivery(1, 3, async |cluster, mut receiver| {
         let name = webhook_consumer().cursor_name();
-        let replay = |start| cluster.followers[0].replay(&name, start, Instant::now() + TEST_TIMEOUT);
+        let replay =
+            |start| cluster.followers[0].delivery.replay(&name, start, Instant::now() + TEST_TIMEOUT);
         receiver.accept_delivery(&[1, 2]).await;
         let _unanswered = receiver.expect_delivery(&[3]).await;
         wait_for_cursor(&cluster.followers[0], SHARD, 2).await;
@@ -265,8 +267,8 @@ async fn idle_shard_notices_that_the_destination_lost_events() {
             .await;
     };
     tokio::select! {
-        () = delivery::sync_subscriptions(&cluster.leader, &configured_consumers) => panic!("subscriptions ended"),
-        () = delivery::deliver(&cluster.leader, &consumer, &destination, DELIVERY_POLICY) => panic!("delivery ended"),
+        () = delivery::sync_subscriptions(&cluster.leader.delivery, &configured_consumers) => panic!("subscriptions ended"),
+        () = delivery::deliver(&cluster.leader.delivery, &consumer, &destination, DELIVERY_POLICY) => panic!("delivery ended"),
         () = test => {}
     }
     cluster.stop().await;

@@ -27,7 +27,7 @@ const CONCURRENT_LANE_CHECKS_MAX: usize = 16;
 
 /// Audits one product, or all products.
 pub(crate) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport {
-    let shard_count = node.config().shard_count;
+    let shard_count = node.config.shard_count;
     let shard_reports = match product {
         None => audit_shards(node, (0..shard_count).map(ShardId).collect(), None).await,
         // Audit the first lane to learn the number of lanes. This node's product cache may not know that
@@ -52,8 +52,10 @@ pub(crate) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport
     }
     let violations: Vec<_> = stream::iter(checks).buffered(CONCURRENT_LANE_CHECKS_MAX).collect().await;
     report.violations.extend(violations.into_iter().flatten());
-    let archive_audits: Vec<_> =
-        shard_reports.iter().map(|audited| node.audit_archive(audited.shard, product)).collect();
+    let archive_audits: Vec<_> = shard_reports
+        .iter()
+        .map(|audited| node.archive.audit_archive(&node.cluster_view, audited.shard, product))
+        .collect();
     report.violations.extend(join_all(archive_audits).await.concat());
     report.ok &= report.violations.is_empty();
     report
@@ -96,8 +98,8 @@ async fn fetch_voter_reports(
     include_audit: bool,
     product: Option<&ProductId>,
 ) -> ShardReports {
-    let voters = node.members(shard).all_voters();
-    let mut reports = node.replica_reports(shard, include_audit, product.cloned()).await;
+    let voters = node.replicas.members(shard).all_voters();
+    let mut reports = node.cluster_view.replica_reports(shard, include_audit, product.cloned()).await;
     reports.retain(|report| voters.contains(&report.node));
     ShardReports { shard, voters, reports }
 }
@@ -154,8 +156,8 @@ async fn read_lanes(
     deadline: Instant,
 ) -> Option<Vec<LaneView>> {
     let read = |lane| {
-        let shard = lane_shard(product, lane, node.config().shard_count);
-        node.request(shard, ShardOp::Query(Query::Lane(product.clone())), deadline)
+        let shard = lane_shard(product, lane, node.config.shard_count);
+        node.router.request(shard, ShardOp::Query(Query::Lane(product.clone())), deadline)
     };
     let mut views = Vec::new();
     for result in join_all((0..lane_count).map(read)).await {

@@ -96,6 +96,7 @@ impl KafkaDestination {
         };
         let node = self.node.upgrade().ok_or_else(|| lookup_error("the node is stopping"))?;
         match node
+            .orders
             .request_with_archive(shard, ShardOp::Query(Query::Order(order, None)), None, deadline)
             .await
         {

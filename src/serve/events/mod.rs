@@ -90,7 +90,7 @@ impl EventDeliveryTasks {
         let node = Arc::clone(node);
         let stop = delivery_tasks.stop_token.clone();
         delivery_tasks.tasks.spawn(async move {
-            stop.run_until_cancelled(delivery::sync_subscriptions(&node, &consumer_names)).await
+            stop.run_until_cancelled(delivery::sync_subscriptions(&node.delivery, &consumer_names)).await
         });
         delivery_tasks
     }
@@ -108,7 +108,7 @@ impl EventDeliveryTasks {
             #[cfg(feature = "kafka")]
             SinkKind::Kafka(options) => {
                 let destination_result =
-                    kafka::KafkaDestination::new(name, options, &self.node.config().cluster_name, node);
+                    kafka::KafkaDestination::new(name, options, &self.node.config.cluster_name, node);
                 self.spawn_sink(name, ConsumerKind::Kafka, destination_result);
             }
             #[cfg(not(feature = "kafka"))]
@@ -145,7 +145,8 @@ impl EventDeliveryTasks {
         let run = async move {
             // A panic in a destination's client library must not stop the node, so catch it and restart the
             // delivery after a delay.
-            let deliver = || AssertUnwindSafe(delivery::deliver(&node, &consumer, &destination, policy));
+            let deliver =
+                || AssertUnwindSafe(delivery::deliver(&node.delivery, &consumer, &destination, policy));
             while deliver().catch_unwind().await.is_err() {
                 error!(sink = consumer.name, "delivery panicked and will restart; report this bug");
                 tokio::time::sleep(policy.backoff_max).await;

@@ -34,12 +34,16 @@ impl PostgresDestination {
     async fn writer_identity(&self) -> Result<&WriterIdentity, DeliveryError> {
         let derive_identity = async {
             let node = strong_node_ref(&self.node)?;
-            let key = node.derive_key(ShardId(0), "origin of PostgreSQL rows").ok_or_else(not_ready_error)?;
+            let key = node
+                .product_cache
+                .derive_key(ShardId(0), "origin of PostgreSQL rows")
+                .ok_or_else(not_ready_error)?;
             let cluster_creation_id = key[..16].iter().map(|byte| format!("{byte:02x}")).collect();
             Ok(WriterIdentity {
                 cluster_creation_id,
                 cluster_name: node
-                    .with_restore_id(ShardId(0), &node.config().cluster_name)
+                    .product_cache
+                    .with_restore_id(ShardId(0), &node.config.cluster_name)
                     .ok_or_else(not_ready_error)?,
                 sink_name: self.sink_name.clone(),
             })
@@ -109,7 +113,7 @@ struct LocalReplica<'a> {
 
 impl ReplicaReader for LocalReplica<'_> {
     async fn snapshot(&self) -> Result<StateSnapshot, Error> {
-        strong_node_ref(self.node)?.state_snapshot(self.shard).await.ok_or_else(not_ready_error)
+        strong_node_ref(self.node)?.replicas.state_snapshot(self.shard).await.ok_or_else(not_ready_error)
     }
 
     async fn read_archive_file(
@@ -117,7 +121,7 @@ impl ReplicaReader for LocalReplica<'_> {
         file: &ArchiveFile,
         erasures: &ErasedBuyers,
     ) -> Result<Vec<ArchivedOrder>, Error> {
-        let orders = strong_node_ref(self.node)?.read_archive_file(self.shard, file, erasures).await;
+        let orders = strong_node_ref(self.node)?.archive.read_archive_file(self.shard, file, erasures).await;
         orders.map_err(|error| Error::Unreachable(format!("the backfill cannot read the archive: {error}")))
     }
 }

@@ -22,9 +22,9 @@ impl SinkAdmin for NodeSinkAdmin {
             let Some(node) = self.node.upgrade().filter(|_| !self.consumers.is_empty()) else {
                 return Vec::new();
             };
-            let shards = (0..node.config().shard_count).map(ShardId);
+            let shards = (0..node.config.shard_count).map(ShardId);
             let statuses_by_shard =
-                join_all(shards.map(|shard| node.consumer_statuses(shard, &self.consumers))).await;
+                join_all(shards.map(|shard| node.delivery.consumer_statuses(shard, &self.consumers))).await;
             let summarize_consumer = |(index, consumer)| {
                 summarize(consumer, statuses_by_shard.iter().map(|shard| &shard[index]).collect())
             };
@@ -51,9 +51,11 @@ impl SinkAdmin for NodeSinkAdmin {
                 ReplayFrom::Time(time) => ReplayStart::Time(time),
                 ReplayFrom::Now => ReplayStart::Now,
             };
-            node.replay(&consumer.cursor_name(), start, deadline.into()).await.map_err(|error| match error {
-                delivery::ReplayError::Refused(refusal) => ReplayError::Refused(refusal),
-                delivery::ReplayError::Submit(error) => ReplayError::Submit(error),
+            node.delivery.replay(&consumer.cursor_name(), start, deadline.into()).await.map_err(|error| {
+                match error {
+                    delivery::ReplayError::Refused(refusal) => ReplayError::Refused(refusal),
+                    delivery::ReplayError::Submit(error) => ReplayError::Submit(error),
+                }
             })
         })
     }

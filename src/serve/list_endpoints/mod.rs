@@ -76,18 +76,19 @@ impl ListCache {
         skipped_shards: &[ShardId],
     ) -> Result<(PageScope, Vec<ShardId>), ListQueryUnavailable> {
         let node = self.node()?;
-        let shard_count = node.config().shard_count;
+        let shard_count = node.config.shard_count;
         // The cached product may be stale. That is harmless, because the number of shards that share its
         // stock (`lane_count`) never changes.
         let mut shards: Vec<ShardId> =
-            match filter.product.as_ref().and_then(|id| node.product_cache().product(id)) {
+            match filter.product.as_ref().and_then(|id| node.product_cache.product(id)) {
                 Some(product) => (0..product.terms.lane_count)
                     .map(|lane| lane_shard(&product.id, lane, shard_count))
                     .collect(),
                 None => (0..shard_count).map(ShardId).collect(),
             };
         shards.retain(|shard| !skipped_shards.contains(shard));
-        let (shards, remote_shards) = shards.into_iter().partition(|&shard| node.serves_shard(shard));
+        let (shards, remote_shards) =
+            shards.into_iter().partition(|&shard| node.replicas.serves_shard(shard));
         Ok((PageScope { shards, event_sequence_min: 0 }, remote_shards))
     }
 
@@ -119,7 +120,11 @@ impl ListCache {
             Some(in_memory_page) => in_memory_page,
             None => self.request_page(scope.clone(), query.clone(), ListRequest::Orders).await?,
         };
-        Ok(self.node()?.merge_archived_orders(&archives, &query.filter, query.after, query.limit, page).await)
+        Ok(self
+            .node()?
+            .archive
+            .merge_archived_orders(&archives, &query.filter, query.after, query.limit, page)
+            .await)
     }
 
     async fn local_orders(
@@ -139,7 +144,7 @@ impl ListCache {
     async fn order_cursor(&self, id: OrderId) -> Result<ListCursor, ListQueryUnavailable> {
         let deadline = Instant::now() + ARCHIVE_TIMEOUT;
         loop {
-            let cursor = self.node()?.order_cursor(id).await;
+            let cursor = self.node()?.orders.order_cursor(id).await;
             match cursor {
                 Ok(cursor) => return Ok(cursor),
                 Err(error) => self.wait_for_archive(&error, deadline).await?,
@@ -173,7 +178,7 @@ async fn in_memory_orders_of_buyer(
 ) -> Option<InMemoryOrdersPage> {
     let inspect = |shard: ShardId| {
         let buyer = buyer.clone();
-        node.inspect_shard(shard, move |shard| {
+        node.replicas.inspect_shard(shard, move |shard| {
             Some((shard.orders_of_buyer(&buyer, BUYER_ORDERS_MAX)?, ArchiveView::from_shard(shard)))
         })
     };
@@ -205,13 +210,13 @@ impl ReservationAndOrderLister for ListCache {
     ) -> Result<ListPage<ReservationView>, ListQueryUnavailable> {
         let _permit = self.page_permits.try_acquire().map_err(|_| unavailable(QUEUE_FULL_MESSAGE))?;
         let after = match after {
-            Some(id) => Some(self.node()?.reservation_cursor(id).await.map_err(unavailable)?),
+            Some(id) => Some(self.node()?.orders.reservation_cursor(id).await.map_err(unavailable)?),
             None => None,
         };
         let (local_scope, remote_shards) = self.split_local_and_remote_shards(&filter, &skipped_shards)?;
         let query = &PageQuery { filter, after, limit };
         let fetch = |shard| async move {
-            self.node()?.fetch_remote_reservations(shard, query.clone()).map_err(unavailable).await
+            self.node()?.orders.fetch_remote_reservations(shard, query.clone()).map_err(unavailable).await
         };
         let remote_pages = try_join_all(remote_shards.into_iter().map(fetch));
         let local = self.request_page(local_scope, query.clone(), ListRequest::Reservations);
@@ -235,7 +240,7 @@ impl ReservationAndOrderLister for ListCache {
         let (local_scope, remote_shards) = self.split_local_and_remote_shards(&filter, &skipped_shards)?;
         let query = &PageQuery { filter, after, limit };
         let fetch = |shard| async move {
-            self.node()?.fetch_remote_orders(shard, query.clone()).map_err(unavailable).await
+            self.node()?.orders.fetch_remote_orders(shard, query.clone()).map_err(unavailable).await
         };
         let remote_pages = try_join_all(remote_shards.into_iter().map(fetch));
         let (mut pages, local) = try_join(remote_pages, self.local_orders(local_scope, query)).await?;
@@ -281,7 +286,8 @@ mod tests {
 
     async fn submit_command(node: &Node, command: Command) {
         let deadline = Instant::now() + Duration::from_secs(60);
-        let result = node.request(ShardId(0), request::ShardOp::Command(command, None), deadline).await;
+        let result =
+            node.router.request(ShardId(0), request::ShardOp::Command(command, None), deadline).await;
         assert!(matches!(result, Ok(CommandResult::Done { .. })), "{result:?}");
     }
 

@@ -165,8 +165,9 @@ impl ListWorker {
         }
         let refreshed_at = Instant::now();
         let node = self.node.upgrade()?;
-        let snapshots =
-            self.runtime.block_on(join_all(stale_shards.iter().map(|&shard| node.state_snapshot(shard))));
+        let snapshots = self
+            .runtime
+            .block_on(join_all(stale_shards.iter().map(|&shard| node.replicas.state_snapshot(shard))));
         drop(node);
         for (shard, snapshot) in stale_shards.into_iter().zip(snapshots) {
             let cached = self.lists_by_shard.remove(&shard);
@@ -189,7 +190,7 @@ impl ListWorker {
 /// Returns whether the node could grow by half. That leaves room for the pages that an old view makes a shard copy,
 /// so that idle lists are gone long before a shortage stops holds.
 fn has_spare_memory(node: &Weak<Node>) -> bool {
-    let room = node.upgrade().map_or(0, |node| node.memory_room());
+    let room = node.upgrade().map_or(0, |node| node.memory_room.get());
     platform::current().memory_used().is_ok_and(|used| room > used / 2)
 }
 
@@ -217,7 +218,7 @@ mod tests {
         let node = start_cluster(1, data_dir.path()).await.remove(0);
         let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
         let query = node::shard::request::ShardOp::Query(engine::Query::EventSequence);
-        node.request(SHARD, query, deadline).await.expect("the shard serves");
+        node.router.request(SHARD, query, deadline).await.expect("the shard serves");
         let mut worker = ListWorker::new(Arc::downgrade(&node), Handle::current(), Arc::default());
         let check = move || {
             list_orders(&mut worker, None);
@@ -230,7 +231,7 @@ mod tests {
             let kept = &worker.lists_by_shard[&SHARD];
             assert!(kept.lists.has_search_index() && kept.refreshed_at > searched_at);
 
-            node.set_memory_room(1);
+            node.memory_room.set(1);
             worker.drop_or_refresh_idle_lists(Instant::now() + IDLE_TIMEOUT);
             assert!(worker.lists_by_shard.is_empty());
             node

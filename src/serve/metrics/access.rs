@@ -25,9 +25,10 @@ const DRAW_PHASE_LABELS: [(&str, DrawPhase); 6] = [
 type Labels = Vec<(&'static str, String)>;
 
 pub(super) fn write_access_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let led_shards = node.raft_group_statuses().filter(|(_, raft_status)| raft_status.is_leader);
-    let views_and_times: Vec<_> =
-        led_shards.map(|(shard, _)| (node.access_views(shard), node.log_clock_time(shard))).collect();
+    let led_shards = node.replicas.raft_group_statuses().filter(|(_, raft_status)| raft_status.is_leader);
+    let views_and_times: Vec<_> = led_shards
+        .map(|(shard, _)| (node.remote_cache.access_views(shard), node.replicas.log_clock_time(shard)))
+        .collect();
     let groups = views_and_times
         .iter()
         .flat_map(|(views, now)| views.iter().map(|view| GroupAccess { view, now: *now }));
@@ -40,7 +41,7 @@ pub(super) fn write_access_metrics(writer: &mut MetricWriter<'_, '_>, node: &Nod
         waitlisted,
     )?;
     write_draws(writer, &groups)?;
-    let BeaconFetchStats { verified, failed, invalid } = node.beacon_fetch_stats();
+    let BeaconFetchStats { verified, failed, invalid } = &*node.beacon_fetch_stats;
     let fetches = [("verified", verified), ("failed", failed), ("invalid", invalid)]
         .map(|(outcome, count)| ([("outcome", outcome)], count.load(Ordering::Relaxed)));
     writer.write_labeled_counter("flashsale_beacon_fetches", "Requests to beacon relays by outcome", fetches)

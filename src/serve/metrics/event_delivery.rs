@@ -27,7 +27,7 @@ impl Collector for DeliveryMetrics {
 }
 
 fn write_delivery_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let mut consumer_stats = node.delivery_stats();
+    let mut consumer_stats = node.delivery.delivery_stats();
     if consumer_stats.is_empty() {
         return Ok(());
     }

@@ -8,7 +8,7 @@ use super::shards::{ShardLabel, shard_label};
 use super::writer::{MetricWriter, WriteResult};
 
 pub(super) fn write_journal_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let stats_by_shard: Vec<_> = node.journal_stats().collect();
+    let stats_by_shard: Vec<_> = node.replicas.journal_stats().collect();
     let help = "Size of the event journal in bytes";
     writer.write_labeled_gauge(
         "flashsale_journal_bytes",
@@ -19,7 +19,7 @@ pub(super) fn write_journal_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     let help = "Bytes of the event journal that a webhook or sink has not acknowledged";
     writer.write_labeled_gauge("flashsale_journal_unacknowledged_bytes", help, unacknowledged_bytes)?;
     let help = "Size of the journals of all shards above which the oldest events are dropped";
-    writer.write_gauge("flashsale_journal_limit_bytes", help, node.config().journal_retention.max_bytes)?;
+    writer.write_gauge("flashsale_journal_limit_bytes", help, node.config.journal_retention.max_bytes)?;
     let help = "Events that this node lacks and has not fetched from a peer yet";
     writer.write_labeled_gauge(
         "flashsale_journal_missing_events",
@@ -41,7 +41,7 @@ pub(super) fn write_journal_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
 }
 
 pub(super) fn write_archive_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let stats_by_shard: Vec<_> = node.archive_stats().collect();
+    let stats_by_shard: Vec<_> = node.archive.archive_stats().collect();
     writer.write_labeled_gauge(
         "flashsale_archive_orders",
         "Orders in the archive",

@@ -23,7 +23,7 @@ use writer::{MetricWriter, WriteResult};
 
 /// Registers the node's metrics. Must be called on the node's main thread.
 pub(super) fn register(registry: &mut Registry, node: &Arc<Node>) {
-    let config = node.config();
+    let config = &node.config;
     let identity = Info::new([("cluster", config.cluster_name.clone()), ("node", config.node.to_string())]);
     registry.register("flashsale_node", "Cluster name and node id", identity);
     registry.register_collector(Box::new(NodeMetrics(Arc::downgrade(node), Handle::current().metrics())));
@@ -84,11 +84,13 @@ mod tests {
         let pause = Command::PauseProduct("nothing".parse().expect("valid product id"));
         let deadline = Instant::now() + Duration::from_secs(60);
         let third_node = nodes.pop().expect("three were started");
-        let result = third_node.request(ShardId(0), ShardOp::Command(pause.clone(), None), deadline).await;
+        let result =
+            third_node.router.request(ShardId(0), ShardOp::Command(pause.clone(), None), deadline).await;
         assert!(result.is_ok(), "the cluster bootstraps once all nodes are up: {result:?}");
         Arc::into_inner(third_node).expect("no other references").stop().await;
         for node in &nodes {
-            let result = node.request(ShardId(0), ShardOp::Command(pause.clone(), None), deadline).await;
+            let result =
+                node.router.request(ShardId(0), ShardOp::Command(pause.clone(), None), deadline).await;
             assert!(result.is_ok(), "{result:?}");
         }
         let scrapes: Vec<String> = nodes.iter().map(scrape).collect();

@@ -28,12 +28,16 @@ struct ProductMetrics {
 
 /// Writes stock, reservation, order and revenue metrics.
 pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let led_shards =
-        node.raft_group_statuses().filter(|(_, group)| group.is_leader).map(|(shard, _)| shard).collect();
+    let led_shards = node
+        .replicas
+        .raft_group_statuses()
+        .filter(|(_, group)| group.is_leader)
+        .map(|(shard, _)| shard)
+        .collect();
     let rows = collect_product_metrics(
-        node.product_cache(),
+        &node.product_cache,
         &led_shards,
-        node.config().shard_count,
+        node.config.shard_count,
         overflow_label(node),
     );
     let label = |row: &ProductMetrics, name, value: &str| {
@@ -86,7 +90,7 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
 /// Returns the shared label of the products beyond `DISTINCT_LABELS_MAX`. It cannot collide with a product id
 /// or with another node's shared label, so sums across nodes stay correct.
 pub(super) fn overflow_label(node: &Node) -> String {
-    format!("other (node {})", node.config().node)
+    format!("other (node {})", node.config.node)
 }
 
 fn collect_product_metrics(

@@ -28,7 +28,7 @@ const REQUEST_STAGES: [RequestStage; 6] = [
 pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
     let stages = REQUEST_STAGES.iter().flat_map(|(stage, histogram)| {
         let labels = |shard: ShardId| [("shard", shard.to_string()), ("stage", (*stage).to_owned())];
-        node.shard_stats().map(move |(shard, stats)| (labels(shard), histogram(stats).snapshot()))
+        node.replicas.shard_stats().map(move |(shard, stats)| (labels(shard), histogram(stats).snapshot()))
     });
     let help = "Time spent in each stage of request processing";
     writer.write_labeled_histogram("flashsale_stage_duration_seconds", help, stages)?;
@@ -47,7 +47,7 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     let spreads = series_by_shard(node, |stats| stats.clock_spread().0 as f64 / 1e3);
     let help = "Spread between the nodes' wall clocks, as measured by the shard's leader";
     writer.write_labeled_gauge("flashsale_clock_spread_seconds", help, spreads)?;
-    let frozen = node.product_cache().frozen_counts();
+    let frozen = node.product_cache.frozen_counts();
     let frozen =
         local_shards(node).map(|(shard, _)| (shard_label(shard), frozen.get(&shard).copied().unwrap_or(0)));
     let help = "Products frozen after an invariant violation";
@@ -73,7 +73,7 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
 
 /// Returns the shards that have a replica on this node. The node's statistics for other shards are stale.
 fn local_shards(node: &Node) -> impl Iterator<Item = (ShardId, &ShardStats)> {
-    node.shard_stats().filter(|(shard, _)| node.serves_shard(*shard))
+    node.replicas.shard_stats().filter(|(shard, _)| node.replicas.serves_shard(*shard))
 }
 
 /// Returns one series per shard of which this node has a replica.
@@ -87,19 +87,22 @@ pub(super) fn shard_label(shard: ShardId) -> ShardLabel {
 
 /// Writes leadership, lag, the active state machine version, state hash comparisons and peer connections.
 pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let is_leader =
-        node.raft_group_statuses().map(|(shard, group)| (shard_label(shard), u64::from(group.is_leader)));
+    let is_leader = node
+        .replicas
+        .raft_group_statuses()
+        .map(|(shard, group)| (shard_label(shard), u64::from(group.is_leader)));
     let help = "1 if this node is the shard's leader, confirmed by a quorum";
     writer.write_labeled_gauge("flashsale_raft_is_leader", help, is_leader)?;
     let voter_counts = node
+        .replicas
         .shard_stats()
-        .map(|(shard, _)| (shard_label(shard), node.members(shard).target_voters().len() as u64));
+        .map(|(shard, _)| (shard_label(shard), node.replicas.members(shard).target_voters().len() as u64));
     writer.write_labeled_gauge(
         "flashsale_raft_voters",
         "Voting replicas of the shard, on any node",
         voter_counts,
     )?;
-    let terms = node.raft_group_statuses().map(|(shard, group)| (shard_label(shard), group.term));
+    let terms = node.replicas.raft_group_statuses().map(|(shard, group)| (shard_label(shard), group.term));
     writer.write_labeled_gauge(
         "flashsale_raft_term",
         "Current Raft term, which increases with every election",
@@ -107,10 +110,11 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
     )?;
     let applied_indexes = series_by_shard(node, |stats| stats.applied_index());
     writer.write_labeled_gauge("flashsale_raft_applied_index", "Last applied log index", applied_indexes)?;
-    let lags = node.apply_lags().map(|(shard, lag)| (shard_label(shard), lag));
+    let lags = node.replicas.apply_lags().map(|(shard, lag)| (shard_label(shard), lag));
     let help = "Entries in this node's log that are not yet applied";
     writer.write_labeled_gauge("flashsale_raft_apply_lag_entries", help, lags)?;
     let lags = node
+        .replicas
         .replication_lags()
         .map(|(shard, follower, lag)| ([("shard", shard.to_string()), ("node", follower.to_string())], lag));
     let help = "Log entries that a follower is not yet known to have, reported by the leader";
@@ -134,9 +138,9 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
     let differing_counts = series_by_shard(node, |stats| stats.differing_replica_count());
     let help = "Replicas whose state hash differed in the last comparison";
     writer.write_labeled_gauge("flashsale_raft_differing_replicas", help, differing_counts)?;
-    let connected: BTreeSet<u64> = node.peers().connected_nodes().into_iter().collect();
-    let mut peers = node.cluster_nodes();
-    peers.remove(&node.config().node);
+    let connected: BTreeSet<u64> = node.peers.connected_nodes().into_iter().collect();
+    let mut peers = node.cluster_view.nodes();
+    peers.remove(&node.config.node);
     let peers = peers.iter().map(|peer| ([("node", peer.to_string())], u64::from(connected.contains(peer))));
     writer.write_labeled_gauge("flashsale_peer_connected", "1 if this node is connected to the peer", peers)
 }
@@ -154,7 +158,7 @@ pub(super) fn write_storage_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     let help = "1 while there is not enough disk space for the next log segment";
     writer.write_gauge("flashsale_log_short_of_room", help, u64::from(node.disk_shortage().is_some()))?;
     // If `statvfs` fails, omit the disk metrics instead of failing the scrape.
-    let Ok(disk) = rustix::fs::statvfs(&node.config().data_dir) else { return Ok(()) };
+    let Ok(disk) = rustix::fs::statvfs(&node.config.data_dir) else { return Ok(()) };
     let help = "Bytes available to this node on the data directory's file system";
     writer.write_gauge("flashsale_disk_available_bytes", help, disk.f_bavail * disk.f_frsize)?;
     let help = "Size of the data directory's file system in bytes";

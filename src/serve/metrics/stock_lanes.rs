@@ -8,7 +8,7 @@ use node::Node;
 use super::writer::{MetricWriter, WriteResult};
 
 pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let stats = node.lane_stats();
+    let stats = &node.stock_lanes.stats;
     let outcome_series = |(outcome, count): (&'static str, &AtomicU64)| {
         ([("outcome", outcome)], count.load(Ordering::Relaxed))
     };

@@ -81,7 +81,7 @@ impl ScheduledBackups {
     pub(super) async fn run(self, node: &Arc<Node>, shutdown: &CancellationToken) {
         let Some(config) = &self.config else { return };
         // A crash may have left a snapshot.
-        drop(tokio::fs::remove_dir_all(node.config().data_dir.join(WORK_DIR)).await);
+        drop(tokio::fs::remove_dir_all(node.config.data_dir.join(WORK_DIR)).await);
         let current_at = watch::Sender::new(Instant::now());
         tokio::select! {
             _ = self.report_age(node, &current_at) => {}
@@ -91,7 +91,7 @@ impl ScheduledBackups {
 
     async fn report_age(&self, node: &Node, current_at: &watch::Sender<Instant>) -> Infallible {
         loop {
-            if node.backup_term().is_none() {
+            if node.backups.backup_term().is_none() {
                 current_at.send_replace(Instant::now());
             }
             self.age_seconds.set(current_at.borrow().elapsed().as_secs().cast_signed());
@@ -118,17 +118,17 @@ impl ScheduledBackups {
         loop {
             sleep(LEADER_POLL_INTERVAL).await;
             let started_at = Instant::now();
-            let Some(term) = node.backup_term().filter(|_| started_at >= backup_at) else { continue };
+            let Some(term) = node.backups.backup_term().filter(|_| started_at >= backup_at) else { continue };
             // After a start, the other shards may still be electing their leaders.
-            if node.leaders().any(|(_, leader)| leader.is_none()) {
+            if node.replicas.leaders().any(|(_, leader)| leader.is_none()) {
                 continue;
             }
             let Some(history) = node.history_id() else { continue };
-            let name = format!("{}-{history}", node.config().cluster_name);
+            let name = format!("{}-{history}", node.config.cluster_name);
             let source = NodeSource::new(node, term, shutdown);
             let should_prune = started_at >= prune_at;
             let settings = config.clone();
-            let dir = node.config().data_dir.join(WORK_DIR);
+            let dir = node.config.data_dir.join(WORK_DIR);
             let round =
                 io_threads.spawn_blocking(move || run_round(&source, &settings, name, &dir, should_prune));
             let result = round.await.unwrap_or_else(|panic| Err(Error::Cluster(panic.to_string())));
@@ -159,7 +159,7 @@ impl ScheduledBackups {
                     }
                     pruned.err().map(|error| ("cannot delete expired backups", error))
                 }
-                Err(_) if node.backup_term() != Some(term) => continue,
+                Err(_) if node.backups.backup_term() != Some(term) => continue,
                 Err(error) => {
                     // Remove this attempt's files before the next one adds more.
                     prune_at = started_at;

@@ -54,7 +54,7 @@ impl NodeSource {
         let node = self
             .node
             .upgrade()
-            .filter(|node| node.backup_term() == Some(self.term))
+            .filter(|node| node.backups.backup_term() == Some(self.term))
             .ok_or_else(not_leader)?;
         let (sender, receiver) = std::sync::mpsc::sync_channel(1);
         let task = async move { drop(sender.send(work(&node).await)) }.boxed();
@@ -81,7 +81,7 @@ impl NodeSource {
 
     pub(super) fn release_cut(&self) {
         for id in self.cut.take().into_values() {
-            drop(self.call(move |node| node.release_cut(id).boxed()));
+            drop(self.call(move |node| node.backups.release_cut(id).boxed()));
         }
     }
 }
@@ -89,7 +89,7 @@ impl NodeSource {
 impl Source for NodeSource {
     fn take_cut(&self) -> Result<Vec<(u16, String)>, Error> {
         self.release_cut();
-        let cut = self.call(|node| node.take_consistent_cut().boxed())?;
+        let cut = self.call(|node| node.backups.take_consistent_cut().boxed())?;
         self.cut.replace(cut.map_err(|error| {
             cluster_error(&format!("cannot capture the shards that have lanes: {error}"))
         })?);
@@ -111,16 +111,16 @@ impl Source for NodeSource {
         };
         let mut copy = private_files::create_file(path).map_err(Error::io("create", path))?;
         let mut write = |chunk: Bytes| copy.write_all(&chunk).map_err(Error::io("write", path));
-        if cut.is_none() && self.node.upgrade().is_some_and(|node| node.serves_shard(id)) {
-            let file = self.call(move |node| node.take_throttled_snapshot(id, deadline).boxed())?;
+        if cut.is_none() && self.node.upgrade().is_some_and(|node| node.replicas.serves_shard(id)) {
+            let file = self.call(move |node| node.backups.take_throttled_snapshot(id, deadline).boxed())?;
             let file = file.map_err(|error| failed(&error))?;
             for offset in (0..file.file_size()).step_by(COPY_CHUNK_BYTES) {
                 write(file.read_raw_at(offset, COPY_CHUNK_BYTES).map_err(|error| failed(&error))?)?;
             }
         } else {
             let download = self.call(move |node| match cut {
-                Some(cut) => node.download_cut_snapshot(id, cut, deadline).boxed(),
-                None => node.download_snapshot(id, deadline).boxed(),
+                Some(cut) => node.backups.download_cut_snapshot(id, cut, deadline).boxed(),
+                None => node.backups.download_snapshot(id, deadline).boxed(),
             })?;
             let mut content = download.map_err(|error| failed(&error))?.content;
             while let (Some(chunk), rest) = self.call(move |_| StreamExt::into_future(content).boxed())? {
@@ -132,11 +132,13 @@ impl Source for NodeSource {
     }
 
     fn archive_file(&self, shard: u16, id: ArchiveFileId, log_index: u64) -> Result<Option<Vec<u8>>, Error> {
-        self.read(shard, move |node| node.archive_file_for_backup(ShardId(shard), id, log_index).boxed())
+        self.read(shard, move |node| {
+            node.backups.archive_file_for_backup(ShardId(shard), id, log_index).boxed()
+        })
     }
 
     fn journal_page(&self, shard: u16, after: u64, through: u64) -> Result<Vec<u8>, Error> {
-        self.read(shard, move |node| node.journal_page(ShardId(shard), after, through).boxed())
+        self.read(shard, move |node| node.backups.journal_page(ShardId(shard), after, through).boxed())
             .map(Option::unwrap_or_default)
     }
 
@@ -148,15 +150,20 @@ impl Source for NodeSource {
 impl Writer for NodeSource {
     fn confirm_leadership(&self) -> Result<(), Error> {
         let term = self.term;
-        self.call(move |node| node.confirm_backup_term(term).boxed())?.then_some(()).ok_or_else(not_leader)
+        self.call(move |node| node.backups.confirm_backup_term(term).boxed())?
+            .then_some(())
+            .ok_or_else(not_leader)
     }
 
     fn log_indexes(&self) -> Result<Vec<u64>, Error> {
         self.call(|node| {
             let index = move |shard| async move {
-                node.acknowledged_log_index(ShardId(shard)).await.map_err(|error| unreadable(shard, &error))
+                node.backups
+                    .acknowledged_log_index(ShardId(shard))
+                    .await
+                    .map_err(|error| unreadable(shard, &error))
             };
-            try_join_all((0..node.config().shard_count).map(index)).boxed()
+            try_join_all((0..node.config.shard_count).map(index)).boxed()
         })?
     }
 

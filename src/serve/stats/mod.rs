@@ -38,7 +38,7 @@ pub(super) struct SaleStatsReader {
 
 /// Lets this node and its peers read the gateway's counts of reservation requests.
 pub(super) fn share_attempt_counters(node: &Node, counters: ReservationAttemptCounters) {
-    node.set_attempt_counts_reader(move || {
+    node.attempt_counts.set(move || {
         let AttemptCounts { started_at, outcomes: counts_by_outcome, latency_buckets } = counters.read();
         reservation_attempt_counts::AttemptCounts { started_at, counts_by_outcome, latency_buckets }
     });
@@ -58,7 +58,7 @@ impl SaleStatsReader {
     /// Returns the cache entry of `group`, or `None` if the group has no products.
     fn group_cache(&self, group: &GroupId) -> Option<Arc<CachedValue<SaleTotals>>> {
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-        self.node.product_cache().search(&filter, None, 1).first()?;
+        self.node.product_cache.search(&filter, None, 1).first()?;
         let mut groups = self.totals_by_product_group.lock().unwrap_or_else(PoisonError::into_inner);
         if groups.len() >= CACHED_GROUPS_MAX {
             groups.clear();
@@ -81,10 +81,10 @@ impl SaleStatsReader {
             self.all_product_totals.get_or_refresh(read_all_product_totals(node())),
             read_group_totals
         );
-        let alarms =
-            (0..self.node.config().shard_count).map(|shard| self.node.payment_alarm_counts(ShardId(shard)));
+        let alarms = (0..self.node.config.shard_count)
+            .map(|shard| self.node.product_cache.payment_alarm_counts(ShardId(shard)));
         Some(LiveStats {
-            responding_node: self.node.config().node,
+            responding_node: self.node.config.node,
             attempt_counts,
             sale: group_totals.unwrap_or(overall_totals),
             most_active_groups,
@@ -106,16 +106,21 @@ async fn read_attempt_counts(node: Arc<Node>) -> (Arc<ClusterAttemptCounts>, Dur
         AttemptCounts { started_at, outcomes: counts_by_outcome, latency_buckets }
     };
     let read_at = now();
-    let nodes = node.attempt_counts().await.into_iter().map(|(id, counts)| (id, counts.map(convert)));
+    let nodes = node
+        .attempt_counts
+        .collect(&node.cluster_view)
+        .await
+        .into_iter()
+        .map(|(id, counts)| (id, counts.map(convert)));
     (Arc::new(ClusterAttemptCounts { read_at, nodes: nodes.collect() }), CACHE_TTL_MIN)
 }
 
 async fn read_all_product_totals(node: Arc<Node>) -> ((SaleTotals, Arc<[ProductGroupTotals]>), Duration) {
-    node.update_access_views().await;
+    node.remote_cache.update_access_views().await;
     let access_views: Vec<_> =
-        (0..node.config().shard_count).map(|shard| node.access_views(ShardId(shard))).collect();
+        (0..node.config.shard_count).map(|shard| node.remote_cache.access_views(ShardId(shard))).collect();
     let scanned = Arc::clone(&node);
-    let scan = spawn_blocking(move || product_scan::sum_all_products(scanned.product_cache(), &access_views));
+    let scan = spawn_blocking(move || product_scan::sum_all_products(&scanned.product_cache, &access_views));
     let (mut totals, mut groups) = scan.await.expect("a scan does not panic");
     let with_quotas = groups.iter_mut().filter(|group| group.units_over_quota.is_some());
     join_all(
@@ -129,33 +134,37 @@ async fn read_all_product_totals(node: Arc<Node>) -> ((SaleTotals, Arc<[ProductG
 }
 
 async fn read_product_group_totals(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {
-    let shard = ProductId::from(&group).shard(node.config().shard_count);
+    let shard = ProductId::from(&group).shard(node.config.shard_count);
     let units_over_quota = read_units_over_quota(&node, &group).await;
     let queried_group = group.clone();
-    let access_view = if node.serves_shard(shard) {
-        node.inspect_shard(shard, move |engine| engine.group_access(&queried_group).ok()).await.flatten()
+    let access_view = if node.replicas.serves_shard(shard) {
+        node.replicas
+            .inspect_shard(shard, move |engine| engine.group_access(&queried_group).ok())
+            .await
+            .flatten()
     } else if let Some(Ok(ShardResponse::Access(access))) =
-        node.local_query(shard, Query::Access(queried_group)).await
+        node.remote_cache.local_query(shard, Query::Access(queried_group)).await
     {
         Some(*access)
     } else {
         None
     };
     let scan =
-        spawn_blocking(move || product_scan::sum_group(node.product_cache(), group, access_view.as_ref()));
+        spawn_blocking(move || product_scan::sum_group(&node.product_cache, group, access_view.as_ref()));
     let totals = SaleTotals { units_over_quota, ..scan.await.expect("a scan does not panic") };
     let ttl = cache_ttl(&totals);
     (totals, ttl)
 }
 
 async fn read_units_over_quota(node: &Node, group: &GroupId) -> Option<u64> {
-    let shard = ProductId::from(group).shard(node.config().shard_count);
-    let Ok(ShardResponse::Quotas(quotas)) = node.local_query(shard, Query::Quotas(group.clone())).await?
+    let shard = ProductId::from(group).shard(node.config.shard_count);
+    let Ok(ShardResponse::Quotas(quotas)) =
+        node.remote_cache.local_query(shard, Query::Quotas(group.clone())).await?
     else {
         return None;
     };
     let available_of =
-        |id: &ProductId| node.product_cache().product(id).map_or(0, |product| product.stock.available);
+        |id: &ProductId| node.product_cache.product(id).map_or(0, |product| product.stock.available);
     (!quotas.is_empty()).then(|| units_over_quota(&quotas, &available_of))
 }
 

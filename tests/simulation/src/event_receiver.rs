@@ -150,9 +150,10 @@ impl SimEventReceiver {
         let feed_consumer =
             self.settings.has_feed_readers.then(|| EVENT_FEED_CONSUMER.parse().expect("valid consumer name"));
         let consumer_names = feed_consumer.into_iter().chain([consumer.cursor_name()]).collect();
-        let destination = SimDestination { receiver: self, node: node.config().node, liveness };
-        let subscriptions = delivery::sync_subscriptions(&node, &consumer_names);
-        join(subscriptions, delivery::deliver(&node, &consumer, &destination, DELIVERY_POLICY)).await;
+        let destination = SimDestination { receiver: self, node: node.config.node, liveness };
+        let subscriptions = delivery::sync_subscriptions(&node.delivery, &consumer_names);
+        join(subscriptions, delivery::deliver(&node.delivery, &consumer, &destination, DELIVERY_POLICY))
+            .await;
     }
 
     /// Records `batch`, and returns the outcome and the delay until the node learns it.

@@ -177,7 +177,7 @@ async fn emptied_replica_does_not_elect_a_stale_member() {
     cluster.restart(3).await;
     let stale_last_log_id = cluster.replica_slot(3).log.last_log_id();
 
-    let peers = cluster.nodes[&3].peer_pool.clone();
+    let peers = cluster.nodes[&3].peers.clone();
     wait_until("node 3 reaches node 2", async || peers.connected_nodes().contains(&2)).await;
     let mut factory = NetworkFactory::<SnapshotFile>::new(peers, SHARD.0, SharedMembership::default());
     let mut node_2_client = factory.new_client(2, &BasicNode::new(&cluster.peer_addresses[&2])).await;
@@ -232,7 +232,7 @@ async fn shard_moves_away_and_back_in_one_term() {
     assert!(cluster.replica_slot(2).replica().is_none(), "node 2 is not a founder");
     cluster.set_voters(1, &[1, 2]).await;
     cluster.set_voters(1, &[1]).await;
-    let acknowledged = cluster.nodes[&1].peer_pool.match_index(2, SHARD.0).latest();
+    let acknowledged = cluster.nodes[&1].peers.match_index(2, SHARD.0).latest();
     let (leader, acked_index) = acknowledged.expect("the leader remembers the deleted replica's entries");
     // The reopened replica is not a member and can close at any time, so nothing here needs it to be running.
     let reopened = cluster.reopen_replica(2).await;
@@ -281,7 +281,7 @@ async fn promotion_waits_for_a_voter_that_is_down() {
     let mut cluster = Cluster::start(4, 3).await;
     let (target_voters, new_voters) = (BTreeSet::from([2, 3, 4]), BTreeSet::from([4]));
     let check = async |cluster: &Cluster| {
-        cluster.nodes[&2].membership_coordinator.check_connections(&target_voters, &new_voters).await
+        cluster.nodes[&2].membership.check_connections(&target_voters, &new_voters).await
     };
     wait_until("the voters have connected", async || check(&cluster).await.is_ok()).await;
     cluster.stop(3).await;
@@ -295,9 +295,14 @@ async fn unavailable_shard_does_not_block_loading_the_remote_cache() {
     let mut cluster = Cluster::start(2, 1).await;
     cluster.stop(1).await;
     cluster.restart(2).await;
-    assert!(!cluster.nodes[&2].is_remote_cache_loaded(), "the node first tries to load the shard");
-    wait_until("the node stops waiting for the shard", async || cluster.nodes[&2].is_remote_cache_loaded())
-        .await;
+    assert!(
+        !cluster.nodes[&2].remote_cache.is_remote_cache_loaded(),
+        "the node first tries to load the shard"
+    );
+    wait_until("the node stops waiting for the shard", async || {
+        cluster.nodes[&2].remote_cache.is_remote_cache_loaded()
+    })
+    .await;
     cluster.stop_all().await;
 }
 
@@ -310,26 +315,26 @@ async fn node_replacement_and_rebalance_never_start_together() {
     let (first, second) = (&cluster.nodes[&1], &cluster.nodes[&2]);
     let change = ClusterChange::Rebalance { replica_count: Some(1) };
     let set_claim = async |claim| {
-        let result = first
-            .membership_coordinator
-            .set_replacement_lock(Some(claim), None, Instant::now() + TEST_TIMEOUT)
-            .await;
+        let result =
+            first.membership.set_replacement_lock(Some(claim), None, Instant::now() + TEST_TIMEOUT).await;
         result == Ok(None)
     };
     wait_until("the register is claimed", async || set_claim(NodeReplacementLock::new(3, 4)).await).await;
-    let refusal = second.change_cluster(&change, false).await.unwrap_err().to_string();
+    let refusal = second.membership.change_cluster(&change, false).await.unwrap_err().to_string();
     assert!(refusal.contains("node 4 is starting to replace node 3"), "{refusal}");
     assert!(set_claim(NodeReplacementLock { old: 3, new: 4, locked_at_ms: 0 }).await);
     wait_until("the abandoned claim is cleared", async || {
         let is_empty =
             cluster.replica_slot(1).inbox.inspect(|core| core.engine().cas_register().value.is_empty());
-        is_empty.await == Some(true) && second.change_cluster(&change, true).await.is_ok()
+        is_empty.await == Some(true) && second.membership.change_cluster(&change, true).await.is_ok()
     })
     .await;
 
     let replacement = NodeReplacement { old: 3, new: 4, address: cluster.peer_addresses[&4].clone() };
-    let (replacement_result, rebalance_result) =
-        tokio::join!(first.replace_node(&replacement), second.change_cluster(&change, false));
+    let (replacement_result, rebalance_result) = tokio::join!(
+        first.membership.replace_node(&replacement),
+        second.membership.change_cluster(&change, false)
+    );
     let is_replacing = cluster
         .nodes
         .values()
@@ -354,7 +359,7 @@ async fn removed_leader_that_misses_the_next_term_deletes_its_replica() {
     // Node 1 still reaches the others, but they dial a listener that never responds.
     let unresponsive_listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     for node in [2, 3] {
-        let peers = &cluster.nodes[&node].peer_pool;
+        let peers = &cluster.nodes[&node].peers;
         peers.set_address(1, &unresponsive_listener.local_addr().unwrap().to_string());
         wait_until("node 1 is unreachable", async || !peers.connected_nodes().contains(&1)).await;
     }

@@ -112,7 +112,7 @@ impl Composer {
         };
         let mut draft = self.draft(node, kind, product.group().parse().ok().as_ref()).await;
         let name_of = |id: &ProductId| {
-            node.product_cache()
+            node.product_cache
                 .product(id)
                 .map_or_else(|| id.to_string(), |product| product.terms.name.to_string())
         };
@@ -176,10 +176,14 @@ impl Composer {
     async fn profile(&self, node: &Node) -> ShopProfile {
         let known = || self.storefront.lock().unwrap_or_else(PoisonError::into_inner);
         let query = Query::Storefront(known().revision);
-        let version =
-            node.shard_stats().nth(OPERATOR_SHARD.0.into()).map(|(_, it)| it.active_state_machine_version());
+        let version = node
+            .replicas
+            .shard_stats()
+            .nth(OPERATOR_SHARD.0.into())
+            .map(|(_, it)| it.active_state_machine_version());
         if version >= Some(query.required_state_machine_version())
-            && let Some(Ok(ShardResponse::Storefront(view))) = node.local_query(OPERATOR_SHARD, query).await
+            && let Some(Ok(ShardResponse::Storefront(view))) =
+                node.remote_cache.local_query(OPERATOR_SHARD, query).await
         {
             *known() = view;
         }
@@ -189,9 +193,9 @@ impl Composer {
     async fn draft(&self, node: &Node, kind: Kind, group: Option<&GroupId>) -> Draft<'_> {
         let mut sale = None;
         if let Some(group) = group {
-            let shard = ProductId::from(group).shard(node.config().shard_count);
+            let shard = ProductId::from(group).shard(node.config.shard_count);
             if let Some(Ok(ShardResponse::Sale(view))) =
-                node.local_query(shard, Query::Sale(group.clone())).await
+                node.remote_cache.local_query(shard, Query::Sale(group.clone())).await
             {
                 sale = Some(*view);
             }

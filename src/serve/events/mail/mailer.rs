@@ -165,9 +165,10 @@ impl Mailer {
     /// Returns the part of all shards that this node leads. It counts at least one, for deferred mail.
     fn share_of_rate(&self) -> f64 {
         let Some(node) = self.node.upgrade() else { return 1.0 };
-        let shard_count = node.config().shard_count;
-        let leads =
-            |shard| node.watch_leader_info(ShardId(shard)).is_some_and(|info| info.borrow().is_some());
+        let shard_count = node.config.shard_count;
+        let leads = |shard| {
+            node.replicas.watch_leader_info(ShardId(shard)).is_some_and(|info| info.borrow().is_some())
+        };
         f64::from((0..shard_count).map(|shard| u16::from(leads(shard))).sum::<u16>().max(1))
             / f64::from(shard_count)
     }

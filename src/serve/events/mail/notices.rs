@@ -101,7 +101,10 @@ impl Notifier {
             // A presale list has unverified addresses, and would delay real turns.
             let list = change.list.clone();
             let buyer = change.buyer.clone();
-            if node.inspect_shard(shard, move |shard| shard.is_admitted_by_operator(&list, &buyer)).await
+            if node
+                .replicas
+                .inspect_shard(shard, move |shard| shard.is_admitted_by_operator(&list, &buyer))
+                .await
                 == Some(true)
             {
                 return Ok(None);
@@ -125,7 +128,7 @@ impl Notifier {
             return Ok(None);
         }
         // The cluster that made the backup has mailed its own events.
-        let is_history = *event.restore_id != node.restore_id(shard);
+        let is_history = *event.restore_id != node.product_cache.restore_id(shard);
         let notice = if is_history {
             None
         } else {
@@ -242,7 +245,8 @@ impl Notifier {
     async fn current_event(&self, entry: &Entry) -> Result<Event, SendError> {
         let node = self.node.upgrade().ok_or_else(|| unavailable("the node is stopping"))?;
         let Some(mut event) = entry.event.clone() else {
-            let mut events = node.read_events(entry.shard, entry.sequence - 1, 1).await.unwrap_or_default();
+            let mut events =
+                node.events.read_events(entry.shard, entry.sequence - 1, 1).await.unwrap_or_default();
             return events.pop().ok_or_else(|| unavailable("the mail's event is unavailable"));
         };
         // Mail about an order takes its address from the order, so it also works after the shard has moved away.
@@ -250,7 +254,7 @@ impl Notifier {
             event.payload,
             EventPayload::Reservation(_) | EventPayload::Access(_) | EventPayload::WaitCancellation(..)
         ) {
-            let erased = node.inspect_shard(entry.shard, engine::Shard::erased_buyers).await;
+            let erased = node.replicas.inspect_shard(entry.shard, engine::Shard::erased_buyers).await;
             erased.ok_or_else(|| unavailable("the replica has stopped"))?.redact_event(&mut event);
         }
         Ok(event)

@@ -90,8 +90,12 @@ impl ShardReader<'_> {
         }
         // The refund may have waited for the capture, and failed after this event. Otherwise its failure directly
         // precedes the event.
-        let previous =
-            self.node.read_events(self.shard, event.sequence.saturating_sub(2), 1).await.unwrap_or_default();
+        let previous = self
+            .node
+            .events
+            .read_events(self.shard, event.sequence.saturating_sub(2), 1)
+            .await
+            .unwrap_or_default();
         Ok(previous.first().is_none_or(|previous| match &previous.payload {
             EventPayload::Refund(refund) => refund.order == id && refund.status != RefundStatus::Pending,
             EventPayload::Order(order) => order.id == id && order.capture == CaptureStatus::Captured,
@@ -108,7 +112,7 @@ impl ShardReader<'_> {
         let Some(order) = self.order(id).await?.filter(|order| is_due(order)) else { return Ok(None) };
         // A payment means that the buyer has paid, or that the shop has confirmed the order.
         let is_email_trusted = order.payment.is_some()
-            || self.node.inspect_shard(self.shard, move |shard| shard.is_email_trusted(id)).await
+            || self.node.replicas.inspect_shard(self.shard, move |shard| shard.is_email_trusted(id)).await
                 == Some(true);
         let id = refund.as_ref().map_or_else(|| id.to_string(), |refund| refund.id.to_string());
         Ok(Some(Notice::Order { id, order, refund, is_email_trusted }))
@@ -154,8 +158,10 @@ impl ShardReader<'_> {
     async fn has_units(&self, buyer: &BuyerId, product: &ProductId) -> Result<bool, SendError> {
         let buyer = buyer.clone();
         let product = product.clone();
-        let has_units =
-            self.node.inspect_shard(self.shard, move |shard| shard.has_units_in_group(&buyer, &product));
+        let has_units = self
+            .node
+            .replicas
+            .inspect_shard(self.shard, move |shard| shard.has_units_in_group(&buyer, &product));
         has_units.await.ok_or_else(|| unavailable("the replica has stopped"))
     }
 
@@ -170,7 +176,7 @@ impl ShardReader<'_> {
     /// Returns `None` if the object no longer exists.
     async fn query(&self, query: Query) -> Result<Option<ShardResponse>, SendError> {
         let deadline = Instant::now() + LOOKUP_TIMEOUT;
-        match self.node.request_with_archive(self.shard, ShardOp::Query(query), None, deadline).await {
+        match self.node.orders.request_with_archive(self.shard, ShardOp::Query(query), None, deadline).await {
             Ok(CommandResult::Done { response, .. }) => Ok(Some(response)),
             Ok(CommandResult::Refused(Refusal::NotReady | Refusal::TooLate)) => {
                 Err(unavailable("it is not ready"))

@@ -33,14 +33,14 @@ pub(super) async fn follow_revocations(node: Arc<Node>, tokens: SignInTokens) {
     let mut interval = POLL_INTERVAL;
     loop {
         if let Some(Ok(ShardResponse::SignIn(outcome))) =
-            node.local_query(SIGN_IN_SHARD, Query::SignInRevocation).await
+            node.remote_cache.local_query(SIGN_IN_SHARD, Query::SignInRevocation).await
             && let SignInOutcome::Revoked { until } = *outcome
-            && let Some(key) = node.derive_key(SIGN_IN_SHARD, "sign-in tokens")
+            && let Some(key) = node.product_cache.derive_key(SIGN_IN_SHARD, "sign-in tokens")
         {
             tokens.update(&key, until);
             interval = REVOCATION_POLL_INTERVAL;
         }
-        if node.shard_stats().all(|(_, stats)| stats.has(Feature::CountryDomains)) {
+        if node.replicas.shard_stats().all(|(_, stats)| stats.has(Feature::CountryDomains)) {
             tokens.fold_country_domains();
         }
         sleep(interval).await;
@@ -52,7 +52,8 @@ pub(super) async fn send_codes(node: Arc<Node>, composer: Arc<Composer>, mailer:
     // Each mail has its own task, so that one slow reply delays no other code.
     let mut sends = JoinSet::new();
     loop {
-        let is_leader = node.watch_leader_info(SIGN_IN_SHARD).is_some_and(|info| info.borrow().is_some());
+        let is_leader =
+            node.replicas.watch_leader_info(SIGN_IN_SHARD).is_some_and(|info| info.borrow().is_some());
         if !is_leader {
             progress.mailed.clear();
         } else if progress.record_mailed(&node).await {
@@ -88,6 +89,7 @@ impl Progress {
         if !self.mailed.is_empty() {
             let command = Command::SignIn(Box::new(SignInCommand::Mailed(self.mailed.clone())));
             if node
+                .router
                 .request(SIGN_IN_SHARD, ShardOp::Command(command, None), Instant::now() + COMMIT_TIMEOUT)
                 .await
                 .is_ok()
@@ -104,8 +106,10 @@ impl Progress {
         }
         self.refused.retain(|_, (_, due_at)| due_at.elapsed().as_millis() < SIGN_IN_LIFETIME.0.into());
         let limit = sending_max + self.refused.len();
-        let pending =
-            node.inspect_shard(SIGN_IN_SHARD, move |shard| shard.unmailed_sign_ins(now(), limit)).await;
+        let pending = node
+            .replicas
+            .inspect_shard(SIGN_IN_SHARD, move |shard| shard.unmailed_sign_ins(now(), limit))
+            .await;
         let mut pending = pending.unwrap_or_default();
         pending.retain(|mail| {
             let id = mail.request.id;

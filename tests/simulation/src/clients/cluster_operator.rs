@@ -279,15 +279,15 @@ impl ClusterOperator {
         let call = self.client.call_random_node(move |node, _| async move {
             let (is_done, result_text) = match &request {
                 MembershipRequest::Change(change) => {
-                    let result = node.change_cluster(change, false).await;
+                    let result = node.membership.change_cluster(change, false).await;
                     (result.as_ref().ok().map(|progress| progress.is_done), format!("{result:?}"))
                 }
                 MembershipRequest::Replace(replacement) => {
-                    let result = node.replace_node(replacement).await;
+                    let result = node.membership.replace_node(replacement).await;
                     (result.as_ref().ok().map(|progress| progress.is_done), format!("{result:?}"))
                 }
             };
-            timeline.log(format_args!("node {} reports {result_text}", node.config().node));
+            timeline.log(format_args!("node {} reports {result_text}", node.config.node));
             Some(is_done.ok_or(result_text))
         });
         call.await

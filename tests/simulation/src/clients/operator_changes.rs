@@ -43,7 +43,7 @@ pub(super) async fn run(client: SimClient) {
             }
             2 => {
                 let submit = |node: Arc<Node>, _| async move {
-                    node.submit_refusal_counts().await;
+                    node.router.submit_refusal_counts().await;
                     Some(())
                 };
                 client.call_random_node(submit).await;

@@ -74,7 +74,9 @@ async fn read_code(client: &SimClient, id: SignInId) -> Option<SignInSecret> {
         mails.find(|mail| mail.request.id == id).map(|mail| mail.code)
     };
     client
-        .call_random_node(move |node, _| async move { node.inspect_shard(SIGN_IN_SHARD, read).await? })
+        .call_random_node(
+            move |node, _| async move { node.replicas.inspect_shard(SIGN_IN_SHARD, read).await? },
+        )
         .await
 }
 

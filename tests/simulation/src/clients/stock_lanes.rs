@@ -95,7 +95,7 @@ pub(super) async fn run_operator(client: SimClient, sale: Rc<LaneSale>) {
     while client.may_start_work() && !sale.is_created.get() {
         request_number += 1;
         sale.is_created.set(save_product(&client, product, request_number, false).await);
-        // The gateway would now call `Node::sync_lanes` to create the other lanes. Skip that call to simulate
+        // The gateway would now call `LaneClient::sync_terms` to create the other lanes. Skip that call to simulate
         // a crash, so that the coordinator has to create them.
         client.sleep_random_ms(200, 600).await;
     }
@@ -178,8 +178,9 @@ async fn edit_and_sync_product(
         return is_saved;
     }
     let id = product.id.clone();
-    let synced = client
-        .call_random_node(move |node, deadline| async move { node.sync_lanes(&id, deadline).await.ok() });
+    let synced = client.call_random_node(move |node, deadline| async move {
+        node.lane_client.sync_terms(&id, deadline).await.ok()
+    });
     if synced.await.is_some() {
         client.env.timeline.increment("lanes: edits synced");
         let mut checker = client.env.checker.borrow_mut();
@@ -206,7 +207,7 @@ async fn adjust_stock(client: &SimClient, product: &SimProduct, delta: i64, requ
         if removed > 0 {
             client
                 .call_random_node(move |node, deadline| async move {
-                    node.gather_units(&id, removed, deadline).await.ok()
+                    node.stock_lanes.gather_units(&id, removed, deadline).await.ok()
                 })
                 .await;
         }

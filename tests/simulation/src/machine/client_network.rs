@@ -131,14 +131,14 @@ impl ClientNetwork {
             ShardOp::Command(command, Some(key)) if command.reservation_attempt().is_some() => {
                 KeyedAttempt { command, key: AttemptKey(key.key.into()) }
             }
-            op => return node.request_with_archive(shard, op, date_us, deadline).await,
+            op => return node.orders.request_with_archive(shard, op, date_us, deadline).await,
         };
         // The history knows an attempt by the ids that its client chose.
         let options = AttemptOptions { shard, date_us, deadline, is_minimal: false, assign_ids: |_, _| () };
         if self.rng.percent_chance(50) {
-            return node.router().attempt_all(vec![attempt], options).await.remove(0);
+            return node.router.attempt_all(vec![attempt], options).await.remove(0);
         }
-        let result = timeout_at(deadline + GATEWAY_GRACE, node.router().attempt(attempt, options)).await;
+        let result = timeout_at(deadline + GATEWAY_GRACE, node.router.attempt(attempt, options)).await;
         result.unwrap_or(Err(SubmitError::OutcomeUnknown))
     }
 
@@ -160,11 +160,11 @@ impl ClientNetwork {
                     network.submit(&node, shard, op, Some(date_us), deadline).await
                 }
                 ClientRequest::EraseBuyer { buyer, is_forced } => {
-                    let result = node.erase_buyer(&buyer, is_forced, deadline).await;
+                    let result = node.orders.erase_buyer(&buyer, is_forced, deadline).await;
                     result.map(|erased| erased.map_or_else(CommandResult::Refused, |()| EMPTY_SUCCESS))
                 }
                 ClientRequest::ReplayEvents(consumer, start) => {
-                    match node.replay(&consumer, start, deadline).await {
+                    match node.delivery.replay(&consumer, start, deadline).await {
                         Ok(_) => Ok(EMPTY_SUCCESS),
                         Err(ReplayError::Refused(refusal)) => Ok(CommandResult::Refused(refusal)),
                         Err(ReplayError::Submit(error)) => Err(error),
@@ -178,7 +178,9 @@ impl ClientNetwork {
                 ClientRequest::Webhook(event) => {
                     let payment_provider =
                         payment_provider.expect("a node that receives webhooks has a provider");
-                    match provider_events::record_event(&node, &payment_provider, &event, deadline).await {
+                    match provider_events::record_event(&node.orders, &payment_provider, &event, deadline)
+                        .await
+                    {
                         Ok(_) => Ok(EMPTY_SUCCESS),
                         Err(_) => Err(SubmitError::OutcomeUnknown),
                     }

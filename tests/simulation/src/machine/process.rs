@@ -76,8 +76,9 @@ impl SimProcess {
             match Node::start_with_env(env, config, listener, payment_admission).await {
                 Ok(node) => {
                     let node = Arc::new(node);
-                    *worker_slot.borrow_mut() =
-                        provider_handle.map(|provider_handle| PaymentWorker::start(provider_handle, &node));
+                    *worker_slot.borrow_mut() = provider_handle.map(|provider_handle| {
+                        PaymentWorker::start(provider_handle, &node.orders, &node.payment_tasks)
+                    });
                     let services = run_services(Arc::clone(&node), event_receiver, liveness, eviction_slot);
                     services_slot.replace(Some(spawn_local(services)));
                     *task_state.borrow_mut() = NodeState::Up(node);

@@ -222,7 +222,7 @@ fn audit_replicas(sim: &mut Simulation) {
                 (Rc::clone(&snapshots), Rc::clone(&pending_snapshot_count));
             pending_snapshot_count.set(pending_snapshot_count.get() + 1);
             let is_spawned = process.spawn_job(|node| async move {
-                let snapshot = node.state_snapshot(shard).await;
+                let snapshot = node.replicas.state_snapshot(shard).await;
                 snapshots.borrow_mut().push((node_id, shard, snapshot));
                 pending_snapshot_count.set(pending_snapshot_count.get() - 1);
             });

@@ -35,9 +35,9 @@ fn are_replicas_in_place(sim: &Simulation) -> bool {
         let Some(NodeState::Up(node)) = machine.state() else { return false };
         (0..sim.plan.shard_count).map(ShardId).all(|shard| {
             if checker.membership_check.is_voter(machine.node_id, shard) {
-                return node.serves_shard(shard);
+                return node.replicas.serves_shard(shard);
             }
-            !node.serves_shard(shard)
+            !node.replicas.serves_shard(shard)
                 && checker.last_applied(machine.node_id, shard).is_none()
                 && !has_shard_files(machine, shard)
         })

@@ -77,8 +77,8 @@ async fn check_journal(node: Arc<Node>, shard: ShardId, checker: SharedChecker) 
     let mut cursor = checker.borrow().retention_cursor(shard);
     while cursor < last_sequence {
         let applied_index =
-            checker.borrow().last_applied(node.config().node, shard).map_or(0, |applied| applied.index);
-        match node.read_events(shard, cursor, 10_000).await {
+            checker.borrow().last_applied(node.config.node, shard).map_or(0, |applied| applied.index);
+        match node.events.read_events(shard, cursor, 10_000).await {
             Ok(events) if !events.is_empty() => {
                 for event in events {
                     cursor += 1;
@@ -134,12 +134,12 @@ async fn check_archive(
     checker: SharedChecker,
     erased_buyers: Rc<BTreeSet<BuyerId>>,
 ) -> Result<(), String> {
-    if !node.serves_shard(shard) {
+    if !node.replicas.serves_shard(shard) {
         return Ok(());
     }
     // Retry until the audit passes. Archiving is still running, so a file may be in transfer or may just have
     // been replaced.
-    while !node.audit_archive(shard, None).await.is_empty() {
+    while !node.archive.audit_archive(&node.cluster_view, shard, None).await.is_empty() {
         sleep(RETRY_INTERVAL).await;
     }
     loop {
@@ -156,12 +156,13 @@ async fn compare_orders(
     checker: &SharedChecker,
     erased_buyers: &BTreeSet<BuyerId>,
 ) -> Result<Option<String>, ArchiveUnavailable> {
-    let state = node.state_snapshot(shard).await.ok_or_else(|| ArchiveUnavailable("stopped".to_owned()))?;
+    let state =
+        node.replicas.state_snapshot(shard).await.ok_or_else(|| ArchiveUnavailable("stopped".to_owned()))?;
     let (mut orders, mut refunds): (Vec<_>, Vec<_>) =
         (state.order_views().collect(), state.refund_views().collect());
     let no_erasures = Shard::new(shard).erased_buyers();
     for file in state.archive_manifest().files() {
-        for mut order in node.read_archive_file(shard, file, &no_erasures).await? {
+        for mut order in node.archive.read_archive_file(shard, file, &no_erasures).await? {
             if erased_buyers.contains(order.buyer()) {
                 return Ok(Some(format!("erasure (I15): an archive file still has {order:?}")));
             }
