@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engine::archive::ArchiveFileId;
-use engine::{BuyerId, ErasedBuyers, EventBlock, EventPayload, Shard, ShardId, codec};
+use engine::{Shard, ShardId};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::blocking;
 use raft::snapshot::{SnapshotFile, SnapshotStore};
@@ -18,9 +18,10 @@ use tokio::time::Instant;
 
 use self::journal_page::JournalPage;
 use crate::cluster_view::ClusterView;
+use crate::event_journal::JournalReadError;
+use crate::event_journal::backup_files::{acknowledged_sequence, redact_blocks};
 use crate::event_journal::read::EventReader;
-use crate::event_journal::{EVENT_FEED_CONSUMER, JournalReadError};
-use crate::lanes::LanesHandle;
+use crate::lanes::requests::LanesHandle;
 use crate::order_archive::Archive;
 use crate::product_cache::ProductCache;
 use crate::remote_reads::{FileReply, RemoteRead, RemoteReadState};
@@ -260,29 +261,4 @@ impl Backups {
             .map_err(unavailable_error)?;
         file.map(Bytes::from).ok_or(BackupReadError::FileOutdated)
     }
-}
-
-/// Returns the event sequence number that every webhook and sink has acknowledged.
-pub(crate) fn acknowledged_sequence(state: &Shard) -> u64 {
-    let consumers = state.consumers().filter(|(name, _)| &***name != EVENT_FEED_CONSUMER);
-    consumers.map(|(_, cursor)| cursor).fold(state.event_sequence(), u64::min)
-}
-
-pub(crate) fn redact_blocks(
-    blocks: &[EventBlock],
-    erasures: &ErasedBuyers,
-) -> Result<Vec<EventBlock>, codec::Error> {
-    let mut redacted = Vec::new();
-    for event in blocks.iter().flat_map(|block| block.events_after(0)) {
-        let mut event = event?;
-        erasures.redact_event(&mut event);
-        // Remove the buyer's id from the erasure event too. Only the PostgreSQL export needs that id, to
-        // erase its own copy. After a backup is restored, the export copies the shard's redacted state
-        // instead.
-        if let EventPayload::Erasure(buyer) = &mut event.payload {
-            *buyer = BuyerId::erased();
-        }
-        EventBlock::append(&mut redacted, &event);
-    }
-    Ok(redacted)
 }

@@ -14,9 +14,7 @@ use raft::peer::{TcpTransport, Tls, Transport};
 use raft::types::NodeId;
 
 use crate::access::RandomnessBeacon;
-use crate::event_journal::JournalRetention;
 use crate::membership::placement::{self, ShardPlacement, ZonesByNode};
-use crate::order_archive::IndexStorage;
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -96,6 +94,22 @@ pub struct RaftTiming {
     pub election_max: Duration,
     /// Whether a leader that is silent for a few heartbeats is replaced before the election timeout.
     pub detects_silence: bool,
+}
+
+/// How long the journal keeps events.
+#[derive(Clone, Copy, Debug)]
+pub struct JournalRetention {
+    /// Age after which events are dropped, once every webhook and sink has acknowledged them.
+    pub max_age: Duration,
+    /// Maximum total size of all shards' journals. Above it, the oldest events are dropped, acknowledged or
+    /// not.
+    pub max_bytes: u64,
+}
+
+impl Default for JournalRetention {
+    fn default() -> JournalRetention {
+        JournalRetention { max_age: Duration::from_secs(7 * 86_400), max_bytes: 10 << 30 }
+    }
 }
 
 impl Config {
@@ -178,6 +192,15 @@ impl Config {
             ..openraft::Config::default()
         }
     }
+}
+
+/// Where the archive's index is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IndexStorage {
+    /// An embedded database in the data directory.
+    Disk,
+    /// In memory. The simulation tests use this, because the database cannot run on their simulated disk.
+    Memory,
 }
 
 /// I/O dependencies of a node.

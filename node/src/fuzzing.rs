@@ -13,7 +13,7 @@ use crate::audit::replica_report::{ReportRequest, ReportResponse};
 use crate::cluster_view::report_feed::{FeedRequest, FeedUpdate};
 use crate::cluster_view::store::StoredClusterView;
 use crate::event_journal::repair::{FetchResponse, JournalRequest};
-use crate::lanes::UnitsRequest;
+use crate::lanes::requests::UnitsRequest;
 use crate::membership::node_reports::NodeReport;
 use crate::membership::replica_change::MembershipChangeRequest;
 use crate::membership::status::{PeerStatus, StatusRequest};

@@ -5,15 +5,16 @@ use std::time::Duration;
 use engine::snapshot::StateSnapshot;
 use engine::{Feature, ShardId, UnixMillis};
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{Instant as _, ServerState};
 use raft::members::Members;
 use raft::types::NodeId;
 use tokio::sync::watch;
 
 use crate::event_journal::JournalStats;
-use crate::failover::leadership::{self, RaftGroupStatus};
 use crate::replicas::{ReplicaSlot, Replicas};
 use crate::shard::clock::ClockReading;
 use crate::shard::leader_info::LeaderInfo;
+use crate::shard::state_machine::Raft;
 use crate::shard::stats::ShardStats;
 
 impl Replicas {
@@ -50,9 +51,7 @@ impl Replicas {
 
     /// Returns this node's term and leadership in each shard that it has a replica of.
     pub fn raft_group_statuses(&self) -> impl Iterator<Item = (ShardId, RaftGroupStatus)> {
-        self.open_replicas()
-            .into_iter()
-            .map(|replica| (replica.shard, leadership::raft_group_status(&replica.raft)))
+        self.open_replicas().into_iter().map(|replica| (replica.shard, raft_group_status(&replica.raft)))
     }
 
     /// Records the time from a command's arrival at this node until its submission to `shard`.
@@ -73,9 +72,7 @@ impl Replicas {
     /// Returns each follower's lag in entries, for every shard that this node leads.
     pub fn replication_lags(&self) -> impl Iterator<Item = (ShardId, NodeId, u64)> {
         self.open_replicas().into_iter().flat_map(|replica| {
-            leadership::follower_lags(&replica.raft)
-                .into_iter()
-                .map(move |(node, lag)| (replica.shard, node, lag))
+            follower_lags(&replica.raft).into_iter().map(move |(node, lag)| (replica.shard, node, lag))
         })
     }
 
@@ -116,4 +113,44 @@ impl Replicas {
             (replica.shard, stats)
         })
     }
+}
+
+/// This node's status in a shard's Raft group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RaftGroupStatus {
+    pub term: u64,
+    /// Whether this node is the leader and a quorum acknowledged it recently. A leader that has lost its
+    /// quorum can stay in the leader state for a long time without being able to serve.
+    pub is_leader: bool,
+    /// Index of the last entry that was removed from this node's log after a snapshot.
+    pub purged_index: Option<u64>,
+}
+
+/// Returns this node's status in a group. It counts as the leader only if a quorum acknowledged it within
+/// twice the election timeout.
+pub(crate) fn raft_group_status(raft: &Raft) -> RaftGroupStatus {
+    let ack_age_max = Duration::from_millis(2 * raft.config().election_timeout_max);
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let is_recently_acked =
+        metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= ack_age_max);
+    // A sole voter needs no acknowledgement. It would never get one, because openraft records a quorum
+    // acknowledgement only when a follower responds.
+    let is_sole_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
+    let is_leader = metrics.state == ServerState::Leader && (is_recently_acked || is_sole_voter);
+    RaftGroupStatus {
+        term: metrics.current_term,
+        is_leader,
+        purged_index: metrics.purged.map(|last| last.index),
+    }
+}
+
+/// Returns every follower's lag in entries. Empty if this node is not the leader.
+pub(crate) fn follower_lags(raft: &Raft) -> Vec<(NodeId, u64)> {
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let log_len = metrics.last_log_index.map_or(0, |last| last + 1);
+    let followers = metrics.replication.iter().flatten().filter(|(node, _)| **node != metrics.id);
+    let matched = followers.map(|(&node, matched)| (node, matched.map_or(0, |matched| matched.index + 1)));
+    matched.map(|(node, matched)| (node, log_len.saturating_sub(matched))).collect()
 }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::{Command, codec};
+use engine::codec;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use raft::peer::{PeerPool, PeerRefusal};
@@ -20,9 +20,9 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::log_entry;
 use crate::peer_call::{Call, call};
 use crate::replicas::Replicas;
+use crate::shard::admission::MemoryAllowance;
 use crate::shard::inbox::InternalWork;
 use crate::shard::message::ShardMessage;
 
@@ -33,41 +33,12 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of checks after which an admitted command is assumed to show in the members' measurements.
 const UNMEASURED_CHECKS: usize = 3;
 const SLOWDOWN_NOTICE_INTERVAL: Duration = Duration::from_secs(60);
-/// Copies of a command's metadata that a replica keeps: in its state, its log cache and its events. A hold
-/// without metadata takes less than one weight unit in all.
-const STORED_COPIES: usize = 3;
 // Checks whether the node is short of memory, and how much room it has.
 call!(pub(crate) MemoryShortageCall = 12: () => (bool, u64));
 
 /// The body of a [`MemoryShortageCall`] call that also asks for the room. Release 0.2.0 sends an empty
 /// body, and responds to any body only with whether it is short of memory.
 const ROOM_REQUEST: &[u8] = &[1];
-
-/// Limits the bytes that a shard's leader admits.
-#[derive(Clone, Debug)]
-pub struct MemoryAllowance {
-    /// Running total of all shards that this node leads, because they fill the same nodes.
-    admitted_bytes: Arc<AtomicU64>,
-    admitted_bytes_max: u64,
-}
-
-impl MemoryAllowance {
-    pub fn new(bytes: u64) -> MemoryAllowance {
-        MemoryAllowance { admitted_bytes: Arc::default(), admitted_bytes_max: bytes }
-    }
-
-    #[inline]
-    pub(crate) fn is_used_up(&self) -> bool {
-        self.admitted_bytes.load(Ordering::Relaxed) >= self.admitted_bytes_max
-    }
-
-    #[inline]
-    pub(crate) fn charge(&self, command: &Command) {
-        let weight = log_entry::command_weight(command);
-        let bytes = log_entry::BYTES_PER_WEIGHT_UNIT * if weight == 1 { 1 } else { weight * STORED_COPIES };
-        self.admitted_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-    }
-}
 
 /// How many more bytes this node can store, as last measured. It is 0 during a shortage.
 #[derive(Clone)]

@@ -21,7 +21,7 @@ use tracing::warn;
 use uuid::Uuid;
 
 use crate::actors::payment_saga::{SagaDeps, SagaHandle};
-use crate::order_archive::Orders;
+use crate::order_archive::requests::Orders;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::provider_events::EventPoller;
 use crate::shard::payment_admission::{PaymentAdmission, SharedPaymentAdmission};

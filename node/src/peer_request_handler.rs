@@ -17,7 +17,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Config;
 use crate::access::draw_proof_cache::DrawProofCall;
-use crate::access::views::AccessViewsCall;
 use crate::audit::consistency_check::StateHashesCall;
 use crate::audit::log_loss_check::MatchIndexCall;
 use crate::audit::replica_report::{ReplicaReportCall, ReplicaReportPageCall};
@@ -32,7 +31,7 @@ use crate::failover::disk_problem_handover::{DiskShortageReceiver, is_journal_fa
 use crate::failover::fast_failover::IsLeaderSilentCall;
 use crate::failover::leadership::CanLeadCall;
 use crate::failover::silence::SilentLeaders;
-use crate::lanes::{LanesHandle, RequestLaneStockCall};
+use crate::lanes::requests::{LanesHandle, RequestLaneStockCall};
 use crate::membership::coordinator::{
     AdvanceReplicaMoveCall, MembershipCoordinator, ReplicaMoveProgressCall,
 };
@@ -46,6 +45,7 @@ use crate::order_archive::Archive;
 use crate::order_archive::peer_calls::OrderArchiveCall;
 use crate::peer_call::Call;
 use crate::remote_cache::RemoteShardCache;
+use crate::remote_cache::access_views::AccessViewsCall;
 use crate::remote_cache::poller::PollProductChangesCall;
 use crate::remote_cache::queries::LocalQueriesCall;
 use crate::remote_reads::{RemoteReadCall, RemoteReadState};

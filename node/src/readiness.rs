@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster_view::{ClusterView, Inner};
-use crate::failover::leadership;
+use crate::inspect_replicas::raft_group_status;
 use crate::membership::status::{self, PeerStatus};
 use crate::membership::{bootstrap, eviction};
 use crate::remote_cache::{RemoteShardCache, RemoteShardState};
@@ -131,7 +131,7 @@ impl ReadMonitor {
             let previous_index =
                 std::mem::replace(&mut progress.applied_index, replica.stats.applied_index());
             let is_in_contact = slot.has_heard_leader.swap(false, Ordering::Relaxed)
-                || leadership::raft_group_status(&replica.raft).is_leader;
+                || raft_group_status(&replica.raft).is_leader;
             (is_in_contact, committed > applied && progress.applied_index == previous_index)
         } else {
             (self.remote_cache.shard(slot.shard).is_some_and(RemoteShardState::is_following), false)

@@ -24,7 +24,7 @@ use crate::actors::expiry::ExpiryActor;
 use crate::actors::inventory::{InventoryActor, InventoryDeps};
 use crate::audit::pagination::AuditPageCache;
 use crate::event_journal::Journal;
-use crate::lanes::LanesHandle;
+use crate::lanes::requests::LanesHandle;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::ProductCache;
 use crate::replicas::ReplicaSlot;

@@ -22,9 +22,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Config;
 pub use crate::backup::BackupReadError;
-use crate::backup::acknowledged_sequence;
 pub use crate::backup::journal_page::JournalPage;
 use crate::cluster_view::store::mark_all_shards_existing;
+use crate::event_journal::backup_files::acknowledged_sequence;
 use crate::shard::state_machine;
 
 /// Size of each read when a file is checksummed.

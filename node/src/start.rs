@@ -22,14 +22,18 @@ use crate::audit::{consistency_check, log_loss_check};
 use crate::backup::Backups;
 use crate::cluster_view::ClusterView;
 use crate::delivery::Delivery;
+use crate::event_journal::maintenance;
 use crate::event_journal::read::EventReader;
 use crate::failover::disk_problem_handover::DiskSpaceMonitor;
 use crate::failover::silence::{self, SilentLeaders};
 use crate::failover::{fast_failover, leadership};
-use crate::lanes::{LaneClient, LaneDispatcher, LanesHandle, PendingUnitsRequest};
+use crate::lanes::requests::{LanesHandle, PendingUnitsRequest};
+use crate::lanes::{LaneClient, LaneDispatcher};
 use crate::membership::coordinator::MembershipCoordinator;
 use crate::membership::{bootstrap, eviction, state_machine_upgrade};
-use crate::order_archive::{Archive, Orders};
+use crate::order_archive::Archive;
+use crate::order_archive::jobs::ArchiveContext;
+use crate::order_archive::requests::Orders;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::peer_request_handler::NodePeerRequestHandler;
 use crate::product_cache::ProductCache;
@@ -43,7 +47,7 @@ use crate::replicas::store::ReplicaStore;
 use crate::reservation_attempt_counts::AttemptCountsReader;
 use crate::route::ShardRouter;
 use crate::shard::payment_admission::SharedPaymentAdmission;
-use crate::{Config, Error, Node, NodeEnvironment, event_journal, memory_shortage};
+use crate::{Config, Error, Node, NodeEnvironment, memory_shortage};
 
 impl Node {
     /// Opens the data directory, starts the replicas and serves peers on `listener`.
@@ -357,14 +361,14 @@ impl Node {
         self.spawn(consistency_check::run(replicas(), peers(), divergence_marker(), stop()));
         self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker(), stop()));
         self.spawn(state_machine_upgrade::run(replicas(), peers(), config.max_state_machine_version, stop()));
-        self.spawn(self.archive.clone().run(
-            replicas(),
-            peers(),
-            self.router.clone(),
-            config.archive_after,
-            stop(),
-        ));
-        self.spawn(event_journal::run(replicas(), peers(), disk, config.clone(), stop()));
+        let archive_jobs = ArchiveContext {
+            archive: self.archive.clone(),
+            replicas: replicas(),
+            peers: peers(),
+            router: self.router.clone(),
+        };
+        self.spawn(archive_jobs.run(config.archive_after, stop()));
+        self.spawn(maintenance::run(replicas(), peers(), disk, config.clone(), stop()));
         self.spawn(memory_shortage::run(config.node, self.memory_room.clone(), replicas(), peers(), stop()));
         let access_runner = AccessTaskRunner::new(
             replicas(),

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use node::event_journal::JournalRetention;
+use node::JournalRetention;
 use serde::Deserializer;
 
 use super::deserializers::{deserialize_and_convert, duration, number};

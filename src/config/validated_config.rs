@@ -54,7 +54,7 @@ pub struct Config {
     /// PostgreSQL databases and Kafka clusters that receive events.
     pub event_sinks: Vec<SinkConfig>,
     /// Retention limits for the journal files, which store each shard's events.
-    pub journal_retention: node::event_journal::JournalRetention,
+    pub journal_retention: node::JournalRetention,
     /// Time after which a finished sale's orders move from memory to archive files, or `None` if they never
     /// do.
     pub archive_orders_after: Option<Duration>,

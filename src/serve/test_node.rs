@@ -49,7 +49,7 @@ fn node_config(id: u64, members: &BTreeMap<u64, String>, parent_dir: &Path) -> C
         log_cache_bytes: 1 << 20,
         snapshot_log_bytes: 1 << 20,
         retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
-        journal_retention: node::event_journal::JournalRetention::default(),
+        journal_retention: node::JournalRetention::default(),
         archive_after: None,
         is_bootstrap_allowed: true,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,

@@ -9,7 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use raft::peer::PeerPool;
 use tokio::sync::Semaphore;
 
-use crate::failover::leadership;
+use crate::inspect_replicas::raft_group_status;
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 
@@ -87,7 +87,7 @@ fn check_replica_current(replica: &Replica, peers: &PeerPool) -> bool {
     };
     let (Some(leader), Some(committed)) = (leader, committed) else { return false };
     let is_in_contact = if leader == *replica.raft.node_id() {
-        leadership::raft_group_status(&replica.raft).is_leader
+        raft_group_status(&replica.raft).is_leader
     } else {
         peers.connected_nodes().contains(&leader)
     };

@@ -18,7 +18,7 @@ use super::expiry::DeadlineSender;
 use crate::access::task_channel::AccessTaskPublisher;
 use crate::change_notifications::changed_reservations;
 use crate::event_journal::Journal;
-use crate::lanes::LanesHandle;
+use crate::lanes::requests::LanesHandle;
 use crate::payment_tasks::PaymentTaskQueue;
 use crate::product_cache::{ProductCache, ReplicaUpdate, ShardSummary};
 use crate::shard::clock::ClockReading;

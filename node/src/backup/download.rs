@@ -13,9 +13,8 @@ use tokio::time::Instant;
 
 use super::BackupSnapshotError;
 use super::consistent_cut::CutSnapshotId;
-use super::exports::SnapshotHandle;
 use crate::backup::Backups;
-use crate::remote_reads::{BackupRequest, RemoteRead};
+use crate::remote_reads::{BackupRequest, RemoteRead, SnapshotHandle};
 
 const CHUNK_BYTES: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);

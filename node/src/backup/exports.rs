@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::{ShardId, StateSnapshot};
 use futures_util::FutureExt;
@@ -24,7 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::download::read_chunk;
 use crate::backup::Backups;
-use crate::remote_reads::BackupRequest;
+use crate::remote_reads::{BackupRequest, SnapshotHandle};
 use crate::shard::state_machine;
 
 /// Maximum time for which one cut pauses lane commands, even if the node that started the cut fails.
@@ -40,15 +39,6 @@ const EXPIRY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const SNAPSHOTS_PER_SHARD_MAX: usize = 4;
 
 type PendingFile = Shared<BoxFuture<'static, Result<SnapshotFile, String>>>;
-
-/// A snapshot file that can be read in chunks from `node`.
-#[derive(Encode, Decode)]
-pub(crate) struct SnapshotHandle {
-    pub(super) node: NodeId,
-    pub(super) id: u64,
-    pub(super) last_log_index: u64,
-    pub(super) size_bytes: u64,
-}
 
 impl SnapshotHandle {
     fn new(node: NodeId, id: u64, file: &SnapshotFile) -> SnapshotHandle {

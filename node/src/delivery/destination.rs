@@ -1,16 +1,8 @@
 //! The interface for delivering a shard's events to an external system, such as a webhook or a database.
 
-use bincode::{Decode, Encode};
 use engine::{Event, ShardId};
 
-/// How far a destination has got in one shard's events. The position is part of the shard's replicated state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct ConsumerPosition {
-    /// The sequence number of the last event that was delivered.
-    pub cursor: u64,
-    /// The number of times that an operator has moved the cursor to replay events.
-    pub replay_count: u32,
-}
+use crate::delivery::ConsumerPosition;
 
 /// Consecutive events of one shard. They are not filtered by type.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -15,10 +15,12 @@ mod status;
 mod subscriptions;
 
 pub use consumer::{Consumer, ConsumerKind, DeliveryTiming};
-pub use destination::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
+pub use destination::{DeliveryError, EventBatch, EventDestination};
 pub use progress::{DeliveryStats, ShardDeliveryStats};
 pub use replay::{ReplayError, ReplayStart};
 pub use shard_delivery_loop::deliver;
 pub(crate) use status::DeliveryStatusCall;
 pub use status::{ConsumerStatus, Delivery};
 pub use subscriptions::sync_subscriptions;
+
+pub use crate::event_journal::read::ConsumerPosition;

@@ -9,7 +9,8 @@ use engine::{ShardId, UnixMillis};
 use tracing::{info, warn};
 
 use super::consumer::{Consumer, ConsumerKind};
-use super::destination::{ConsumerPosition, DeliveryError};
+use super::destination::DeliveryError;
+use crate::event_journal::read::ConsumerPosition;
 use crate::replicas::Replicas;
 
 /// Maximum number of different errors that are logged during one outage of the consumer.

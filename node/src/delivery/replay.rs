@@ -8,8 +8,8 @@ use engine::{Command, CommandResult, ConsumerName, Refusal, ShardId, SubmitError
 use futures_util::future::{try_join, try_join_all};
 use tokio::time::{Instant, sleep};
 
-use super::destination::ConsumerPosition;
 use crate::delivery::Delivery;
+use crate::event_journal::read::ConsumerPosition;
 use crate::shard::request::ShardOp;
 
 /// Interval between checks of whether a replica has applied the command that moves the cursor.

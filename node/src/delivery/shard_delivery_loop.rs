@@ -12,10 +12,11 @@ use tokio::time::{sleep, timeout};
 
 use super::batch::{self, PendingEvents};
 use super::consumer::{Consumer, DeliveryTiming};
-use super::destination::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
+use super::destination::{DeliveryError, EventBatch, EventDestination};
 use super::progress::{DeliveryProgress, ShardDeliveryReport};
 use super::subscriptions::{propose_consumer_command, run_while_leader};
 use crate::delivery::Delivery;
+use crate::event_journal::read::ConsumerPosition;
 use crate::replica::Replica;
 
 /// Delay before rereading a cursor or events that are not available yet.

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use engine::{EventBlock, ShardId};
+use engine::{BuyerId, ErasedBuyers, EventBlock, EventPayload, Shard, ShardId, codec};
 
 use super::segment::{self, FILE_HEADER, Segment, SegmentStatus};
 use super::store::{FLOOR_SUFFIX, SEGMENT_SPAN_MAX};
+use crate::event_journal::EVENT_FEED_CONSUMER;
 
 /// Smaller than a node's own segments, to bound a backup's memory.
 const SEGMENT_BYTES_MAX: usize = 4 << 20;
@@ -56,4 +57,29 @@ pub fn first_and_last_sequence(name: &str) -> Option<(u64, u64)> {
 /// Returns the name of the empty file that marks the events up to `floor` as no longer retained.
 pub fn floor_name(floor: u64) -> String {
     format!("{floor:020}{FLOOR_SUFFIX}")
+}
+
+/// Returns the event sequence number that every webhook and sink has acknowledged.
+pub(crate) fn acknowledged_sequence(state: &Shard) -> u64 {
+    let consumers = state.consumers().filter(|(name, _)| &***name != EVENT_FEED_CONSUMER);
+    consumers.map(|(_, cursor)| cursor).fold(state.event_sequence(), u64::min)
+}
+
+pub(crate) fn redact_blocks(
+    blocks: &[EventBlock],
+    erasures: &ErasedBuyers,
+) -> Result<Vec<EventBlock>, codec::Error> {
+    let mut redacted = Vec::new();
+    for event in blocks.iter().flat_map(|block| block.events_after(0)) {
+        let mut event = event?;
+        erasures.redact_event(&mut event);
+        // Remove the buyer's id from the erasure event too. Only the PostgreSQL export needs that id, to
+        // erase its own copy. After a backup is restored, the export copies the shard's redacted state
+        // instead.
+        if let EventPayload::Erasure(buyer) = &mut event.payload {
+            *buyer = BuyerId::erased();
+        }
+        EventBlock::append(&mut redacted, &event);
+    }
+    Ok(redacted)
 }

@@ -7,6 +7,7 @@
 pub mod backup_files;
 mod handle;
 mod index;
+pub(crate) mod maintenance;
 pub(crate) mod read;
 pub(crate) mod repair;
 mod retention;
@@ -20,43 +21,12 @@ mod tests;
 
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use engine::ShardId;
-use futures_util::future::join;
 use raft::disk::Disk;
-use raft::peer::PeerPool;
-use tokio::sync::Semaphore;
-use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::handle::Journal;
-use crate::Config;
-use crate::replicas::Replicas;
-
-/// Maximum number of shards that fetch events from peers at once. The limit leaves room for forwarded client
-/// requests, which use the same connections.
-const FETCH_CONCURRENCY: usize = 2;
-/// Pause between verifying one segment and the next. A pass over 10 GiB takes about 11 hours.
-const SEGMENT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
-
-/// How long the journal keeps events.
-#[derive(Clone, Copy, Debug)]
-pub struct JournalRetention {
-    /// Age after which events are dropped, once every webhook and sink has acknowledged them.
-    pub max_age: Duration,
-    /// Maximum total size of all shards' journals. Above it, the oldest events are dropped, acknowledged or
-    /// not.
-    pub max_bytes: u64,
-}
-
-impl Default for JournalRetention {
-    fn default() -> JournalRetention {
-        JournalRetention { max_age: Duration::from_secs(7 * 86_400), max_bytes: 10 << 30 }
-    }
-}
 
 /// Name of the built-in event consumer for `GET /v1/events`. A shard writes events to its journal only while
 /// it has a consumer, so this one exists to keep the journal written. It never acknowledges events.
@@ -95,48 +65,4 @@ pub(crate) fn remove(disk: &dyn Disk, data_dir: &Path, shard: ShardId) -> io::Re
     };
     names.iter().try_for_each(|name| disk.remove(&dir.join(name)))?;
     disk.sync_dir(&dir)
-}
-
-/// Writes, repairs, trims and verifies the journals of the open replicas until `stop` is cancelled.
-pub(crate) async fn run(
-    replicas: Replicas,
-    peers: PeerPool,
-    disk: Arc<dyn Disk>,
-    config: Config,
-    stop: CancellationToken,
-) {
-    let peers = &peers;
-    let fetch_permits = &Semaphore::new(FETCH_CONCURRENCY);
-    let write_and_repair = replicas.run_for_each(|replica| async move {
-        join(replica.event_journal.write_continuously(), repair::run(&replica, peers, fetch_permits)).await;
-    });
-    let maintenance = join(retention::run(&replicas, &disk, &config), verify_all_journals(&replicas));
-    stop.run_until_cancelled(join(write_and_repair, maintenance)).await;
-}
-
-/// Verifies the segments one at a time, so that damage is repaired while peers still have the events.
-async fn verify_all_journals(replicas: &Replicas) {
-    loop {
-        sleep(SEGMENT_CHECK_INTERVAL).await;
-        for slot in replicas.slots() {
-            if let Some(replica) = slot.replica() {
-                replica.while_open(verify_journal(&replica.event_journal)).await;
-            }
-        }
-    }
-}
-
-async fn verify_journal(journal: &Journal) {
-    if journal.store.index().segments().next().is_none() {
-        return;
-    }
-    // Stop at the current end, or a busy shard would keep the others from being verified.
-    let mut cursor = 0;
-    let end = journal.store.index().watermarks.last_applied;
-    while cursor < end
-        && let Ok(Some(last)) = journal.run_blocking(move |store| store.verify_segment_after(cursor)).await
-    {
-        cursor = last;
-        sleep(SEGMENT_CHECK_INTERVAL).await;
-    }
 }

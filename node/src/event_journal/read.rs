@@ -11,7 +11,6 @@ use raft::peer::PeerPool;
 
 use super::index::EventWatermarks;
 use super::{JournalReadError, repair, retention};
-use crate::delivery::ConsumerPosition;
 use crate::remote_reads::{JournalReply, REMOTE_READ_TIMEOUT, RemoteRead, RemoteReadState};
 use crate::replica::Replica;
 use crate::replicas::Replicas;
@@ -29,6 +28,15 @@ pub(crate) struct RemoteEventPage {
     events: Vec<Event>,
     /// Whether requested events were left out because of their size.
     is_truncated: bool,
+}
+
+/// How far a destination has got in one shard's events. The position is part of the shard's replicated state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ConsumerPosition {
+    /// The sequence number of the last event that was delivered.
+    pub cursor: u64,
+    /// The number of times that an operator has moved the cursor to replay events.
+    pub replay_count: u32,
 }
 
 /// Reads the events of any shard.

@@ -152,7 +152,7 @@ fn next_gap(replica: &Replica, cursor: u64) -> Option<SequenceRange> {
 
 /// The reason why a member supplied none of the requested events.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum FetchFailure {
+enum FetchFailure {
     /// The member holds none of the events.
     NotStored {
         last_applied_sequence: u64,
@@ -165,7 +165,7 @@ pub(super) enum FetchFailure {
 
 /// Returns the sequence number up to which the requested events are lost. `failures` has one entry for each
 /// other Raft member.
-pub(super) fn last_lost_sequence(failures: &[FetchFailure]) -> u64 {
+fn last_lost_sequence(failures: &[FetchFailure]) -> u64 {
     let mut applied_by_all = u64::MAX;
     let mut deleted_by_any = 0;
     for failure in failures {
@@ -248,5 +248,35 @@ async fn fetch_from(
         Ok(blocks)
     } else {
         Err(FetchFailure::Failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::codec::encode;
+
+    use super::*;
+
+    #[test]
+    fn messages_keep_their_encoding() {
+        assert_eq!(encode(&JournalRequest::Fetch(5..=7, Reply::new())), [1, 0, 5, 7]);
+        assert_eq!(encode(&JournalRequest::Gaps(Reply::new())), [1, 1]);
+        let bytes = [1, 1, 5, 1, 9, 2, 0xAB, 0xCD, 7, 4];
+        let response: FetchResponse = engine::codec::decode(&bytes).expect("a response");
+        assert_eq!((response.last_applied_sequence, response.retention_floor), (7, 4));
+        assert_eq!((response.blocks[0].first_sequence, response.blocks[0].last_sequence()), (5, 5));
+    }
+
+    #[test]
+    fn events_are_lost_only_if_a_peer_deleted_them_or_no_peer_has_them() {
+        let not_stored = |last_applied_sequence, retention_floor| FetchFailure::NotStored {
+            last_applied_sequence,
+            retention_floor,
+        };
+        assert_eq!(last_lost_sequence(&[]), u64::MAX, "a single node");
+        assert_eq!(last_lost_sequence(&[not_stored(90, 0), not_stored(70, 0)]), 70);
+        assert_eq!(last_lost_sequence(&[not_stored(90, 0), FetchFailure::Unreachable]), 0);
+        assert_eq!(last_lost_sequence(&[not_stored(90, 20), FetchFailure::Unreachable]), 20);
+        assert_eq!(last_lost_sequence(&[not_stored(90, 20), FetchFailure::Failed]), 0);
     }
 }

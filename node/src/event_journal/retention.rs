@@ -1,31 +1,14 @@
-//! Deletes the oldest segment files of a node's event journals, based on age, total size and free disk space.
-//! Each shard has one journal, which stores its events on disk.
+//! Selects the journal segments to delete, by age, total size and free disk space.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use engine::UnixMillis;
-use raft::blocking;
-use raft::disk::Disk;
-use tokio::time::{Instant, sleep};
-use tracing::warn;
 
+use super::Journal;
 use super::index::JournalIndex;
-use super::{Journal, JournalRetention};
-use crate::Config;
-use crate::replicas::Replicas;
-use crate::shard::clock::ClockReading;
+use crate::config::JournalRetention;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval between checks of the free disk space while the journals do not change.
-const IDLE_SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
-/// Minimum interval between warnings that events were dropped early.
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// When the free disk space is less than the size of this many Raft log segments, events are dropped before
-/// they expire. This affects only events that every consumer (such as a webhook) has acknowledged.
-const FREE_LOG_SEGMENTS_MIN: u64 = 4;
 /// Number of newest segments per shard that are kept even if the disk is nearly full, so that a polling
 /// client misses no events as long as it keeps up.
 const NEWEST_SEGMENTS_KEPT: usize = 2;
@@ -57,7 +40,7 @@ pub(super) struct RetentionPlan {
     /// The last sequence number to drop from each journal. The key is the journal's position in the
     /// `journals` argument of [`plan_retention`].
     pub(super) drop_through: BTreeMap<usize, u64>,
-    warning: Option<&'static str>,
+    pub(crate) warning: Option<&'static str>,
 }
 
 /// Selects the segments to drop. `shortage_bytes` is the disk space that should be freed.
@@ -121,47 +104,4 @@ pub(super) fn plan_retention(
         freed_bytes += bytes;
     }
     plan
-}
-
-/// Enforces the retention of all open journals. Never returns.
-pub(super) async fn run(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &Config) {
-    let free_bytes_min = FREE_LOG_SEGMENTS_MIN * u64::from(config.segment_bytes);
-    let mut previous_bytes = 0;
-    let mut next_space_check = Instant::now();
-    let mut next_warning = Instant::now();
-    loop {
-        sleep(CHECK_INTERVAL).await;
-        let journals =
-            Vec::from_iter(replicas.open_replicas().iter().map(|replica| replica.event_journal.clone()));
-        let journal_bytes: u64 = journals.iter().map(|journal| journal.store.index().stats().bytes).sum();
-        let mut shortage_bytes = 0;
-        if journal_bytes > 0 && (journal_bytes != previous_bytes || Instant::now() >= next_space_check) {
-            let free_bytes = available_space(Arc::clone(disk), config.data_dir.clone()).await;
-            shortage_bytes = free_bytes.map_or(0, |free_bytes| free_bytes_min.saturating_sub(free_bytes));
-            previous_bytes = journal_bytes;
-            next_space_check = Instant::now() + IDLE_SPACE_CHECK_INTERVAL;
-        }
-        let plan = plan_retention(
-            &journals,
-            config.journal_retention,
-            UnixMillis(ClockReading::now().wall_ms),
-            shortage_bytes,
-        );
-        if let Some(warning) = plan.warning.filter(|_| Instant::now() >= next_warning) {
-            warn!("{warning}");
-            next_warning = Instant::now() + WARNING_INTERVAL;
-        }
-        for (position, last_sequence) in plan.drop_through {
-            let journal = &journals[position];
-            if let Err(error) =
-                journal.run_blocking(move |store| store.drop_through(last_sequence)).await.flatten()
-            {
-                warn!(shard = %journal.store.shard, %error, "cannot remove old journal segments");
-            }
-        }
-    }
-}
-
-async fn available_space(disk: Arc<dyn Disk>, dir: PathBuf) -> Option<u64> {
-    blocking::run(move || disk.available_space(&dir)).await.ok()?.ok()?
 }

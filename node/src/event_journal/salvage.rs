@@ -11,7 +11,7 @@ use super::handle::SEGMENT_BYTES_MAX;
 use super::segment::{SegmentReader, none_if_data_lost};
 use super::sequence_ranges::RangeSet;
 use super::store::{FLOOR_SUFFIX, JournalStore, journal_dir};
-use crate::backup::{acknowledged_sequence, redact_blocks};
+use crate::event_journal::backup_files::{acknowledged_sequence, redact_blocks};
 
 /// Writes the events of `state` to `out`, without erased buyers. `replayed` has its newest events, and `dirs`
 /// the others. Returns how many undelivered events were not found.

@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use engine::{Event, EventBlock, EventPayload, UnixMillis, codec};
+use engine::{Event, EventBlock, EventPayload, UnixMillis};
 use futures_util::FutureExt;
 use raft::disk::SimDisk;
 
 use super::handle::QUEUED_BYTES_MAX;
 use super::index::EventWatermarks;
-use super::repair::{FetchFailure, FetchResponse, JournalRequest, last_lost_sequence};
 use super::sequence_ranges::{RangeSet, SequenceRange};
 use super::store::JournalStore;
 use super::*;
+use crate::config::JournalRetention;
 use crate::fuzzing::random::SeededRng;
-use crate::peer_call::Reply;
 
 const SHARD: ShardId = ShardId(3);
 /// Size of a segment file. About 50 of these tests' events fit in one.
@@ -125,7 +125,7 @@ fn journal_file_and_rpc_encodings_are_stable() {
     let disk = SimDisk::new();
     let store = open_store(&disk);
     store.set_initial_floor(4).unwrap();
-    store.index().enqueue(block.clone());
+    store.index().enqueue(block);
     store.flush().unwrap();
     disk.crash(0);
     assert_eq!(open_store(&disk).index().retention_floor, 4);
@@ -138,14 +138,6 @@ fn journal_file_and_rpc_encodings_are_stable() {
             "464c4153484a4e4c0100000005000000000000000900000000000000",
             "010000000c0000001370265e44b2611b080000000105090703616e6e"
         )
-    );
-
-    assert_eq!(codec::encode(&JournalRequest::Fetch(5..=7, Reply::new())), [1, 0, 5, 7]);
-    assert_eq!(codec::encode(&JournalRequest::Gaps(Reply::new())), [1, 1]);
-    let expected = [&[1, 1, 5, 1, 9, 12], block.bytes.as_slice(), &[7, 4]].concat();
-    assert_eq!(
-        codec::encode(&FetchResponse { blocks: vec![block], last_applied_sequence: 7, retention_floor: 4 }),
-        expected
     );
 }
 
@@ -183,19 +175,6 @@ fn missing_events_are_unavailable_until_stored_or_declared_lost() {
     store.flush().unwrap();
     assert_all_readable(&store, 1..=40);
     assert_eq!(store.index().stats().missing_events, 0);
-}
-
-#[test]
-fn events_are_lost_only_if_a_peer_deleted_them_or_no_peer_has_them() {
-    let not_stored = |last_applied_sequence, retention_floor| FetchFailure::NotStored {
-        last_applied_sequence,
-        retention_floor,
-    };
-    assert_eq!(last_lost_sequence(&[]), u64::MAX, "a single node");
-    assert_eq!(last_lost_sequence(&[not_stored(90, 0), not_stored(70, 0)]), 70);
-    assert_eq!(last_lost_sequence(&[not_stored(90, 0), FetchFailure::Unreachable]), 0);
-    assert_eq!(last_lost_sequence(&[not_stored(90, 20), FetchFailure::Unreachable]), 20);
-    assert_eq!(last_lost_sequence(&[not_stored(90, 20), FetchFailure::Failed]), 0);
 }
 
 /// Appends events, repairs a damaged segment and deletes old segments, until a disk operation fails. Returns

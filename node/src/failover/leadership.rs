@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::{Instant as _, ServerState};
 use raft::fatal_exit;
 use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
@@ -130,52 +130,12 @@ fn is_caught_up(raft: &Raft, node: NodeId) -> bool {
     follower_lag(raft, node).is_some_and(|lag| lag <= TRANSFER_LAG_MAX)
 }
 
-/// This node's status in a shard's Raft group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RaftGroupStatus {
-    pub term: u64,
-    /// Whether this node is the leader and a quorum acknowledged it recently. A leader that has lost its
-    /// quorum can stay in the leader state for a long time without being able to serve.
-    pub is_leader: bool,
-    /// Index of the last entry that was removed from this node's log after a snapshot.
-    pub purged_index: Option<u64>,
-}
-
-/// Returns this node's status in a group. It counts as the leader only if a quorum acknowledged it within
-/// twice the election timeout.
-pub(crate) fn raft_group_status(raft: &Raft) -> RaftGroupStatus {
-    let ack_age_max = Duration::from_millis(2 * raft.config().election_timeout_max);
-    let metrics = raft.metrics();
-    let metrics = metrics.borrow_watched();
-    let is_recently_acked =
-        metrics.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() <= ack_age_max);
-    // A sole voter needs no acknowledgement. It would never get one, because openraft records a quorum
-    // acknowledgement only when a follower responds.
-    let is_sole_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
-    let is_leader = metrics.state == ServerState::Leader && (is_recently_acked || is_sole_voter);
-    RaftGroupStatus {
-        term: metrics.current_term,
-        is_leader,
-        purged_index: metrics.purged.map(|last| last.index),
-    }
-}
-
 /// Returns the replication lag of `node` in entries, if this node is the leader and knows it.
 pub(crate) fn follower_lag(raft: &Raft, node: NodeId) -> Option<u64> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let match_index = metrics.replication.as_ref()?.get(&node)?.as_ref()?.index;
     Some(metrics.last_log_index?.saturating_sub(match_index))
-}
-
-/// Returns every follower's lag in entries. Empty if this node is not the leader.
-pub(crate) fn follower_lags(raft: &Raft) -> Vec<(NodeId, u64)> {
-    let metrics = raft.metrics();
-    let metrics = metrics.borrow_watched();
-    let log_len = metrics.last_log_index.map_or(0, |last| last + 1);
-    let followers = metrics.replication.iter().flatten().filter(|(node, _)| **node != metrics.id);
-    let matched = followers.map(|(&node, matched)| (node, matched.map_or(0, |matched| matched.index + 1)));
-    matched.map(|(node, matched)| (node, log_len.saturating_sub(matched))).collect()
 }
 
 /// Starts transferring every shard that this node leads to the most up-to-date of `nodes`, without waiting.

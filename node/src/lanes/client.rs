@@ -12,7 +12,7 @@ use tokio::sync::RwLock;
 use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
-use crate::lanes::LanesHandle;
+use crate::lanes::requests::LanesHandle;
 use crate::route::ShardRouter;
 use crate::shard::request::ShardOp;
 

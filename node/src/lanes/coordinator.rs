@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::client::{LANE_REQUEST_TIMEOUT, LaneClient};
-use super::{LaneStats, PendingUnitsRequest};
+use crate::lanes::requests::{LaneStats, PendingUnitsRequest};
 
 /// Minimum time between the starts of rounds. Under load, one round therefore serves the requests of all
 /// lanes.

@@ -22,8 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::client::LaneClient;
 use super::coordinator::{CoordinatorJob, LaneCoordinator, QUEUED_JOBS_MAX};
-use super::{LaneStats, PendingUnitsRequest, REQUEST_TIMEOUT};
-use crate::lanes::RequestLaneStockCall;
+use crate::lanes::requests::{LaneStats, PendingUnitsRequest, REQUEST_TIMEOUT, RequestLaneStockCall};
 use crate::peer_call::Call;
 use crate::product_cache::ProductCache;
 use crate::replicas::{ReplicaSlot, Replicas};

@@ -19,7 +19,8 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use super::requests::{CONCURRENT_RESTORES_MAX, restore_order};
-use super::{ArchiveContext, ArchiveView, format, peer_calls};
+use super::{ArchiveView, format, peer_calls};
+use crate::order_archive::jobs::ArchiveContext;
 use crate::replica::Replica;
 use crate::shard::clock::ClockReading;
 use crate::shard::inbox::InternalWork;
@@ -286,7 +287,7 @@ impl Archiver<'_> {
         bytes: Vec<u8>,
         command: Command,
     ) -> io::Result<bool> {
-        peer_calls::store_on_quorum(self.context, replica, id, bytes).await?;
+        peer_calls::store_on_quorum(&self.context.archive, &self.context.peers, replica, id, bytes).await?;
         let op = ShardOp::Command(command, None);
         let result = self.context.router.request(replica.shard, op, Instant::now() + COMMAND_TIMEOUT).await;
         Ok(matches!(result, Ok(CommandResult::Done { .. })))

@@ -11,7 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
-use engine::archive::ArchivedOrder;
+use engine::archive::{ArchiveFile, ArchiveFileId, ArchivedOrder};
 use engine::{ArchiveManifest, BuyerId, MerchantReference, OrderId, RefundId, ReservationId, ShardId};
 use raft::disk::Disk;
 use redb::backends::InMemoryBackend;
@@ -20,7 +20,9 @@ use sha2::{Digest, Sha256};
 use tracing::warn;
 
 use super::format::FileOrders;
-use super::{ARCHIVE_DIR, IndexStorage, lock};
+use super::{ARCHIVE_DIR, ShardArchive, lock};
+use crate::config::IndexStorage;
+use crate::order_archive::{FILES_PER_ROUND, format};
 
 const FILE_NAME: &str = "index.redb";
 const CACHE_BYTES: usize = 8 << 20;
@@ -355,4 +357,80 @@ fn is_corruption(error: &redb::Error) -> bool {
         redb::Error::DatabaseAlreadyOpen => false,
         _ => true,
     }
+}
+
+/// Indexes new files, and deletes obsolete files with their index entries. Returns whether nothing is left to
+/// index or delete. Blocks the thread.
+pub(crate) fn update_index_and_delete_obsolete_files(
+    shard_archive: &ShardArchive,
+    index: &ArchiveIndex,
+    entry_builder: IndexEntryBuilder,
+    manifest: &ArchiveManifest,
+) -> io::Result<bool> {
+    // An old version of a file stays until this node has the current version, because the two share most of
+    // their orders.
+    let is_obsolete = |id: &ArchiveFileId| {
+        id.version < manifest.generation()
+            && manifest
+                .file(id.number)
+                .is_none_or(|current| current.id != *id && shard_archive.files.has_intact_file(current.id))
+    };
+    let obsolete_files: Vec<_> =
+        shard_archive.files.ids().into_iter().filter(is_obsolete).take(FILES_PER_ROUND).collect();
+    if obsolete_files.is_empty() && manifest.files().len() == 0 {
+        return Ok(true);
+    }
+    let is_indexed = update_index(shard_archive, index, entry_builder, manifest, &obsolete_files);
+    // Delete the files even if the index update failed, because they may hold personal data that a buyer
+    // asked to have erased. Readers ignore the leftover index entries.
+    obsolete_files.iter().try_for_each(|&id| shard_archive.files.remove(id))?;
+    Ok(is_indexed? && obsolete_files.len() < FILES_PER_ROUND)
+}
+
+fn update_index(
+    shard_archive: &ShardArchive,
+    index: &ArchiveIndex,
+    entry_builder: IndexEntryBuilder,
+    manifest: &ArchiveManifest,
+    obsolete_files: &[ArchiveFileId],
+) -> io::Result<bool> {
+    index.open()?;
+    let indexed_versions = index.indexed_file_versions(shard_archive.id)?;
+    let mut update = IndexUpdate::default();
+    let entries_of = |file: &ArchiveFile| {
+        Some(entry_builder.entries(file.id.number, &shard_archive.files.read_orders(file).ok()?))
+    };
+    for (old, &indexed_version) in
+        obsolete_files.iter().filter_map(|old| Some((old, indexed_versions.get(&old.number)?)))
+    {
+        let current = manifest.file(old.number);
+        let Some(kept_entries) = current.map_or(Some(BTreeSet::new()), |current| entries_of(current)) else {
+            continue;
+        };
+        let old_content =
+            shard_archive.files.read_bytes(*old).and_then(|bytes| format::decode_without_manifest(&bytes));
+        update.removed.extend(
+            entry_builder.entries(old.number, &old_content.unwrap_or_default()).difference(&kept_entries),
+        );
+        update
+            .file_versions
+            .insert(old.number, current.map(|current| current.id.version.max(indexed_version)));
+    }
+    let is_new = |file: &&Arc<ArchiveFile>| {
+        !indexed_versions.contains_key(&file.id.number) && shard_archive.files.has_intact_file(file.id)
+    };
+    let mut new_files = manifest.files().filter(is_new);
+    let mut is_complete = true;
+    for file in new_files.by_ref().take(FILES_PER_ROUND) {
+        let Some(entries) = entries_of(file) else {
+            is_complete = false;
+            continue;
+        };
+        update.added.extend(entries);
+        update.file_versions.insert(file.id.number, Some(file.id.version));
+    }
+    if !update.file_versions.is_empty() {
+        index.update(shard_archive.id, &update)?;
+    }
+    Ok(is_complete && new_files.next().is_none())
 }

@@ -4,13 +4,13 @@
 //! and its Raft snapshot consistent with that manifest. Each replica also slowly rereads (scrubs) its files
 //! to find damage.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engine::archive::{ArchiveFile, ArchiveFileId};
+use engine::archive::ArchiveFile;
 use engine::{ArchiveManifest, ShardId};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::peer;
@@ -18,17 +18,17 @@ use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
 
-use super::format::{self, FileOrders};
-use super::index::{ArchiveIndex, IndexEntryBuilder, IndexUpdate};
-use super::{Archive, ArchiveContext, ArchiveView, ShardArchive, lock, peer_calls, requests};
+use super::format::{self};
+use super::index::IndexEntryBuilder;
+use super::{lock, peer_calls, requests};
+use crate::order_archive::index::update_index_and_delete_obsolete_files;
+use crate::order_archive::jobs::ArchiveContext;
+use crate::order_archive::{FILES_PER_ROUND, files_to_verify, verify_stored_file};
 use crate::replica::Replica;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Minimum pause between two maintenance rounds, even if reads of the archive are waiting for the next round.
 const ROUND_PAUSE_MIN: Duration = Duration::from_millis(10);
-/// Maximum number of files that one round fetches, indexes or deletes for a shard. These files share one
-/// index transaction, because a transaction rewrites pages all over the index even for a single file.
-const FILES_PER_ROUND: usize = 32;
 /// Pause after each file that the scrub has read.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(10);
 /// A snapshot is taken once the archive has not changed for this long.
@@ -264,82 +264,6 @@ async fn recover_or_fetch_file(
     Ok(false)
 }
 
-/// Indexes new files, and deletes obsolete files with their index entries. Returns whether nothing is left to
-/// index or delete. Blocks the thread.
-pub(super) fn update_index_and_delete_obsolete_files(
-    shard_archive: &ShardArchive,
-    index: &ArchiveIndex,
-    entry_builder: IndexEntryBuilder,
-    manifest: &ArchiveManifest,
-) -> io::Result<bool> {
-    // An old version of a file stays until this node has the current version, because the two share most of
-    // their orders.
-    let is_obsolete = |id: &ArchiveFileId| {
-        id.version < manifest.generation()
-            && manifest
-                .file(id.number)
-                .is_none_or(|current| current.id != *id && shard_archive.files.has_intact_file(current.id))
-    };
-    let obsolete_files: Vec<_> =
-        shard_archive.files.ids().into_iter().filter(is_obsolete).take(FILES_PER_ROUND).collect();
-    if obsolete_files.is_empty() && manifest.files().len() == 0 {
-        return Ok(true);
-    }
-    let is_indexed = update_index(shard_archive, index, entry_builder, manifest, &obsolete_files);
-    // Delete the files even if the index update failed, because they may hold personal data that a buyer
-    // asked to have erased. Readers ignore the leftover index entries.
-    obsolete_files.iter().try_for_each(|&id| shard_archive.files.remove(id))?;
-    Ok(is_indexed? && obsolete_files.len() < FILES_PER_ROUND)
-}
-
-fn update_index(
-    shard_archive: &ShardArchive,
-    index: &ArchiveIndex,
-    entry_builder: IndexEntryBuilder,
-    manifest: &ArchiveManifest,
-    obsolete_files: &[ArchiveFileId],
-) -> io::Result<bool> {
-    index.open()?;
-    let indexed_versions = index.indexed_file_versions(shard_archive.id)?;
-    let mut update = IndexUpdate::default();
-    let entries_of = |file: &ArchiveFile| {
-        Some(entry_builder.entries(file.id.number, &shard_archive.files.read_orders(file).ok()?))
-    };
-    for (old, &indexed_version) in
-        obsolete_files.iter().filter_map(|old| Some((old, indexed_versions.get(&old.number)?)))
-    {
-        let current = manifest.file(old.number);
-        let Some(kept_entries) = current.map_or(Some(BTreeSet::new()), |current| entries_of(current)) else {
-            continue;
-        };
-        let old_content =
-            shard_archive.files.read_bytes(*old).and_then(|bytes| format::decode_without_manifest(&bytes));
-        update.removed.extend(
-            entry_builder.entries(old.number, &old_content.unwrap_or_default()).difference(&kept_entries),
-        );
-        update
-            .file_versions
-            .insert(old.number, current.map(|current| current.id.version.max(indexed_version)));
-    }
-    let is_new = |file: &&Arc<ArchiveFile>| {
-        !indexed_versions.contains_key(&file.id.number) && shard_archive.files.has_intact_file(file.id)
-    };
-    let mut new_files = manifest.files().filter(is_new);
-    let mut is_complete = true;
-    for file in new_files.by_ref().take(FILES_PER_ROUND) {
-        let Some(entries) = entries_of(file) else {
-            is_complete = false;
-            continue;
-        };
-        update.added.extend(entries);
-        update.file_versions.insert(file.id.number, Some(file.id.version));
-    }
-    if !update.file_versions.is_empty() {
-        index.update(shard_archive.id, &update)?;
-    }
-    Ok(is_complete && new_files.next().is_none())
-}
-
 /// Requests a Raft snapshot after the archive has changed. Without a new snapshot, a restart would load and
 /// archive the same orders again, and the old snapshot would keep the personal data of erased buyers.
 async fn snapshot_if_due(replica: &Replica, state: &mut MaintenanceState) {
@@ -377,7 +301,7 @@ async fn scrub_next_file(context: &ArchiveContext, replica: &Replica) -> Option<
     let view = peer_calls::archive_view(replica).await?;
     let shard = replica.shard;
     let file = files_to_verify(context.archive.shard(shard), &view).into_iter().next()?;
-    let content = verify_file(&context.archive, shard, &file).await.ok()?;
+    let content = verify_stored_file(&context.archive, shard, &file).await.ok()?;
     let unfinished_erasures = context.archive.run_blocking(shard, move |shard, index| {
         let entries = shard.entry_builder.get().map(|builder| builder.entries(file.id.number, &content));
         let is_indexed = || {
@@ -397,23 +321,4 @@ async fn scrub_next_file(context: &ArchiveContext, replica: &Replica) -> Option<
             .ok()?;
     }
     Some(())
-}
-
-/// Returns all files in round-robin order, starting after the file that was verified last.
-pub(super) fn files_to_verify(shard_archive: &ShardArchive, view: &ArchiveView) -> Vec<Arc<ArchiveFile>> {
-    let next_file_number = shard_archive.next_file_to_verify.load(Ordering::Relaxed);
-    let mut files: Vec<_> = view.manifest.files().cloned().collect();
-    files.sort_by_key(|file| file.id.number < next_file_number);
-    files
-}
-
-/// Reads a file, and marks it as damaged if its checksum or totals are wrong.
-pub(super) async fn verify_file(
-    archive: &Archive,
-    shard: ShardId,
-    file: &Arc<ArchiveFile>,
-) -> io::Result<FileOrders> {
-    archive.shard(shard).next_file_to_verify.store(file.id.number + 1, Ordering::Relaxed);
-    let file = Arc::clone(file);
-    archive.run_blocking(shard, move |shard, _| shard.files.read_orders(&file)).await
 }

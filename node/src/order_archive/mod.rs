@@ -10,10 +10,11 @@
 mod archiver;
 mod format;
 mod index;
+pub(crate) mod jobs;
 mod maintenance;
 pub(crate) mod peer_calls;
 mod read;
-mod requests;
+pub(crate) mod requests;
 pub(crate) mod salvage;
 mod store;
 #[cfg(test)]
@@ -23,7 +24,6 @@ use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
 
 use bytes::Bytes;
 use engine::archive::{ArchiveFile, ArchiveFileId, ArchivedOrder};
@@ -33,31 +33,22 @@ pub(crate) use index::OrderKey;
 use index::{ArchiveIndex, IndexEntryBuilder};
 use raft::blocking;
 use raft::disk::Disk;
-use raft::peer::PeerPool;
-pub use read::ArchiveView;
-pub use requests::Orders;
-pub(crate) use requests::{OrderLocation, OrderRef};
+pub use read::{ArchiveView, PageQuery};
 use store::ArchiveFileStore;
 use tokio::sync::{Notify, Semaphore, watch};
-use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use crate::replicas::Replicas;
-use crate::route::ShardRouter;
+use crate::config::IndexStorage;
+use crate::order_archive::format::FileOrders;
 
 /// The archive's subdirectory of the data directory.
 const ARCHIVE_DIR: &str = "archive";
 /// The maximum number of blocking threads that read the archive for client requests.
 const READERS_MAX: usize = 8;
 
-/// Where the archive's index is stored.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IndexStorage {
-    /// An embedded database in the data directory.
-    Disk,
-    /// In memory. The simulation tests use this, because the database cannot run on their simulated disk.
-    Memory,
-}
+/// Maximum number of files that one round fetches, indexes or deletes for a shard. These files share one
+/// index transaction, because a transaction rewrites pages all over the index even for a single file.
+pub(crate) const FILES_PER_ROUND: usize = 32;
 
 /// The state of one shard's archive on this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -92,7 +83,7 @@ pub struct Archive {
 }
 
 /// One shard's part of the archive.
-struct ShardArchive {
+pub(crate) struct ShardArchive {
     id: ShardId,
     files: ArchiveFileStore,
     /// Builds index entries, which are hashed with the shard's replicated secret key. This field is unset
@@ -132,14 +123,6 @@ impl OutageTracker {
     }
 }
 
-/// The state that the archive's background jobs share.
-struct ArchiveContext {
-    archive: Archive,
-    replicas: Replicas,
-    peers: PeerPool,
-    router: ShardRouter,
-}
-
 impl Archive {
     /// Lists the files on disk, without opening them or the index.
     pub(crate) fn open(
@@ -169,27 +152,6 @@ impl Archive {
             maintenance_wakeup: Arc::default(),
             reader_permits: Arc::new(Semaphore::new(READERS_MAX)),
         })
-    }
-
-    /// Runs the background work of all shards until `stop` is cancelled.
-    pub(crate) async fn run(
-        self,
-        replicas: Replicas,
-        peers: PeerPool,
-        router: ShardRouter,
-        archive_after: Option<Duration>,
-        stop: CancellationToken,
-    ) {
-        let context = ArchiveContext { archive: self, replicas, peers, router };
-        let jobs = futures_util::future::join3(
-            maintenance::run(&context),
-            maintenance::verify_files_in_rotation(&context),
-            archiver::run(&context, archive_after),
-        );
-        stop.run_until_cancelled(Box::pin(jobs)).await;
-        let index = Arc::clone(&context.archive.index);
-        drop(context);
-        drop(blocking::run(move || index.close()).await);
     }
 
     /// Durably removes the files and index entries of a shard whose replica is closed.
@@ -274,6 +236,25 @@ impl Archive {
             (shard.id, ArchiveStats { is_failing, ..*lock(&shard.stats) })
         })
     }
+}
+
+/// Returns all files in round-robin order, starting after the file that was verified last.
+pub(crate) fn files_to_verify(shard_archive: &ShardArchive, view: &ArchiveView) -> Vec<Arc<ArchiveFile>> {
+    let next_file_number = shard_archive.next_file_to_verify.load(Ordering::Relaxed);
+    let mut files: Vec<_> = view.manifest.files().cloned().collect();
+    files.sort_by_key(|file| file.id.number < next_file_number);
+    files
+}
+
+/// Reads a file, and marks it as damaged if its checksum or totals are wrong.
+pub(crate) async fn verify_stored_file(
+    archive: &Archive,
+    shard: ShardId,
+    file: &Arc<ArchiveFile>,
+) -> io::Result<FileOrders> {
+    archive.shard(shard).next_file_to_verify.store(file.id.number + 1, Ordering::Relaxed);
+    let file = Arc::clone(file);
+    archive.run_blocking(shard, move |shard, _| shard.files.read_orders(&file)).await
 }
 
 /// Verifies `bytes` against the checksum and totals in `file`.

@@ -15,8 +15,9 @@ use raft::peer::{self, PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, timeout};
 
-use super::{Archive, ArchiveContext, ArchiveView, file_name, maintenance};
+use super::{Archive, ArchiveView, file_name};
 use crate::cluster_view::ClusterView;
+use crate::order_archive::{files_to_verify, verify_stored_file};
 use crate::peer_call::{Call, PerVariant, Reply, call};
 use crate::replica::Replica;
 use crate::replicas::ReplicaSlot;
@@ -108,12 +109,12 @@ impl Archive {
         let view_at_start = archive_view(replica).await?;
         let started_at = Instant::now();
         let mut damaged_ids = BTreeSet::new();
-        for file in maintenance::files_to_verify(self.shard(replica.shard), &view_at_start) {
+        for file in files_to_verify(self.shard(replica.shard), &view_at_start) {
             if started_at.elapsed() >= AUDIT_TIME_BUDGET {
                 break;
             }
             if product.is_none_or(|product| *product == file.product)
-                && maintenance::verify_file(self, replica.shard, &file).await.is_err()
+                && verify_stored_file(self, replica.shard, &file).await.is_err()
             {
                 damaged_ids.insert(file.id);
             }
@@ -177,7 +178,8 @@ impl Archive {
 /// Sends a file to all members of the shard. Returns once this node and a quorum of voters have synced it to
 /// disk.
 pub(super) async fn store_on_quorum(
-    context: &ArchiveContext,
+    archive: &Archive,
+    peers: &PeerPool,
     replica: &Replica,
     id: ArchiveFileId,
     bytes: Vec<u8>,
@@ -186,9 +188,9 @@ pub(super) async fn store_on_quorum(
     let own_id = *replica.raft.node_id();
     let members = replica.membership.get();
     let request = OrderArchiveCall::body(&ArchiveRequest::Store(id, bytes.clone()));
-    context.archive.run_blocking(shard, move |shard, _| shard.files.write(id, &bytes)).await?;
+    archive.run_blocking(shard, move |shard, _| shard.files.write(id, &bytes)).await?;
     let store_on_node = |node| {
-        let response = send_request(&context.peers, node, shard, request.clone());
+        let response = send_request(peers, node, shard, request.clone());
         async move { response.await.map(|_| node) }
     };
     let mut calls: FuturesUnordered<_> =

@@ -6,6 +6,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bincode::{Decode, Encode};
 use engine::archive::{ArchiveFile, ArchivedOrder, RestoreOrder};
 use engine::record_lists::{ListCursor, ListFilter, ListPage};
 use engine::view::{OrderStatus, OrderView};
@@ -16,7 +17,6 @@ use super::format::FileOrders;
 use super::index::{ArchiveIndex, OrderKey, PositionsByFile};
 use super::store::OrderReader;
 use super::{Archive, ArchiveUnavailable, ShardArchive, format};
-use crate::remote_reads::PageQuery;
 
 /// How long a read waits for the background maintenance task to fetch or index missing files.
 const MAINTENANCE_WAIT: Duration = Duration::from_secs(1);
@@ -75,6 +75,14 @@ impl ArchiveView {
         let commands = orders.map(|(position, order)| self.restore_command(file, position, order.clone()));
         commands.filter(|command| command.order.buyer().is_erased()).collect()
     }
+}
+
+/// The parameters of one page of a list. `S` is the status type.
+#[derive(Clone, Encode, Decode)]
+pub struct PageQuery<S> {
+    pub filter: ListFilter<S>,
+    pub after: Option<ListCursor>,
+    pub limit: usize,
 }
 
 type OrderPageQuery = PageQuery<OrderStatus>;

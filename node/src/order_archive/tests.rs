@@ -8,6 +8,7 @@ use raft::disk::RealDisk;
 
 use super::index::{OrderKey, PositionsByFile};
 use super::*;
+use crate::config::IndexStorage;
 
 const SHARD: ShardId = ShardId(0);
 const INDEX_ENTRY_BUILDER: IndexEntryBuilder = IndexEntryBuilder { shard: SHARD, hash_key: [7; 16] };
@@ -144,7 +145,7 @@ fn rewriting_a_file_removes_its_old_version_and_index_entries() {
     let archive = Archive::open(Arc::new(RealDisk), dir.path(), 1, IndexStorage::Memory).expect("opens");
     let (shard, index) = (archive.shard(SHARD), &*archive.index);
     let update_index = |state: &Shard| {
-        maintenance::update_index_and_delete_obsolete_files(
+        index::update_index_and_delete_obsolete_files(
             shard,
             index,
             INDEX_ENTRY_BUILDER,
@@ -205,7 +206,7 @@ fn index_of_the_previous_release_gains_search_terms() {
         drop(database);
         index.open().expect("opens");
         assert!(index.find(INDEX_ENTRY_BUILDER, manifest, &key).is_err(), "an old index gives no answer");
-        maintenance::update_index_and_delete_obsolete_files(shard, index, INDEX_ENTRY_BUILDER, manifest)
+        index::update_index_and_delete_obsolete_files(shard, index, INDEX_ENTRY_BUILDER, manifest)
             .expect("indexed");
         index.close();
         index.open().expect("opens");
@@ -224,8 +225,7 @@ async fn removed_shard_leaves_no_files_or_index_entries() {
     for builder in builders {
         let shard = archive.shard(builder.shard);
         shard.files.write(fixture.manifest_entry().id, &fixture.file_bytes).expect("written");
-        maintenance::update_index_and_delete_obsolete_files(shard, index, builder, manifest)
-            .expect("indexed");
+        index::update_index_and_delete_obsolete_files(shard, index, builder, manifest).expect("indexed");
     }
     archive.remove_shard(SHARD).await.expect("removed");
     let key = OrderKey::Buyer(fixture.orders[0].buyer().clone());

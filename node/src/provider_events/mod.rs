@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use crate::order_archive::Orders;
+use crate::order_archive::requests::Orders;
 use crate::shard::request::ShardOp;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -25,7 +25,7 @@ use tokio_util::task::TaskTracker;
 use tracing::warn;
 
 use super::{EventOutcome, record_event};
-use crate::order_archive::Orders;
+use crate::order_archive::requests::Orders;
 use crate::shard::request::ShardOp;
 
 /// The shard whose leader polls, and which stores the cursors.

@@ -4,9 +4,9 @@
 //! - `poller`: keeps the product cache current by polling a replica.
 //! - `queries`: sends buyers' queries about their place in a queue or waitlist to a replica, in batches.
 //!
-//! The state of queues, waitlists and draws, and the proofs of draw results, are fetched on demand. See
-//! [`crate::access`].
+//! The state of queues, waitlists and draws, and the proofs of draw results, are fetched on demand.
 
+pub(crate) mod access_views;
 pub(crate) mod poller;
 pub(crate) mod queries;
 
@@ -26,12 +26,12 @@ use tracing::debug;
 use self::queries::RemoteQueryQueue;
 use crate::Config;
 use crate::access::draw_proof_cache::{DrawProofCall, ProofCache};
+use crate::access::local_reads;
 use crate::access::local_reads::{answer_query, run_queries};
-use crate::access::views::{AccessViewsCall, RemoteAccessViews};
-use crate::access::{local_reads, views};
 use crate::cluster_view::ClusterView;
 use crate::peer_call::Call;
 use crate::product_cache::ProductCache;
+use crate::remote_cache::access_views::{AccessViewsCall, RemoteAccessViews};
 use crate::remote_cache::poller::PollProductChangesCall;
 use crate::remote_cache::queries::LocalQueriesCall;
 use crate::replica::Replica;
@@ -135,7 +135,8 @@ impl RemoteShardCache {
                 PollProductChangesCall::KIND => poller::handle_poll(&self.product_cache, shard, body).await,
                 LocalQueriesCall::KIND => queries::handle_queries(&replica, body).await,
                 AccessViewsCall::KIND => {
-                    views::handle_views_request(&replica, &self.product_cache, self.shard_count, body).await
+                    access_views::handle_views_request(&replica, &self.product_cache, self.shard_count, body)
+                        .await
                 }
                 DrawProofCall::KIND => self.draw_proofs.handle_chunk_request(&replica, body).await,
                 _ => Err(PeerRefusal::UnknownCallKind),

@@ -19,18 +19,17 @@ use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{BuyerId, ConsumerName, OrderId, ReservationId, ShardId, SubmitError, UnixMillis, codec};
 use raft::peer::{PeerPool, PeerRefusal};
 use raft::types::NodeId;
-pub use reservation_and_order_pages::{LocalReservationsAndOrders, PageQuery};
+pub use reservation_and_order_pages::LocalReservationsAndOrders;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
 use crate::Config;
-use crate::backup::exports::SnapshotHandle;
 use crate::cluster_view::ClusterView;
-use crate::delivery::ConsumerPosition;
 use crate::event_journal::JournalReadError;
-use crate::event_journal::read::RemoteEventPage;
-use crate::order_archive::{OrderLocation, OrderRef};
+use crate::event_journal::read::{ConsumerPosition, RemoteEventPage};
+use crate::order_archive::PageQuery;
+use crate::order_archive::requests::{OrderLocation, OrderRef};
 use crate::peer_call::{Call, PerVariant, Reply, call};
 
 /// Timeout for a read that needs a few disk accesses. It must be shorter than the client's timeout. This node
@@ -80,6 +79,15 @@ pub(crate) enum BackupRequest {
     EndCut { id: u64, is_complete: bool, reply: Reply<()> },
     OpenCutSnapshot { id: u64, reply: Reply<Option<SnapshotHandle>> },
     ReadChunk { id: u64, offset: u64, reply: Reply<Vec<u8>> },
+}
+
+/// A snapshot file that can be read in chunks from `node`.
+#[derive(Encode, Decode)]
+pub(crate) struct SnapshotHandle {
+    pub(crate) node: NodeId,
+    pub(crate) id: u64,
+    pub(crate) last_log_index: u64,
+    pub(crate) size_bytes: u64,
 }
 
 #[derive(Encode, Decode)]

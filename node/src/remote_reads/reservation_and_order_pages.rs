@@ -2,21 +2,13 @@
 
 use std::io;
 
-use bincode::{Decode, Encode};
-use engine::record_lists::{ListCursor, ListFilter, ListPage};
+use engine::record_lists::{ListCursor, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{Feature, OrderId, Query, ReservationId, ShardId, ShardResponse, SubmitError};
 
 use super::{REMOTE_READ_TIMEOUT, RemoteRead};
-use crate::order_archive::{ArchiveUnavailable, ArchiveView, OrderKey, Orders};
-
-/// The parameters of one page of a list. `S` is the status type.
-#[derive(Clone, Encode, Decode)]
-pub struct PageQuery<S> {
-    pub filter: ListFilter<S>,
-    pub after: Option<ListCursor>,
-    pub limit: usize,
-}
+use crate::order_archive::requests::Orders;
+use crate::order_archive::{ArchiveUnavailable, ArchiveView, OrderKey, PageQuery};
 
 /// Lists the reservations and orders of the shards that this node holds. A page reflects at least the shard's
 /// events up to the sequence number `sequence_min`. The local replica must already have applied those events.

@@ -37,7 +37,7 @@ fn node_config(
         log_cache_bytes: 1 << 20,
         snapshot_log_bytes: 64 << 20,
         retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
-        journal_retention: crate::event_journal::JournalRetention::default(),
+        journal_retention: crate::config::JournalRetention::default(),
         archive_after: None,
         is_bootstrap_allowed: true,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,

@@ -5,6 +5,9 @@
 //! needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]). A request is
 //! also parked if its lane has too few units ([`super::stock_lane_shortage`]).
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use engine::{
     AttemptCheck, Command, IdempotencyFingerprint, PREFETCH_LOOKUP_COUNT, Proposal, Refusal, Shard,
     ShardResponse, UnixMillis,
@@ -18,6 +21,7 @@ use super::message::CoreContext;
 use super::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 use super::stats::RequestStage;
 use super::stock_lane_shortage::{is_lane_short, outgoing_claim};
+use crate::log_entry;
 
 /// Maximum number of commands waiting to be proposed.
 const QUEUED_COMMANDS_MAX: usize = 100_000;
@@ -345,5 +349,35 @@ fn keyed_command(request: &LeaderRequest) -> Option<(&Command, Option<&[u8; 16]>
     match &request.op {
         ShardOp::Command(command, key) => Some((command, key.as_ref().map(|key| &key.scope_hash))),
         ShardOp::Query(_) => None,
+    }
+}
+
+/// Copies of a command's metadata that a replica keeps: in its state, its log cache and its events. A hold
+/// without metadata takes less than one weight unit in all.
+const STORED_COPIES: usize = 3;
+
+/// Limits the bytes that a shard's leader admits.
+#[derive(Clone, Debug)]
+pub struct MemoryAllowance {
+    /// Running total of all shards that this node leads, because they fill the same nodes.
+    pub(crate) admitted_bytes: Arc<AtomicU64>,
+    pub(crate) admitted_bytes_max: u64,
+}
+
+impl MemoryAllowance {
+    pub fn new(bytes: u64) -> MemoryAllowance {
+        MemoryAllowance { admitted_bytes: Arc::default(), admitted_bytes_max: bytes }
+    }
+
+    #[inline]
+    pub(crate) fn is_used_up(&self) -> bool {
+        self.admitted_bytes.load(Ordering::Relaxed) >= self.admitted_bytes_max
+    }
+
+    #[inline]
+    pub(crate) fn charge(&self, command: &Command) {
+        let weight = log_entry::command_weight(command);
+        let bytes = log_entry::BYTES_PER_WEIGHT_UNIT * if weight == 1 { 1 } else { weight * STORED_COPIES };
+        self.admitted_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 }

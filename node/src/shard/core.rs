@@ -24,7 +24,7 @@ use super::short_path::{Refusable, Refusals};
 use super::state_hash_history::StateHashHistory;
 use super::stats::RequestStage;
 use crate::log_entry;
-use crate::memory_shortage::MemoryAllowance;
+use crate::shard::admission::MemoryAllowance;
 
 /// Interval between clock polls. A leader polls the nodes' clocks, and a follower polls the leader's clock.
 const CLOCK_POLL_INTERVAL_MS: u64 = 5_000;

@@ -16,7 +16,7 @@ use super::refusal_round::RefusedProducts;
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason};
 use super::stock_claims::PendingClaims;
 use crate::log_entry::{self, BatchWithNonce};
-use crate::memory_shortage::MemoryAllowance;
+use crate::shard::admission::MemoryAllowance;
 
 /// State of one leader term.
 pub(super) struct LeaderState<R> {

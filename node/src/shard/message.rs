@@ -6,11 +6,11 @@ use engine::lanes::{LaneDemand, StockBound};
 use engine::{DurationMillis, Event, ProductId, UnixMillis};
 use raft::types::{LogId, Payload};
 
+pub use super::admission::MemoryAllowance;
 use super::clock::{ClockReading, NodeClockReport};
 use super::request::{LeaderReply, LeaderRequest, LeaderTerm};
 use super::stats::RequestStage;
 use crate::log_entry::BatchWithNonce;
-pub use crate::memory_shortage::MemoryAllowance;
 
 /// Input to the core. `R` is the type of the handle through which a request is answered.
 #[derive(Debug)]

@@ -4,7 +4,7 @@
 //! propose. It is synchronous and uses no threads, clocks or I/O. [`state_machine`] passes committed entries
 //! from openraft to the actor's [`inbox`].
 
-mod admission;
+pub(crate) mod admission;
 mod batch_completion;
 pub mod clock;
 pub mod clock_poller;

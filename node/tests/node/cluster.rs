@@ -102,7 +102,7 @@ pub(crate) fn node_config(node: u64, peer_addresses: BTreeMap<u64, String>, data
         log_cache_bytes: 16 << 20,
         snapshot_log_bytes: 64 << 20,
         retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
-        journal_retention: node::event_journal::JournalRetention::default(),
+        journal_retention: node::JournalRetention::default(),
         archive_after: None,
         is_bootstrap_allowed: true,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,

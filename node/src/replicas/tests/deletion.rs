@@ -14,10 +14,11 @@ use raft::tombstone::Tombstone;
 use raft::types::{Entry, SnapshotMeta, Vote};
 
 use super::{SHARD, log_id, node_config};
-use crate::Config;
-use crate::order_archive::{self, Archive, IndexStorage};
+use crate::config::IndexStorage;
+use crate::order_archive::Archive;
 use crate::replicas::store::ReplicaStore;
 use crate::replicas::{ReplicaSlot, Replicas};
+use crate::{Config, order_archive};
 
 const DATA_DIR: &str = "/data";
 /// A shard whose replica the tests do not delete.

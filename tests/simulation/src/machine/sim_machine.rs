@@ -109,7 +109,7 @@ impl SimMachine {
         let disk = self.disk.process_handle();
         disk.create_dir(Path::new("/")).expect("the disk has power");
         let node_env = NodeEnvironment {
-            archive_index_storage: node::order_archive::IndexStorage::Memory,
+            archive_index_storage: node::IndexStorage::Memory,
             disk,
             write_mode: WriteMode::Deferred,
             on_fatal: SimProcess::fatal_error_hook(&self.liveness),

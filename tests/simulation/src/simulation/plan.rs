@@ -8,8 +8,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use engine::{INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION};
-use node::event_journal::JournalRetention;
-use node::{Config, NodeAttributes, RaftTiming, Role};
+use node::{Config, JournalRetention, NodeAttributes, RaftTiming, Role};
 
 use super::scaling_plan::ScalePlan;
 use crate::cluster_layout::ClusterLayout;

@@ -4,8 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use node::Config;
-use node::event_journal::JournalRetention;
+use node::{Config, JournalRetention};
 
 use super::plan::RunPlan;
 use super::restore;
