@@ -12,10 +12,10 @@ use engine::{
     Batch, Command, DurationMillis, Money, OrderId, PaymentMode, ReservationId, SaleTerms,
     ScopedIdempotencyKey, Shard, ShardId, UnixMillis, codec,
 };
-use node::shard::clock::{ClockReading, NodeClockReport};
-use node::shard::core::{RandomSeeds, ShardCore};
-use node::shard::message::{CommittedEntry, ShardAction, ShardMessage};
-use node::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp, ShardSecret};
+use node::replica::shard::clock::{ClockReading, NodeClockReport};
+use node::replica::shard::core::{RandomSeeds, ShardCore};
+use node::replica::shard::message::{CommittedEntry, ShardAction, ShardMessage};
+use node::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp, ShardSecret};
 use raft::types::{LeaderId, LogId};
 use rustix::time::{ClockId, clock_gettime};
 
@@ -146,8 +146,9 @@ impl LeaderBench {
         for action in proposals {
             let ShardAction::Propose { payload, .. } = action else { continue };
             let log_id = self.next_log_id();
-            let batch_with_nonce =
-                self.time_stage(4, |_| node::log_entry::from_payload(&payload).expect("round trip succeeds"));
+            let batch_with_nonce = self.time_stage(4, |_| {
+                node::base::log_entry::from_payload(&payload).expect("round trip succeeds")
+            });
             self.apply_baseline(&batch_with_nonce.batch);
             self.time_stage(5, |core| {
                 let committed = CommittedEntry { log_id, batch: Some(batch_with_nonce) };

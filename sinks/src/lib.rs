@@ -1,4 +1,4 @@
-//! Writes flashsale's events to Kafka or PostgreSQL, and sends mail. The `node::delivery` module handles retries and metrics,
+//! Writes flashsale's events to Kafka or PostgreSQL, and sends mail. The `node::jobs::delivery` module handles retries and metrics,
 //! and tracks which events have been delivered.
 
 pub mod kafka;

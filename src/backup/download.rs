@@ -10,7 +10,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use engine::archive::ArchiveFileId;
-use node::restore::VerifiedSnapshot;
+use node::backup::restore::VerifiedSnapshot;
 
 use crate::manifest::{self, ManifestShard};
 use crate::series::Upload;
@@ -40,7 +40,7 @@ pub trait Source {
     /// Returns an archive file of the snapshot at `log_index`, or `None` if the file is outdated.
     fn archive_file(&self, shard: u16, id: ArchiveFileId, log_index: u64) -> Result<Option<Vec<u8>>, Error>;
 
-    /// Returns an encoded [`node::restore::JournalPage`].
+    /// Returns an encoded [`node::backup::restore::JournalPage`].
     fn journal_page(&self, shard: u16, after: u64, through: u64) -> Result<Vec<u8>, Error>;
 
     /// Reports progress.

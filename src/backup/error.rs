@@ -68,7 +68,7 @@ pub enum Error {
     #[error("after its upload, {0}; check the storage's free space and health")]
     UploadLost(String),
     #[error(transparent)]
-    RestoreFiles(#[from] node::restore::Error),
+    RestoreFiles(#[from] node::backup::restore::Error),
     #[error(transparent)]
     Config(#[from] Box<config::Error>),
     #[error(

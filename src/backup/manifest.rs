@@ -9,7 +9,7 @@ use std::path::{Component, Path, PathBuf};
 
 use engine::ShardId;
 use engine::archive::ArchiveFileId;
-use node::restore::{self, BackupFiles, VerifiedSnapshot};
+use node::backup::restore::{self, BackupFiles, VerifiedSnapshot};
 use serde::{Deserialize, Serialize};
 
 use super::{Error, private_files, stock_consistency};
@@ -304,7 +304,7 @@ pub fn archive_dir(shard: u16) -> PathBuf {
 }
 
 pub fn archive_path(shard: u16, id: ArchiveFileId) -> PathBuf {
-    archive_dir(shard).join(node::order_archive::file_name(id))
+    archive_dir(shard).join(node::storage::order_archive::file_name(id))
 }
 
 /// Returns the files in `subdir` of `dir`, relative to `dir`. A missing directory counts as empty.

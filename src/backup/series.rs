@@ -11,7 +11,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::time::SystemTime;
 
-use node::restore::BackupFiles;
+use node::backup::restore::BackupFiles;
 
 use crate::download::{self, Source};
 use crate::manifest::{ManifestEntry, ManifestNode, ManifestShard, Origin};

@@ -6,9 +6,9 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use engine::ShardId;
-use node::event_journal::backup_files::{self, SegmentBuilder};
-use node::order_archive;
-use node::restore::{self, JournalPage, VerifiedSnapshot};
+use node::backup::restore::{self, JournalPage, VerifiedSnapshot};
+use node::storage::event_journal::backup_files::{self, SegmentBuilder};
+use node::storage::order_archive;
 
 use crate::download::Source;
 use crate::manifest::{self, ManifestEntry, ManifestShard};

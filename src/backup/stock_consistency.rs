@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use engine::lanes::check_lane_consistency;
-use node::restore::VerifiedSnapshot;
+use node::backup::restore::VerifiedSnapshot;
 
 use super::Error;
 

@@ -2,7 +2,7 @@
 
 use gateway::EventType;
 use http::Uri;
-use node::webhooks::WebhookEndpoint;
+use node::jobs::webhooks::WebhookEndpoint;
 use serde::{Deserialize, Deserializer};
 
 use super::deserializers::{consumer_name, deserialize_and_convert, has_credentials, number};

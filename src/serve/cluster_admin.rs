@@ -16,7 +16,7 @@ use engine::{ProductId, ShardId};
 use gateway::backend_api::{
     ClusterAdmin, ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError,
 };
-use node::restore::BackupReadError;
+use node::backup::restore::BackupReadError;
 use node::{
     BackupSnapshotError, ChangeError, CutSnapshotId, Node, ReplaceError, ReplicaChangeStage, SnapshotDownload,
 };
@@ -172,7 +172,8 @@ impl ClusterAdmin for NodeClusterAdmin {
         name: &str,
         log_index: u64,
     ) -> Result<Bytes, SnapshotExportError> {
-        let id = node::order_archive::parse_file_name(name).ok_or(SnapshotExportError::InvalidFileName)?;
+        let id = node::storage::order_archive::parse_file_name(name)
+            .ok_or(SnapshotExportError::InvalidFileName)?;
         self.node
             .backups
             .archive_file_for_backup(ShardId(shard), id, log_index)

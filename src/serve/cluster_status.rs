@@ -10,7 +10,7 @@ use api_model::{
 };
 use engine::{CommandResult, Query, ShardId, ShardResponse};
 use futures_util::future::join_all;
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 use node::{ChangeProgress, Node, ReplicaChangeStage, ReplicaReport, Role};
 use raft::members::Members;
 

@@ -44,8 +44,8 @@ use gateway::{Backend, Gateway};
 use jwt_keys::JwtKeyWatcher;
 use list_endpoints::ListCache;
 use memory_monitor::MemoryMonitor;
-use node::payments::{PaymentWorker, ProviderHandle};
-use node::shard::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
+use node::jobs::payments::{PaymentWorker, ProviderHandle};
+use node::replica::shard::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
 use node::{Node, NodeEnvironment};
 use prometheus_client::registry::Registry;
 use scheduled_backups::ScheduledBackups;
@@ -63,8 +63,7 @@ use tracing::info;
 pub const HAS_FAULT_INJECTION: bool = node::CAN_INJECT_BUGS || telemetry::wall_clock::CAN_OFFSET;
 
 use config::tls_files::NodeCertificates;
-use config::{Config, NodeSection as NodeSettings};
-use config::{node_config, outbound_http};
+use config::{Config, NodeSection as NodeSettings, node_config, outbound_http};
 use platform::signals;
 
 /// At shutdown, how often to check whether the task that lists reservations and orders has dropped its

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use engine::{AccountName, AmountLimits, BuyerId, Currency};
 use gateway::backend_api::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
 use node::Node;
-use node::payments::ProviderHandle;
-use node::provider_events::{self, EventOutcome};
+use node::jobs::payments::ProviderHandle;
+use node::jobs::provider_events::{self, EventOutcome};
 use tracing::debug;
 
 pub(super) struct NodePaymentProvider {

@@ -7,12 +7,11 @@ use draw::{BeaconChain, Signature};
 use futures_util::future::BoxFuture;
 use http::header::{ACCEPT, USER_AGENT};
 use http::{StatusCode, Uri};
-use node::access::{BeaconRelay, RandomnessBeacon};
+use node::base::randomness_beacon::{BeaconRelay, RandomnessBeacon};
 use reqwest::{Client, Proxy};
 use tokio::sync::OnceCell;
 
-use config::Config;
-use config::outbound_http;
+use config::{Config, outbound_http};
 
 /// Maximum size of a relay's response. A valid response is about 250 bytes.
 const RESPONSE_BYTES_MAX: usize = 4 << 10;

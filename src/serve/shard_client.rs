@@ -16,10 +16,11 @@ use gateway::backend_api::{
     AttemptSubmission, CommandSubmission, EventPage, EventPosition, OPERATOR_SHARD, ReadEventsError,
     ShardClient, StateChanges, assign_ids,
 };
-use node::event_journal::JournalReadError;
+use node::Node;
+use node::replica::change_notifications;
+use node::replica::shard::request::ShardOp;
 use node::route::AttemptOptions;
-use node::shard::request::ShardOp;
-use node::{Node, change_notifications};
+use node::storage::event_journal::JournalReadError;
 
 use super::list_endpoints::ListCache;
 

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use cluster::{CliOutput, NODE_IDS, flashsale_binary};
 use engine::{MAX_STATE_MACHINE_VERSION, ShardId};
-use node::shard::state_machine::load_snapshot;
+use node::replica::shard::state_machine::load_snapshot;
 use raft::disk::ReadOnlyDisk;
 use raft::snapshot::SnapshotFile;
 

@@ -3,5 +3,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    node::fuzzing::decodes_as_log(bytes);
+    node::assembly::fuzzing::decodes_as_log(bytes);
 });

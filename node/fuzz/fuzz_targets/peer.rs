@@ -3,5 +3,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    node::fuzzing::decode_peer_stream(bytes);
+    node::assembly::fuzzing::decode_peer_stream(bytes);
 });

@@ -17,8 +17,8 @@ use tokio::time::Instant;
 use super::BackupSnapshotError;
 use super::exports::{LANE_PAUSE_MAX, new_export_id};
 use crate::backup::Backups;
-use crate::peer_call::ANY_SHARD;
-use crate::remote_reads::BackupRequest;
+use crate::base::peer_call::ANY_SHARD;
+use crate::reads::remote::BackupRequest;
 
 /// Timeout for the request that ends a cut. A node that misses the request resumes transfers after
 /// [`LANE_PAUSE_MAX`].

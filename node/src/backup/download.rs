@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::BackupSnapshotError;
 use super::consistent_cut::CutSnapshotId;
 use crate::backup::Backups;
-use crate::remote_reads::{BackupRequest, RemoteRead, SnapshotHandle};
+use crate::reads::remote::{BackupRequest, RemoteRead, SnapshotHandle};
 
 const CHUNK_BYTES: usize = 1 << 20;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);

@@ -23,8 +23,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::download::read_chunk;
 use crate::backup::Backups;
-use crate::remote_reads::{BackupRequest, SnapshotHandle};
-use crate::shard::state_machine;
+use crate::reads::remote::{BackupRequest, SnapshotHandle};
+use crate::replica::shard::state_machine;
 
 /// Maximum time for which one cut pauses lane commands, even if the node that started the cut fails.
 pub(super) const LANE_PAUSE_MAX: Duration = Duration::from_secs(2);

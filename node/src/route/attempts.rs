@@ -11,9 +11,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::router::ShardRouter;
 use super::short_path::{ShortPath, only_product};
-use crate::shard::clock::ClockReading;
-use crate::shard::request::{ShardOp, ShardSecret};
-use crate::shard::short_path::HashedAttempts;
+use crate::replica::shard::clock::ClockReading;
+use crate::replica::shard::request::{ShardOp, ShardSecret};
+use crate::replica::shard::short_path::HashedAttempts;
 
 type AttemptResult = Result<CommandResult, SubmitError>;
 

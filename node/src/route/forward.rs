@@ -19,13 +19,13 @@ use tokio::time::Instant;
 use super::leader_cache::LeaderCache;
 use super::parkable::{ParkableCalls, QueueKey};
 use super::refuser::Refuser;
-use crate::log_entry;
-use crate::peer_call::{Call, call};
-use crate::replicas::ReplicaSlot;
-use crate::shard::leader_info::LeaderInfoResponse;
-use crate::shard::reply::ReplyTo;
-use crate::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
-use crate::shard::stats::ShardStats;
+use crate::base::log_entry;
+use crate::base::peer_call::{Call, call};
+use crate::replica::replicas::ReplicaSlot;
+use crate::replica::shard::leader_info::LeaderInfoResponse;
+use crate::replica::shard::reply::ReplyTo;
+use crate::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
+use crate::replica::shard::stats::ShardStats;
 
 /// Capacity of each shard's forwarding queue. By default, a node handles up to 40,000 reservation or purchase
 /// requests at a time: 20,000 sent individually and 20,000 sent in HTTP batch requests. The remaining

@@ -15,8 +15,8 @@ use super::forward::{
     CONCURRENT_CALLS_MAX, LeaderClient, QUEUE_CAPACITY, QueuedRequest, REQUESTS_PER_CALL_MAX,
     split_into_calls,
 };
-use crate::product_cache::ProductCache;
-use crate::shard::request::{LeaderRequest, ShardOp};
+use crate::replica::product_cache::ProductCache;
+use crate::replica::shard::request::{LeaderRequest, ShardOp};
 
 /// Maximum concurrent calls of all queues of a node. It is half of what one peer connection allows, so that
 /// other calls always have room.

@@ -2,7 +2,7 @@
 //!
 //! A client may retry a delayed request and be refused. The delayed original must then not take effect, so
 //! the leader rejects older requests with the same idempotency key (see
-//! [`crate::shard::idempotency_key_fence`]). That check fails if the original gets a timestamp later than its
+//! [`crate::replica::shard::idempotency_key_fence`]). That check fails if the original gets a timestamp later than its
 //! real arrival.
 //!
 //! While the process or its machine is paused, requests sit in kernel buffers with unknown arrival times.
@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
-use crate::shard::clock::ClockReading;
+use crate::replica::shard::clock::ClockReading;
 
 const TICK_INTERVAL: Duration = Duration::from_millis(TICK_INTERVAL_MS);
 const TICK_INTERVAL_MS: u64 = 25;

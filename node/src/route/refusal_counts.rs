@@ -8,8 +8,8 @@ use engine::{Command, CommandResult, ProductId, Refusal, ShardId, SubmitError};
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
+use crate::replica::shard::request::ShardOp;
 use crate::route::ShardRouter;
-use crate::shard::request::ShardOp;
 
 const PRODUCTS_PER_COMMAND: usize = 1_000;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);

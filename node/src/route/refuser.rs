@@ -19,17 +19,17 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 
 use super::leader_cache::LeaderCache;
-use crate::peer_call::{Call, call};
-use crate::product_cache::ProductCache;
+use crate::base::peer_call::{Call, call};
 use crate::replica::Replica;
-use crate::replicas::ReplicaSlot;
-use crate::shard::clock::ClockReading;
-use crate::shard::inbox::ShardInbox;
-use crate::shard::leader_info::LeaderInfoResponse;
-use crate::shard::refusal_round::{RefusalRound, draft_refusals};
-use crate::shard::request::{LeaderRequest, LeaderTerm, ShardOp};
-use crate::shard::short_path::{Refusable, Refusals};
-use crate::shard::stats::ShardStats;
+use crate::replica::product_cache::ProductCache;
+use crate::replica::replicas::ReplicaSlot;
+use crate::replica::shard::clock::ClockReading;
+use crate::replica::shard::inbox::ShardInbox;
+use crate::replica::shard::leader_info::LeaderInfoResponse;
+use crate::replica::shard::refusal_round::{RefusalRound, draft_refusals};
+use crate::replica::shard::request::{LeaderRequest, LeaderTerm, ShardOp};
+use crate::replica::shard::short_path::{Refusable, Refusals};
+use crate::replica::shard::stats::ShardStats;
 
 /// Fewer requests are forwarded, which costs no more than a round and is faster.
 const ROUND_REQUESTS_MIN: usize = 4;
@@ -261,7 +261,7 @@ pub(super) fn is_worth_a_round(request_count: usize) -> bool {
 /// The simulation's few clients would otherwise never cause a round.
 fn ignores_load() -> bool {
     #[cfg(feature = "simulation")]
-    return crate::simulation::is_simulating();
+    return crate::replica::simulation::is_simulating();
     #[cfg(not(feature = "simulation"))]
     false
 }

@@ -24,10 +24,10 @@ use super::refuser::Refuser;
 use super::send::{SendOutcome, ShardRoute, classify_reply, time_left};
 use super::short_path::ShortPath;
 use super::stock_lane_redirect::{self, NextStep};
-use crate::product_cache::ProductCache;
-use crate::replicas::{ReplicaSlot, Replicas};
-use crate::shard::clock::ClockReading;
-use crate::shard::request::ShardOp;
+use crate::replica::product_cache::ProductCache;
+use crate::replica::replicas::{ReplicaSlot, Replicas};
+use crate::replica::shard::clock::ClockReading;
+use crate::replica::shard::request::ShardOp;
 
 /// Initial and maximum retry backoff.
 const BACKOFF_MIN: Duration = Duration::from_millis(2);

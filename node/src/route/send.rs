@@ -11,12 +11,12 @@ use tokio::time::{Instant, timeout_at};
 
 use super::forward::{Forwarder, RESPONSE_GRACE};
 use super::leader_cache::{CachedLeader, LeaderCache};
-use crate::shard::clock::ClockReading;
-use crate::shard::idempotency_key_fence::request_ttl;
-use crate::shard::inbox::{Origin, ShardInbox};
-use crate::shard::reply::ReplyTo;
-use crate::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
-use crate::shard::stats::ShardStats;
+use crate::replica::shard::clock::ClockReading;
+use crate::replica::shard::idempotency_key_fence::request_ttl;
+use crate::replica::shard::inbox::{Origin, ShardInbox};
+use crate::replica::shard::reply::ReplyTo;
+use crate::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
+use crate::replica::shard::stats::ShardStats;
 
 /// Handles needed to reach one shard.
 #[derive(Clone)]
@@ -197,8 +197,8 @@ mod tests {
     use engine::Query;
 
     use super::*;
-    use crate::shard::leader_info::LeaderInfoResponse;
-    use crate::shard::request::{LeaderTerm, ShardSecret};
+    use crate::replica::shard::leader_info::LeaderInfoResponse;
+    use crate::replica::shard::request::{LeaderTerm, ShardSecret};
 
     #[tokio::test]
     async fn retry_keeps_original_send_time() {

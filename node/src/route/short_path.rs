@@ -13,11 +13,11 @@ use tokio::time::Instant;
 use super::forward::{CONCURRENT_CALLS_MAX, QUEUE_CAPACITY, REQUESTS_PER_CALL_MAX, wait_for_new_leader};
 use super::refuser::{can_draft, is_worth_a_round};
 use super::send::{SendTarget, ShardRoute};
-use crate::product_cache::ProductCache;
-use crate::shard::clock::ClockReading;
-use crate::shard::inbox::InternalWork;
-use crate::shard::request::{LeaderTerm, ShardSecret};
-use crate::shard::short_path::{Candidates, HashedAttempts, RequestRefusals, UnsentRefusals};
+use crate::replica::product_cache::ProductCache;
+use crate::replica::shard::clock::ClockReading;
+use crate::replica::shard::inbox::InternalWork;
+use crate::replica::shard::request::{LeaderTerm, ShardSecret};
+use crate::replica::shard::short_path::{Candidates, HashedAttempts, RequestRefusals, UnsentRefusals};
 
 /// The short path to one shard.
 pub(super) struct ShortPath {

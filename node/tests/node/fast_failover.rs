@@ -6,7 +6,7 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use node::peer_call::Call;
+use node::base::peer_call::Call;
 use node::{Node, NodeEnvironment, RaftTiming};
 use raft::peer::{Direction, FrameKind, SplitStream, TcpTransport, Transport};
 use tokio::io::{copy, duplex, split};

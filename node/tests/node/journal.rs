@@ -9,9 +9,9 @@ use engine::command::{AcknowledgeEvents, Cancel, Reserve};
 use engine::{
     Command, CommandResult, Event, EventPayload, OrderId, ReservationId, ScopedIdempotencyKey, UnixMillis,
 };
-use node::event_journal::{EVENT_FEED_CONSUMER, JournalReadError, JournalStats};
-use node::shard::payment_admission::AdmitAllPayments;
-use node::shard::request::ShardOp;
+use node::replica::shard::payment_admission::AdmitAllPayments;
+use node::replica::shard::request::ShardOp;
+use node::storage::event_journal::{EVENT_FEED_CONSUMER, JournalReadError, JournalStats};
 use node::{Config, JournalRetention, Node, NodeReplacement, ReplicaChangeStage};
 use tempfile::TempDir;
 use tokio::net::TcpListener;

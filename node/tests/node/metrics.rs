@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use engine::{CommandResult, Query, Refusal};
 use node::Node;
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_products, shard_stats, wait_until};

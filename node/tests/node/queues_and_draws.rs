@@ -13,8 +13,8 @@ use engine::access::{
 };
 use engine::{BuyerId, Command, CommandResult, DurationMillis, GroupId, Query, ShardResponse, UnixMillis};
 use futures_util::future::{BoxFuture, join_all};
-use node::access::{BeaconRelay, RandomnessBeacon};
-use node::shard::request::ShardOp;
+use node::base::randomness_beacon::{BeaconRelay, RandomnessBeacon};
+use node::replica::shard::request::ShardOp;
 use node::{Node, NodeEnvironment};
 use tokio::time::Instant;
 
@@ -146,7 +146,7 @@ async fn wait_and_verify_draw(node: &Node, group_number: usize) {
         .await;
     let snapshot =
         node.replicas.inspect_shard(SHARD, move |engine| engine.draw_snapshot(&group_id(group_number))).await;
-    let proof = node::access::build_proof(snapshot.flatten().unwrap().into_contents()).unwrap();
+    let proof = node::reads::draw_proof::build_proof(snapshot.flatten().unwrap().into_contents()).unwrap();
     // A draw must publish the hash of its entries before the beacon's signature is due. These tests allow one
     // second for that, and a busy machine can take longer, so ignore whether the hash was late.
     let proof = draw::Proof { committed_late: false, ..proof };

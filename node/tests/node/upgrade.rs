@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use engine::command::{PutProduct, Reserve};
 use engine::{Command, CommandResult, OrderId, ReservationId, SaleTerms, ScopedIdempotencyKey};
-use node::shard::payment_admission::AdmitAllPayments;
-use node::shard::request::ShardOp;
+use node::replica::shard::payment_admission::AdmitAllPayments;
+use node::replica::shard::request::ShardOp;
 use node::{Error, Node};
 use tempfile::TempDir;
 use tokio::net::TcpListener;

@@ -10,11 +10,11 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
 use engine::{Event, ShardId};
 use node::Node;
-use node::delivery::{
+use node::jobs::delivery::{
     self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryTiming, EventBatch,
     EventDestination, ReplayStart,
 };
-use node::webhooks::WebhookEndpoint;
+use node::jobs::webhooks::WebhookEndpoint;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 

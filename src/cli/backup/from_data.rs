@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use config::backup::Location;
 use engine::ShardId;
-use node::salvage::{self, SalvagedShard, Source};
+use node::backup::salvage::{self, SalvagedShard, Source};
 use serde_json::json;
 
 use super::manifest::{self, MANIFEST_FILE_NAME, ManifestNode, ManifestShard, Origin};
@@ -159,7 +159,7 @@ fn write(
         shards.push(salvage::write_shard(sources, ShardId(shard), out, warn).map_err(salvage_error)?);
         let path = out.join(manifest::snapshot_file_name(shard));
         private_files::restrict_file(&path).map_err(Error::io("restrict access to", &path))?;
-        let snapshot = node::restore::verify_snapshot(&path, ShardId(shard))?;
+        let snapshot = node::backup::restore::verify_snapshot(&path, ShardId(shard))?;
         files.push(ManifestShard::from_dir(out, shard, &snapshot)?);
         snapshots.push(snapshot);
     }

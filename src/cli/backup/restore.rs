@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use config::backup::Location;
-use config::node_config;
-use config::{Config, NodeSection};
+use config::{Config, NodeSection, node_config};
 use serde_json::json;
 
 use super::stored::{self, VerifiedBackup};
@@ -75,7 +74,7 @@ pub fn run(args: &Args) -> Result<(), Error> {
     let mut reset_products = Vec::new();
     for node in &nodes {
         let node_config = node_config::build_node_config(&config, node);
-        let products = node::restore::restore(&node_config, &shard_files, is_paused)?;
+        let products = node::backup::restore::restore(&node_config, &shard_files, is_paused)?;
         reset_products = products.iter().map(ToString::to_string).collect();
         if !args.json {
             output::print_line(format!("node {}: {}", node.id, node.data_dir.display()));

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use backups::series::{BackupId, Series};
 use backups::store::{self, Store};
 use config::backup::Location;
-use node::restore::{BackupFiles, STAGING_PREFIX};
+use node::backup::restore::{BackupFiles, STAGING_PREFIX};
 use serde::Serialize;
 use serde_json::json;
 use tempfile::TempDir;

@@ -10,7 +10,7 @@ use engine::lanes::{InconsistentLanesError, check_lane_consistency, lane_shard};
 use engine::{CommandResult, ProductId, Query, Refusal, ShardId, ShardResponse};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 use node::{Node, ReplicaReport};
 use tokio::time::{Instant, sleep};
 

@@ -12,8 +12,8 @@ use engine::{
 use futures_util::{StreamExt, TryStreamExt, stream};
 use gateway::EventType;
 use node::Node;
-use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
-use node::shard::request::ShardOp;
+use node::jobs::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
+use node::replica::shard::request::ShardOp;
 use sinks::kafka::{EVENT_TYPES, INVENTORY_RESERVED, Message, Options, Producer, SendError};
 use tokio::time::Instant;
 

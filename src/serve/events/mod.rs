@@ -1,4 +1,4 @@
-//! Starts the tasks that deliver events to the configured webhooks, sinks and mail. [`node::delivery`] implements
+//! Starts the tasks that deliver events to the configured webhooks, sinks and mail. [`node::jobs::delivery`] implements
 //! the delivery itself.
 
 #[cfg(feature = "kafka")]
@@ -13,17 +13,16 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use config::outbound_http;
-use config::{Config, SinkConfig, SinkKind};
+use config::{Config, SinkConfig, SinkKind, outbound_http};
 use engine::ShardId;
 use futures_util::FutureExt;
 use gateway::backend_api::SinkAdmin;
 use node::Node;
-use node::delivery::{
+use node::jobs::delivery::{
     self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryTiming, EventBatch,
     EventDestination,
 };
-use node::event_journal::EVENT_FEED_CONSUMER;
+use node::storage::event_journal::EVENT_FEED_CONSUMER;
 use prometheus_client::registry::Registry;
 use reqwest::Client;
 use sink_admin::NodeSinkAdmin;

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use engine::archive::{ArchiveFile, ArchivedOrder};
 use engine::{ErasedBuyers, ShardId, StateSnapshot};
 use node::Node;
-use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
+use node::jobs::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 use sinks::postgres::{self, ConnectionOptions, Error, ReplicaReader, Sink, WriterIdentity};
 use tokio::sync::OnceCell;
 

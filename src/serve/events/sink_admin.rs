@@ -9,7 +9,7 @@ use engine::{ShardId, SubmitError};
 use futures_util::future::{BoxFuture, join_all};
 use gateway::backend_api::{ReplayError, ReplayFrom, SinkAdmin};
 use node::Node;
-use node::delivery::{self, Consumer, ConsumerKind, ConsumerStatus, ReplayStart};
+use node::jobs::delivery::{self, Consumer, ConsumerKind, ConsumerStatus, ReplayStart};
 
 pub(super) struct NodeSinkAdmin {
     pub(super) node: Weak<Node>,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use engine::{Event, ShardId, UnixMillis};
 use gateway::EventType;
 use node::Node;
-use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
+use node::jobs::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 use reqwest::Client;
 
 use config::WebhookConfig;

@@ -18,8 +18,8 @@ use engine::{BuyerId, OrderId, ReservationId, ShardId};
 use futures_util::TryFutureExt;
 use futures_util::future::{join_all, try_join, try_join_all};
 use gateway::backend_api::{ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister};
-use node::order_archive::{ArchiveUnavailable, ArchiveView};
-use node::{LocalReservationsAndOrders, Node, PageQuery};
+use node::storage::order_archive::{ArchiveUnavailable, ArchiveView, PageQuery};
+use node::{LocalReservationsAndOrders, Node};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -279,7 +279,7 @@ impl LocalReservationsAndOrders for ListCache {
 mod tests {
     use engine::command::{PutProduct, Reserve};
     use engine::{Command, CommandResult};
-    use node::shard::request;
+    use node::replica::shard::request;
 
     use super::*;
     use crate::test_node::{sample_sale_terms, start_cluster};

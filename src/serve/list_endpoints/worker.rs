@@ -12,8 +12,8 @@ use engine::ShardId;
 use engine::record_lists::{self, ListPage, ShardListIndex};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join_all;
-use node::order_archive::ArchiveView;
-use node::{Node, PageQuery};
+use node::Node;
+use node::storage::order_archive::{ArchiveView, PageQuery};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
@@ -217,7 +217,7 @@ mod tests {
         let data_dir = tempfile::tempdir().expect("a directory");
         let node = start_cluster(1, data_dir.path()).await.remove(0);
         let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
-        let query = node::shard::request::ShardOp::Query(engine::Query::EventSequence);
+        let query = node::replica::shard::request::ShardOp::Query(engine::Query::EventSequence);
         node.router.request(SHARD, query, deadline).await.expect("the shard serves");
         let mut worker = ListWorker::new(Arc::downgrade(&node), Handle::current(), Arc::default());
         let check = move || {

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use engine::UnixMillis;
 use engine::access::{AccessView, DrawPhase, DrawView, QueueView};
 use node::Node;
-use node::access::BeaconFetchStats;
+use node::base::randomness_beacon::BeaconFetchStats;
 
 use super::sale::{DISTINCT_LABELS_MAX, overflow_label};
 use super::writer::{MetricWriter, WriteResult};

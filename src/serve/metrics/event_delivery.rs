@@ -3,7 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use node::Node;
-use node::delivery::{ConsumerKind, DeliveryStats, ShardDeliveryStats};
+use node::jobs::delivery::{ConsumerKind, DeliveryStats, ShardDeliveryStats};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::registry::Registry;

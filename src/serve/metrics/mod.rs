@@ -54,7 +54,7 @@ mod tests {
     use std::time::Duration;
 
     use engine::{Command, ShardId};
-    use node::shard::request::ShardOp;
+    use node::replica::shard::request::ShardOp;
     use tokio::time::Instant;
 
     use super::*;

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Weak};
 
-use node::payments::PaymentWorker;
-use node::provider_events::PollerStats;
+use node::jobs::payments::PaymentWorker;
+use node::jobs::provider_events::PollerStats;
 use payment::saga::PaymentPhase;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;

@@ -8,7 +8,7 @@ use api_model::ApiEnum;
 use engine::view::{OrderStatus, ProductView, ReservationStatus};
 use engine::{ProductId, ProductStatus, Revenue, SalesStats, ShardId, Stock};
 use node::Node;
-use node::product_cache::ProductCache;
+use node::replica::product_cache::ProductCache;
 
 use super::writer::{MetricWriter, WriteResult};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use engine::ShardId;
 use engine::view::AlarmCounts;
 use node::Node;
-use node::shard::stats::ShardStats;
+use node::replica::shard::stats::ShardStats;
 use telemetry::metrics::Histogram;
 
 use super::writer::{MetricWriter, WriteResult};

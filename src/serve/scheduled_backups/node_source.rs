@@ -16,7 +16,7 @@ use engine::ShardId;
 use engine::archive::ArchiveFileId;
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::{FutureExt, StreamExt};
-use node::restore::{self, BackupReadError, VerifiedSnapshot};
+use node::backup::restore::{self, BackupReadError, VerifiedSnapshot};
 use node::{CutSnapshotId, Node};
 use tokio::runtime::Handle;
 use tokio::time::Instant;

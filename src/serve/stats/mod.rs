@@ -17,7 +17,8 @@ use gateway::ReservationAttemptCounters;
 use gateway::backend_api::{
     AttemptCounts, ClusterAttemptCounts, LiveStats, ProductGroupTotals, SaleTotals, StatsSource,
 };
-use node::{Node, reservation_attempt_counts};
+use node::Node;
+use node::cluster::reservation_attempt_counts;
 use tokio::task::spawn_blocking;
 
 /// Minimum time for which a result is cached. It is shorter than the usual poll interval of one second, so

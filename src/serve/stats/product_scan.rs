@@ -9,7 +9,7 @@ use engine::access::{AccessModeKind, AccessView};
 use engine::view::ProductView;
 use engine::{GroupId, ProductFilter, ProductStatus, Stock};
 use gateway::backend_api::{ProductGroupTotals, SaleTotals};
-use node::product_cache::ProductCache;
+use node::replica::product_cache::ProductCache;
 
 const LISTED_GROUPS_MAX: usize = 100;
 /// Products read from the cache at a time. It is small because the shards cannot update the cache during a

@@ -129,7 +129,7 @@ async fn corrupt_stock_in_log(cluster: &Cluster, node: u64) {
 
 fn with_extra_stock_unit(entry: &Entry) -> Option<Entry> {
     let EntryPayload::Normal(payload) = &entry.payload else { return None };
-    let mut decoded = node::log_entry::decode(&payload.bytes).expect("valid entry");
+    let mut decoded = node::base::log_entry::decode(&payload.bytes).expect("valid entry");
     let mut commands = decoded.batch.proposals.iter_mut().map(|proposal| match &mut proposal.command {
         Command::Recorded(recorded) => &mut recorded.command,
         command => command,
@@ -139,6 +139,6 @@ fn with_extra_stock_unit(entry: &Entry) -> Option<Entry> {
         _ => None,
     })?;
     put.terms.stock += 1;
-    let payload = Payload::from(node::log_entry::encode(decoded.nonce, &decoded.batch));
+    let payload = Payload::from(node::base::log_entry::encode(decoded.nonce, &decoded.batch));
     Some(Entry { log_id: entry.log_id, payload: EntryPayload::Normal(payload) })
 }

@@ -195,7 +195,7 @@ async fn check_damaged_backup_is_refused(cluster: &Cluster) {
     let compact: String = original.split_whitespace().collect();
     let manifest = &compact["{\"manifest\":".len()..compact.rfind(",\"crc32c\"").expect("a checksum")];
     let write_manifest = |manifest: String| {
-        let crc32c = node::restore::crc32c(manifest.as_bytes());
+        let crc32c = node::backup::restore::crc32c(manifest.as_bytes());
         std::fs::write(&path, format!("{{\"manifest\":{manifest},\"crc32c\":{crc32c}}}"))
             .expect("file is written");
     };

@@ -7,7 +7,7 @@ use simulator::Account;
 use crate::e2e::observability::buyer_client::BuyerClient;
 
 /// Turns on verbose logging in every crate that handles a payment, so that a logged secret would show up.
-const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,node::payments=trace,node=debug,raft=debug,hyper=trace,\
+const LOG_FILTER: &str = "flashsale=trace,gateway=trace,payment=trace,node::jobs::payments=trace,node=debug,raft=debug,hyper=trace,\
     hyper_util=trace,hyper_rustls=trace,reqwest=trace,rustls=trace";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -48,7 +48,7 @@ fn mix_backups(cluster: &Cluster) {
     let manifest = format!(
         r#"{{"format":1,"cluster":"test","taken_at":"","version":"","nodes":[],"shards":[{shards}]}}"#
     );
-    let crc32c = node::restore::crc32c(manifest.as_bytes());
+    let crc32c = node::backup::restore::crc32c(manifest.as_bytes());
     std::fs::write(mixed.join("manifest.json"), format!(r#"{{"manifest":{manifest},"crc32c":{crc32c}}}"#))
         .expect("write file");
 }

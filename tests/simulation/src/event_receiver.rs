@@ -8,11 +8,11 @@ use std::time::Duration;
 use engine::{ConsumerName, Event, EventPayload, ShardId};
 use futures_util::future::join;
 use node::Node;
-use node::delivery::{
+use node::jobs::delivery::{
     self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryTiming, EventBatch,
     EventDestination,
 };
-use node::event_journal::EVENT_FEED_CONSUMER;
+use node::storage::event_journal::EVENT_FEED_CONSUMER;
 use tokio::time::sleep;
 
 use crate::machine::ProcessLiveness;

@@ -9,7 +9,7 @@ use draw::{LocalRandomnessBeacon, Signature};
 use engine::UnixMillis;
 use engine::access::BeaconRound;
 use futures_util::future::BoxFuture;
-use node::access::{BeaconRelay, RandomnessBeacon};
+use node::base::randomness_beacon::{BeaconRelay, RandomnessBeacon};
 use tokio::time::sleep;
 
 use crate::clock::START_UNIX_MS;

@@ -17,7 +17,7 @@ const PATH_PREFIXES_BY_STAGE: [(&str, &[&str]); 11] = [
     ("HTTP", &["hyper", "http", "axum", "matchit", "tower"]),
     ("gateway", &["gateway", "flashsale", "serde", "telemetry", "sha2", "uuid", "humantime"]),
     ("route", &["node::route", "engine::types::idempotency"]),
-    ("peers", &["raft::peer", "node::peer_request_handler"]),
+    ("peers", &["raft::peer", "node::assembly::peer_request_handler"]),
     ("disk", &["raft::log", "raft::disk", "raft::snapshot", "engine::snapshot", "crc32c"]),
     ("actor", &["node", "raft", "actix"]),
     ("codec", &["bincode", "primitives::codec", "engine::types", "smol_str"]),
@@ -141,7 +141,7 @@ mod tests {
             ("<hyper::proto::h1::role::Server as hyper::proto::h1::Http1Transaction>::parse", "HTTP"),
             ("core::ptr::drop_in_place<bincode::error::DecodeError>", "codec"),
             ("raft::peer::stream::write::write_frames::{{closure}}", "peers"),
-            ("node::shard::claims::PendingClaims::acquire", "actor"),
+            ("node::replica::shard::claims::PendingClaims::acquire", "actor"),
             ("openraft::core::raft_core::RaftCore<C,NF,LS,SM>::handle_notification", "openraft"),
             ("core::str::converts::from_utf8", "other"),
         ] {

@@ -11,14 +11,14 @@ use engine::{
     Batch, Command, DurationMillis, OrderId, PaymentMode, Query, ReservationId, SaleTerms,
     ScopedIdempotencyKey, Shard, ShardId, UnixMillis,
 };
-use node::actors::expiry::{ExpiryDecision, ExpiryScheduler};
-use node::log_entry::{self, BatchWithNonce};
-use node::shard::clock::{ClockReading, NodeClockReport};
-use node::shard::core::{RandomSeeds, ShardCore};
-use node::shard::message::{CommittedEntry, ShardAction, ShardMessage};
-use node::shard::payment_admission::SharedPaymentAdmission;
-use node::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp, ShardSecret};
-use node::shard::stats::RequestStage;
+use node::base::log_entry::{self, BatchWithNonce};
+use node::replica::actors::expiry::{ExpiryDecision, ExpiryScheduler};
+use node::replica::shard::clock::{ClockReading, NodeClockReport};
+use node::replica::shard::core::{RandomSeeds, ShardCore};
+use node::replica::shard::message::{CommittedEntry, ShardAction, ShardMessage};
+use node::replica::shard::payment_admission::SharedPaymentAdmission;
+use node::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp, ShardSecret};
+use node::replica::shard::stats::RequestStage;
 use raft::types::{LeaderId, LogId};
 
 const SHARD_SECRET: ShardSecret = ShardSecret([7; 16]);

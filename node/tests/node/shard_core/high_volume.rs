@@ -2,8 +2,8 @@
 
 use engine::command::Cancel;
 use engine::{Command, PaymentMode, Refusal, ScopedIdempotencyKey, limits};
-use node::shard::message::ShardMessage;
-use node::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
+use node::replica::shard::message::ShardMessage;
+use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 
 use crate::shard_core::harness::ShardHarness;
 

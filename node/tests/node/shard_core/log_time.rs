@@ -2,9 +2,9 @@
 //! failovers, restarts and the expiry of many reservations at once.
 
 use engine::{DurationMillis, ShardResponse, UnixMillis};
-use node::shard::clock::{LogTimeEstimate, NodeClockReport};
-use node::shard::message::ShardMessage;
-use node::shard::request::LeaderReply;
+use node::replica::shard::clock::{LogTimeEstimate, NodeClockReport};
+use node::replica::shard::message::ShardMessage;
+use node::replica::shard::request::LeaderReply;
 
 use crate::shard_core::harness::ShardHarness;
 

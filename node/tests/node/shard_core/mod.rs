@@ -17,9 +17,9 @@ mod stock_lanes;
 use engine::command::Cancel;
 use engine::{Command, Refusal, ReservationId, ShardId, UnixMillis};
 use harness::ShardHarness;
-use node::shard::clock::NodeClockReport;
-use node::shard::message::ShardMessage;
-use node::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
+use node::replica::shard::clock::NodeClockReport;
+use node::replica::shard::message::ShardMessage;
+use node::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
 
 fn is_sold_out(reply: Option<&LeaderReply>) -> bool {
     matches!(reply, Some(LeaderReply::Refused(Refusal::SoldOut { .. })))
@@ -374,7 +374,7 @@ fn refusal_fences_earlier_requests_with_same_idempotency_key() {
     shard.advance_ms(60_000);
     shard.commit_all();
     assert_eq!(shard.available_units(), 1, "ann's hold has expired");
-    let late = node::shard::request::LeaderRequest { not_after: UnixMillis(u64::MAX), ..first };
+    let late = node::replica::shard::request::LeaderRequest { not_after: UnixMillis(u64::MAX), ..first };
     shard.deliver_request(late, "late");
     shard.flush();
     shard.finish_leadership_check(true);

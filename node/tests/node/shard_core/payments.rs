@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use engine::limits::PROVIDER_PAYMENT_GRACE;
 use engine::{AccountName, DurationMillis, PaymentMode};
-use node::shard::message::ShardMessage;
-use node::shard::payment_admission::PaymentAdmission;
-use node::shard::request::{LeaderReply, NotExecutedReason};
+use node::replica::shard::message::ShardMessage;
+use node::replica::shard::payment_admission::PaymentAdmission;
+use node::replica::shard::request::{LeaderReply, NotExecutedReason};
 
 use crate::shard_core::harness::ShardHarness;
 use crate::shard_core::{is_done, is_not_executed};

@@ -5,8 +5,8 @@ use engine::access::{
 };
 use engine::command::UpgradeStateMachine;
 use engine::{Command, DurationMillis, Refusal};
-use node::shard::message::{MemoryAllowance, ShardMessage};
-use node::shard::request::{LeaderReply, NotExecutedReason, ShardOp};
+use node::replica::shard::message::{MemoryAllowance, ShardMessage};
+use node::replica::shard::request::{LeaderReply, NotExecutedReason, ShardOp};
 
 use crate::shard_core::harness::ShardHarness;
 use crate::shard_core::{is_done, is_not_executed};

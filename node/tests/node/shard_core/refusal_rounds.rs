@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use engine::command::Cancel;
 use engine::{Command, PaymentMode, Refusal, ReservationId};
-use node::shard::refusal_round::{RefusalRound, draft_refusals};
-use node::shard::request::{LeaderRequest, NotExecutedReason, ShardOp};
+use node::replica::shard::refusal_round::{RefusalRound, draft_refusals};
+use node::replica::shard::request::{LeaderRequest, NotExecutedReason, ShardOp};
 
 use super::harness::ShardHarness;
 use super::{is_done, is_not_executed};

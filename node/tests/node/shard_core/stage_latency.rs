@@ -1,7 +1,7 @@
 //! Tests the latency samples that a shard records for each stage of a request: queueing and committing.
 
-use node::shard::message::ShardMessage;
-use node::shard::stats::RequestStage;
+use node::replica::shard::message::ShardMessage;
+use node::replica::shard::stats::RequestStage;
 
 use crate::shard_core::harness::ShardHarness;
 

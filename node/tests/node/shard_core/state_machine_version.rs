@@ -2,7 +2,7 @@
 
 use engine::Command;
 use engine::command::UpgradeStateMachine;
-use node::shard::request::{LeaderReply, ShardOp};
+use node::replica::shard::request::{LeaderReply, ShardOp};
 
 use crate::shard_core::harness::ShardHarness;
 

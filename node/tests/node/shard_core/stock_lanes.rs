@@ -11,8 +11,8 @@ use engine::command::UpgradeStateMachine;
 use engine::lane::{LaneTransfer, LaneView};
 use engine::lanes::{LaneDemand, Rebalancer, StockBound, home_lane};
 use engine::{Command, EditReservation, PaymentMode, ProductId, Refusal, Stock, UnixMillis};
-use node::shard::message::ShardMessage;
-use node::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
+use node::replica::shard::message::ShardMessage;
+use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 
 use crate::shard_core::harness::{START_TIME, ShardHarness};
 use crate::shard_core::payments::FakePaymentAdmission;

@@ -6,7 +6,7 @@ use api_model::ConsistentCut;
 use backups::download::Source;
 use engine::ShardId;
 use engine::archive::ArchiveFileId;
-use node::restore::{self, VerifiedSnapshot};
+use node::backup::restore::{self, VerifiedSnapshot};
 use tokio::runtime::Handle;
 
 use crate::admin_client::{ApiClient, ApiRequest, Error as ApiError};
@@ -75,7 +75,7 @@ impl Source for ApiSource<'_> {
     }
 
     fn archive_file(&self, shard: u16, id: ArchiveFileId, log_index: u64) -> Result<Option<Vec<u8>>, Error> {
-        let name = node::order_archive::file_name(id);
+        let name = node::storage::order_archive::file_name(id);
         let request = shard_request(shard, "archive").query("file", Some(&name));
         let request = request.query("log_index", Some(log_index.to_string()));
         match self.fetch_bytes(&request, format!("the archive file {name} of shard {shard}")) {

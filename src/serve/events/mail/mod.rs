@@ -14,7 +14,7 @@ use std::time::Duration;
 use config::Config;
 use engine::UnixMillis;
 use mailer::{Channel, Mailer};
-use node::delivery::{Consumer, ConsumerKind, DeliveryTiming};
+use node::jobs::delivery::{Consumer, ConsumerKind, DeliveryTiming};
 use notices::{NoticeDestination, Notifier};
 use prometheus_client::registry::Registry;
 

@@ -10,7 +10,7 @@ use engine::{BuyerId, DurationMillis, Event, EventPayload, ProductId, ShardId};
 use futures_util::{StreamExt, stream};
 use gateway::EventType;
 use node::Node;
-use node::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
+use node::jobs::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
 use sinks::mail::{Kind, REPLY_TIMEOUT, SendError};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;

@@ -9,7 +9,7 @@ use engine::{
     ShardResponse,
 };
 use node::Node;
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 use sinks::mail::{Kind, SendError};
 use tokio::time::Instant;
 

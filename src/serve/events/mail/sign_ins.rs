@@ -11,7 +11,7 @@ use engine::sign_in::{SIGN_IN_SHARD, SignInCommand, SignInMail, SignInOutcome};
 use engine::{Command, Feature, Query, ShardResponse, SignInId};
 use gateway::SignInTokens;
 use node::Node;
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 use sinks::mail::{Kind, SLOW_REPLIES_MAX, SendError};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};

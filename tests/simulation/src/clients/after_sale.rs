@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use engine::view::OrderView;
 use engine::{Command, Query, RefundId};
-use node::delivery::ReplayStart;
-use node::shard::request::ShardOp;
+use node::jobs::delivery::ReplayStart;
+use node::replica::shard::request::ShardOp;
 
 use super::client::SimClient;
 use super::support_staff;

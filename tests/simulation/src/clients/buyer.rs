@@ -9,7 +9,7 @@ use engine::{
     ScopedIdempotencyKey,
 };
 use futures_util::future::join;
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::catalog::{SimProduct, unit_price};
 use super::client::{SimClient, into_reservation};

@@ -12,7 +12,7 @@ use engine::{
     Command, CommandResult, GroupId, OmittedIfDefault, OrderId, ProductDetails, Refusal, ReservationId,
     ScopedIdempotencyKey,
 };
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::buyer::Buyer;
 use super::catalog::{SimProduct, random_product};

@@ -13,8 +13,8 @@ use engine::{
 };
 use futures_util::FutureExt;
 use node::Node;
-use node::delivery::ReplayStart;
-use node::shard::request::ShardOp;
+use node::jobs::delivery::ReplayStart;
+use node::replica::shard::request::ShardOp;
 use payment::webhook::VerifiedEvent;
 use tokio::time::{Instant, sleep};
 

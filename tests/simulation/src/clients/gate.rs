@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use engine::access::{AccessCommand, EntryStatus, QueueSettings};
 use engine::types::gate::{Entrance, GateAction, GateReport, GateSettings, Visit};
 use engine::{BuyerId, Command, CommandResult, DurationMillis, GroupId, ProductId, Query, ShardResponse};
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::client::SimClient;
 

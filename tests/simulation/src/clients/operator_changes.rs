@@ -12,7 +12,7 @@ use engine::{
     PaymentMode, Query, RefundId, Refusal, ReservationId, ShardId, ShardResponse, UnixMillis,
 };
 use node::Node;
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::catalog::{SimProduct, random_product};
 use super::client::{SimClient, into_reservation};

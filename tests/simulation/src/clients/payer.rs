@@ -7,7 +7,7 @@ use engine::{
     BuyerId, Command, CommandResult, NextAction, OrderId, Query, ReservationId, ScopedIdempotencyKey,
     ShardId, ShardResponse,
 };
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::client::SimClient;
 use super::hold_editor;

@@ -7,7 +7,7 @@ use engine::sign_in::{SIGN_IN_SHARD, SignInCommand, SignInOutcome, SignInRequest
 use engine::{
     Command, CommandResult, Country, GroupId, Query, ShardResponse, SignInId, SignInSecret, UnixMillis,
 };
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::catalog::unit_price;
 use super::client::SimClient;

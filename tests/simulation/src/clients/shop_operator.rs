@@ -8,8 +8,8 @@ use engine::{
     AdjustmentId, Command, CommandResult, ProductDetails, Query, ScopedIdempotencyKey, ShardId,
     ShardResponse, UnixMillis,
 };
-use node::delivery::ReplayStart;
-use node::shard::request::ShardOp;
+use node::jobs::delivery::ReplayStart;
+use node::replica::shard::request::ShardOp;
 
 use super::catalog::SimProduct;
 use super::client::SimClient;

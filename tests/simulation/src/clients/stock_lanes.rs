@@ -11,7 +11,7 @@ use std::rc::Rc;
 use engine::command::{AdjustStock, SaveProduct};
 use engine::lanes::{home_lane, lane_shard};
 use engine::{AdjustmentId, BuyerId, Command, CommandResult, ProductDetails, Query, Refusal};
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::buyer::Buyer;
 use super::catalog::{SimProduct, random_product};

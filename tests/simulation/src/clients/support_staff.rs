@@ -3,7 +3,7 @@
 
 use engine::command::{Refund, RefundLines, ReturnUnits};
 use engine::{Command, CommandResult, OmittedIfDefault, OrderId, Query, RefundId, ReturnId, ShardResponse};
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::catalog::unit_price;
 use super::client::SimClient;

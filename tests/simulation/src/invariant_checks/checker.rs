@@ -9,8 +9,8 @@ use std::rc::Rc;
 
 use draw::LocalRandomnessBeacon;
 use engine::{ApplyOutcome, CommandSuccess, ReservationId, Shard, ShardId};
-use node::shard::message::CommittedEntry;
-use node::shard::request::LeaderRequest;
+use node::replica::shard::message::CommittedEntry;
+use node::replica::shard::request::LeaderRequest;
 use raft::members::Members;
 use raft::types::LogId;
 

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::{ApplyOutcome, Refusal, ReservationId, ShardId};
-use node::shard::request::{LeaderRequest, LeaderTerm};
+use node::replica::shard::request::{LeaderRequest, LeaderTerm};
 
 use super::reference_shard::LogEntryEffects;
 use super::write_id::{reservation_request_of, reservation_request_of_op};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use engine::{BuyerId, Command, CommandResult, Query, Refusal, ReservationId, ShardId, SubmitError};
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;

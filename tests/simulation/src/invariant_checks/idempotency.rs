@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine::{Command, Refusal, ShardId, ShardResponse, SubmitError};
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;

@@ -17,7 +17,7 @@ use engine::{
     ApplyOutcome, Command, Event, EventPayload, OrderId, ProductId, Refusal, ReservationId, Shard, ShardId,
     Stock,
 };
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::buyer_limit::BuyerLimitCheck;
 use super::op_record::OpRecord;

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use engine::command::Reserve;
 use engine::view::{OrderView, RefundView};
 use engine::{Command, ProductId, Query, Refusal, ReservationId, ShardId, ShardResponse};
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
 use super::op_record::OpRecord;
@@ -248,7 +248,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
 mod tests {
     use engine::command::{Cancel, InitShard};
     use engine::{Batch, CommandResult, INITIAL_STATE_MACHINE_VERSION, OrderId, Proposal, UnixMillis};
-    use node::shard::request::LeaderTerm;
+    use node::replica::shard::request::LeaderTerm;
     use raft::types::{LeaderId, LogId};
 
     use super::*;

@@ -1,7 +1,7 @@
 //! A client operation and its result.
 
 use engine::{Command, CommandResult, Refusal, ReservationId, ScopedIdempotencyKey, ShardId, ShardResponse};
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::write_id::{WriteId, reservation_request_of_op};
 use crate::machine::ClientResult;

@@ -6,7 +6,7 @@ use engine::view::ReservationView;
 use engine::{
     AdjustmentId, Command, CommandSuccess, RefundId, ReservationId, ReturnId, ShardResponse, UnixMillis,
 };
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 /// The kind and id of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

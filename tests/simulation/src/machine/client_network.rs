@@ -10,11 +10,11 @@ use engine::{
 };
 use futures_util::future::LocalBoxFuture;
 use node::Node;
-use node::delivery::{ReplayError, ReplayStart};
-use node::provider_events;
+use node::jobs::delivery::{ReplayError, ReplayStart};
+use node::jobs::provider_events;
+use node::replica::shard::clock::ClockReading;
+use node::replica::shard::request::ShardOp;
 use node::route::AttemptOptions;
-use node::shard::clock::ClockReading;
-use node::shard::request::ShardOp;
 use payment::webhook::VerifiedEvent;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout, timeout_at};

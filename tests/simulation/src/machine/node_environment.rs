@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::ShardId;
-use node::shard::message::CommittedEntry;
-use node::shard::reply::ReplyTo;
-use node::shard::request::LeaderRequest;
+use node::replica::shard::message::CommittedEntry;
+use node::replica::shard::reply::ReplyTo;
+use node::replica::shard::request::LeaderRequest;
 use raft::members::Members;
 use raft::types::LogId;
 
@@ -122,7 +122,7 @@ impl raft::simulation::SimulatedHost for SimNodeEnvironment {
     }
 }
 
-impl node::simulation::SimulatedNodeHost for SimNodeEnvironment {
+impl node::replica::simulation::SimulatedNodeHost for SimNodeEnvironment {
     fn on_requests(&self, shard: ShardId, requests: &[(LeaderRequest, ReplyTo)]) {
         let requests = requests.iter().map(|(request, _)| request);
         self.checker.borrow_mut().on_requests(self.node, shard, requests);

@@ -11,8 +11,8 @@ use engine::ShardId;
 use engine::record_lists::ListPage;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join3;
-use node::payments::PaymentWorker;
-use node::shard::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
+use node::jobs::payments::PaymentWorker;
+use node::replica::shard::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
 use node::{Config, LocalReservationsAndOrders, Node, NodeEnvironment, PageQuery};
 use payment::Provider;
 use raft::log::FatalErrorHook;
@@ -66,7 +66,7 @@ impl SimProcess {
         let (services_task, eviction_reason) =
             (Rc::<RefCell<Option<JoinHandle<()>>>>::default(), Rc::<OnceCell<String>>::default());
         let (services_slot, eviction_slot) = (Rc::clone(&services_task), Rc::clone(&eviction_reason));
-        let _host_guard = node::simulation::enter_host(host.clone());
+        let _host_guard = node::replica::simulation::enter_host(host.clone());
         runtime.spawn(async move {
             let provider_handle = payment_provider.map(|provider| provider.create_node_handle(&liveness));
             let payment_admission = provider_handle.as_ref().map_or_else(
@@ -105,13 +105,13 @@ impl SimProcess {
 
     /// Advances time by one millisecond.
     pub(crate) fn step(&mut self) {
-        let _host_guard = node::simulation::enter_host(self.host.clone());
+        let _host_guard = node::replica::simulation::enter_host(self.host.clone());
         self.runtime.step();
     }
 
     /// Resumes after a pause of `millis`. Timers that expired during the pause fire late.
     pub(crate) fn resume_after(&mut self, millis: u64) {
-        let _host_guard = node::simulation::enter_host(self.host.clone());
+        let _host_guard = node::replica::simulation::enter_host(self.host.clone());
         self.runtime.resume_after(millis);
     }
 
@@ -175,7 +175,7 @@ impl SimProcess {
     /// so that destructors have no external effect.
     pub(crate) fn destroy(self) {
         let SimProcess { runtime, host, state, payment_worker, services_task, .. } = self;
-        let _host_guard = node::simulation::enter_host(host);
+        let _host_guard = node::replica::simulation::enter_host(host);
         // Drop the join handle first. Otherwise it would keep the task's memory allocated after the runtime
         // shuts down.
         drop(services_task);

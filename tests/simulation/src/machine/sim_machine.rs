@@ -5,7 +5,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use node::access::RandomnessBeacon;
+use node::base::randomness_beacon::RandomnessBeacon;
 use node::{Config, NodeEnvironment};
 use raft::disk::SimDisk;
 use raft::log::WriteMode;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use engine::{AccountName, BuyerId};
 use http::{Request, StatusCode};
-use node::payments::ProviderHandle;
+use node::jobs::payments::ProviderHandle;
 use payment::client::Transport;
 use payment::config::Config;
 use simulator::{ClockMode, FaultScript, InProcessSimulator, LedgerAudit, Options};

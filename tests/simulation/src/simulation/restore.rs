@@ -1,4 +1,4 @@
-//! Starts a run from a paused restore. `node::restore` needs real files, so this module writes the same data
+//! Starts a run from a paused restore. `node::backup::restore` needs real files, so this module writes the same data
 //! directories to the simulated disks.
 
 use std::collections::BTreeMap;
@@ -11,8 +11,8 @@ use engine::{
     ReservationId, Shard, ShardId, UnixMillis,
 };
 use node::Config;
-use node::log_entry::BatchWithNonce;
-use node::shard::message::CommittedEntry;
+use node::base::log_entry::BatchWithNonce;
+use node::replica::shard::message::CommittedEntry;
 use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::SimDisk;
 use raft::members::Members;

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use engine::{BuyerId, Shard, ShardId};
 use node::Node;
-use node::event_journal::JournalReadError;
-use node::order_archive::{ArchiveUnavailable, parse_file_name};
+use node::storage::event_journal::JournalReadError;
+use node::storage::order_archive::{ArchiveUnavailable, parse_file_name};
 use tokio::time::sleep;
 
 use super::final_checks::run_until;

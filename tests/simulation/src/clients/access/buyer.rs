@@ -6,7 +6,7 @@ use std::rc::Rc;
 use engine::access::{AccessCommand, AccessListName, EntryStatus, EntryView, JoinRequest, QueueState};
 use engine::view::ReservationStatus;
 use engine::{Command, Query, ScopedIdempotencyKey, ShardResponse};
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::{AccessSale, SaleKind, buyer_id, into_response};
 use crate::clients::buyer::Buyer;

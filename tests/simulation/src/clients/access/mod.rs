@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use engine::access::AccessCommand;
 use engine::{Command, CommandResult, DurationMillis, GroupId, Query, ShardId, ShardResponse};
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::catalog::{SimProduct, random_product};
 use super::client::SimClient;

@@ -11,7 +11,7 @@ use engine::access::{
 use engine::{
     BuyerId, Command, ConflictingStatus, DurationMillis, GroupId, Query, Refusal, Shard, ShardResponse,
 };
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::product_group_of;
 use crate::invariant_checks::op_record::OpRecord;

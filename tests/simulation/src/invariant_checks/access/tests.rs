@@ -14,7 +14,7 @@ use engine::{
     BuyerId, CommandResult, DurationMillis, EventPayload, MAX_STATE_MACHINE_VERSION, PaymentMode,
     ProductDetails, Query, Refusal, ShardResponse, UnixMillis,
 };
-use node::shard::request::ShardOp;
+use node::replica::shard::request::ShardOp;
 
 use super::draw::DrawModel;
 use super::list::{EntryRank, ExpectedEntry};

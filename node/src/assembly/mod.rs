@@ -1,0 +1,159 @@
+//! A running node: its subsystems and its shutdown.
+
+#[cfg(any(test, feature = "fuzzing"))]
+pub mod fuzzing;
+mod peer_request_handler;
+mod remote_read_handler;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "tests may panic")]
+mod sample_messages;
+pub(crate) mod start;
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "tests may panic")]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engine::ShardId;
+use raft::data_dir::DataDir;
+use raft::log::{self, Log};
+use raft::peer::{PeerPool, PeerRegistry, PeerServer};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::backup::Backups;
+use crate::base::config::Config;
+use crate::base::randomness_beacon::{BeaconFetchStats, RandomnessBeacon};
+use crate::cluster::failover::disk_problem_handover::DiskShortageReceiver;
+use crate::cluster::failover::leadership;
+use crate::cluster::membership::coordinator::MembershipCoordinator;
+use crate::cluster::memory_shortage::MemoryRoom;
+use crate::cluster::reservation_attempt_counts::AttemptCountsReader;
+use crate::cluster::view::ClusterView;
+use crate::jobs::delivery::Delivery;
+use crate::jobs::lanes::LaneClient;
+use crate::reads::events::EventReader;
+use crate::reads::orders::Orders;
+use crate::reads::readiness::Readiness;
+use crate::reads::remote::RemoteReadState;
+use crate::reads::remote_cache::RemoteShardCache;
+use crate::replica::lane_requests::LanesHandle;
+use crate::replica::payment_tasks::PaymentTaskQueue;
+use crate::replica::product_cache::ProductCache;
+use crate::replica::replicas::Replicas;
+use crate::route::ShardRouter;
+use crate::storage::order_archive::Archive;
+
+/// Interval between checks for connected peers during the shutdown leadership transfer.
+const PEER_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The handles of a running node's subsystems.
+pub struct Node {
+    pub config: Arc<Config>,
+    pub peers: PeerPool,
+    pub archive: Archive,
+    pub replicas: Replicas,
+    pub product_cache: Arc<ProductCache>,
+    pub payment_tasks: Arc<PaymentTaskQueue>,
+    pub stock_lanes: LanesHandle,
+    pub router: ShardRouter,
+    pub cluster_view: ClusterView,
+    pub membership: MembershipCoordinator,
+    pub memory_room: MemoryRoom,
+    pub attempt_counts: AttemptCountsReader,
+    pub remote_cache: RemoteShardCache,
+    pub remote_reads: RemoteReadState,
+    pub events: EventReader,
+    /// Hold it weakly if it may outlive the node, because [`Node::stop`] waits until every router is dropped.
+    pub orders: Arc<Orders>,
+    pub readiness: Readiness,
+    pub lane_client: LaneClient,
+    pub delivery: Delivery,
+    pub randomness_beacon: RandomnessBeacon,
+    pub beacon_fetch_stats: Arc<BeaconFetchStats>,
+    pub backups: Backups,
+    pub(crate) peer_registry: PeerRegistry,
+    pub(crate) peer_server: PeerServer,
+    pub(crate) raft_log: Log,
+    pub(crate) disk_shortage: DiskShortageReceiver,
+    /// The task that opens and deletes replicas.
+    pub(crate) replica_lifecycle_task: JoinHandle<()>,
+    /// Cancelled at the start of shutdown, so that no replica opens afterwards.
+    pub(crate) replica_lifecycle_stop: CancellationToken,
+    pub(crate) background_tasks: TaskTracker,
+    pub(crate) stop_token: CancellationToken,
+    /// Cancelled at the start of shutdown. Disables leader balancing and incoming leadership transfers.
+    pub(crate) draining_token: CancellationToken,
+    // Holds the lock on the data directory for the lifetime of the node.
+    pub(crate) data_dir: DataDir,
+}
+
+impl Node {
+    /// Returns an id that is the same on every node, and differs for each bootstrap and each restore.
+    pub fn history_id(&self) -> Option<String> {
+        let name = self.product_cache.with_restore_id(ShardId(0), &self.config.cluster_name)?;
+        let key = self.product_cache.derive_key(ShardId(0), &format!("history of {name}"))?;
+        Some(format!("{:016x}", u64::from_be_bytes(*key.first_chunk()?)))
+    }
+
+    pub fn log_stats(&self) -> log::Stats {
+        self.raft_log.stats()
+    }
+
+    /// Returns the reason why the next Raft log segment cannot be allocated, if any. While disk space is
+    /// short, the node transfers leadership where possible. The node exits when the current segment is full.
+    pub fn disk_shortage(&self) -> Option<Arc<str>> {
+        self.disk_shortage.borrow().clone()
+    }
+
+    /// Waits until a peer reports that this node was replaced or is registered with a different data
+    /// directory, and returns the reason. The node's data is then invalid, so the process must exit.
+    pub async fn wait_for_eviction(&self) -> String {
+        self.peer_registry.wait_for_eviction().await
+    }
+
+    /// Returns whether this node and its connected peers form a quorum of at least one shard. If not, the
+    /// node cannot serve any shard.
+    pub fn can_reach_quorum(&self) -> bool {
+        let reachable = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
+        self.replicas.slots().iter().any(|slot| slot.membership.get().is_quorum(&reachable))
+    }
+
+    /// Transfers leadership of all shards to other nodes, as the first step of a graceful shutdown. Returns
+    /// early if no peer is connected, as when the whole cluster stops at once.
+    pub async fn transfer_leadership(&self) {
+        self.draining_token.cancel();
+        self.replica_lifecycle_stop.cancel();
+        tokio::select! {
+            () = leadership::transfer_all_leaderships(&self.replicas, &self.peers) => {}
+            () = self.wait_until_isolated() => tracing::info!("skipping leadership transfer: no peer is connected"),
+        }
+    }
+
+    async fn wait_until_isolated(&self) {
+        let mut ticks = tokio::time::interval(PEER_CHECK_INTERVAL);
+        while !self.peers.connected_nodes().is_empty() {
+            ticks.tick().await;
+        }
+    }
+
+    /// Stops all components in order and waits for them. All acknowledged writes are on disk.
+    pub async fn stop(self) {
+        self.stop_token.cancel();
+        self.peer_server.shutdown().await;
+        // The join error can be ignored. A panic in the task aborts the process, so an error only means that
+        // the task's runtime has shut down.
+        let _finished = self.replica_lifecycle_task.await;
+        for replica in self.replicas.open_replicas() {
+            replica.stop().await;
+        }
+        self.peers.shutdown().await;
+        // Each of these holds a router, whose tasks end when the last one is dropped.
+        drop((self.router, self.membership, self.orders, self.lane_client, self.delivery, self.backups));
+        self.background_tasks.close();
+        self.background_tasks.wait().await;
+        self.raft_log.close().await;
+    }
+}

@@ -1,0 +1,309 @@
+//! Handles requests from the other nodes of the cluster.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use engine::{Feature, ShardId};
+use raft::blocking;
+use raft::peer::{
+    CallKind, CallResponder, IncomingCall, PeerPool, PeerRefusal, PeerRegistry, PeerRequestHandler,
+};
+use raft::snapshot::{SnapshotStore, SnapshotWriter};
+use raft::types::{LogId, NodeId, SnapshotMeta, Vote};
+use telemetry::traces::{Span, TraceParent};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::base::config::Config;
+use crate::base::peer_call::Call;
+use crate::cluster::archive_calls::OrderArchiveCall;
+use crate::cluster::audit::consistency_check::StateHashesCall;
+use crate::cluster::audit::log_loss_check::MatchIndexCall;
+use crate::cluster::audit::replica_report::{ReplicaReportCall, ReplicaReportPageCall};
+use crate::cluster::audit::{consistency_check, log_loss_check, replica_report};
+use crate::cluster::failover::disk_problem_handover::{DiskShortageReceiver, is_journal_failing};
+use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
+use crate::cluster::failover::leadership::CanLeadCall;
+use crate::cluster::failover::silence::SilentLeaders;
+use crate::cluster::journal_repair;
+use crate::cluster::journal_repair::EventJournalCall;
+use crate::cluster::membership::coordinator::{
+    AdvanceReplicaMoveCall, MembershipCoordinator, ReplicaMoveProgressCall,
+};
+use crate::cluster::membership::node_reports::NodeReportCall;
+use crate::cluster::membership::replace::{ReplacementHistoryCall, ReplacementStepCall};
+use crate::cluster::membership::state_machine_upgrade::StateMachineVersionCall;
+use crate::cluster::membership::status::NodeStatusCall;
+use crate::cluster::membership::{replace, replica_change};
+use crate::cluster::memory_shortage::{MemoryRoom, MemoryShortageCall};
+use crate::cluster::reservation_attempt_counts::{AttemptCountsCall, AttemptCountsReader};
+use crate::cluster::view::ClusterView;
+use crate::cluster::view::peer_polling::PollClusterViewCall;
+use crate::cluster::view::shard_rpc::ConfirmedMembersCall;
+use crate::jobs::delivery::{Delivery, DeliveryStatusCall};
+use crate::reads::draw_proof_cache::DrawProofCall;
+use crate::reads::remote::{RemoteReadCall, RemoteReadState};
+use crate::reads::remote_cache::RemoteShardCache;
+use crate::reads::remote_cache::access_views::AccessViewsCall;
+use crate::reads::remote_cache::poller::PollProductChangesCall;
+use crate::reads::remote_cache::queries::LocalQueriesCall;
+use crate::replica::Replica;
+use crate::replica::lane_requests::{LanesHandle, RequestLaneStockCall};
+use crate::replica::replicas::{ReplicaSlot, Replicas};
+use crate::replica::shard::clock::{ClockReading, NodeClockReport};
+use crate::replica::shard::clock_poller::NodeTimeCall;
+use crate::replica::shard::inbox::Origin;
+use crate::replica::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
+use crate::replica::shard::reply::ReplyTo;
+use crate::replica::shard::request::LeaderReply;
+use crate::replica::shard::state_machine::{Raft, ShardStateMachine};
+use crate::route::refuser::{RefusalRoundCall, RefuseCall};
+use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall, ShardRouter, refuser};
+use crate::storage::order_archive::Archive;
+
+pub(crate) struct NodePeerRequestHandler {
+    pub(crate) config: Arc<Config>,
+    pub(crate) replicas: Replicas,
+    pub(crate) router: ShardRouter,
+    pub(crate) cluster_view: ClusterView,
+    pub(crate) membership: MembershipCoordinator,
+    pub(crate) peers: PeerPool,
+    pub(crate) peer_registry: PeerRegistry,
+    pub(crate) snapshot_store: SnapshotStore,
+    pub(crate) archive: Archive,
+    pub(crate) remote_cache: RemoteShardCache,
+    pub(crate) stock_lanes: LanesHandle,
+    pub(crate) delivery: Delivery,
+    pub(crate) attempt_counts: AttemptCountsReader,
+    pub(crate) remote_reads: RemoteReadState,
+    pub(crate) memory_room: MemoryRoom,
+    pub(crate) silent_leaders: SilentLeaders,
+    pub(crate) disk_shortage: DiskShortageReceiver,
+    /// Cancelled when a graceful shutdown starts.
+    pub(crate) draining: CancellationToken,
+}
+
+impl NodePeerRequestHandler {
+    fn replica(&self, shard: u16) -> Option<Arc<Replica>> {
+        self.replicas.get(ShardId(shard))
+    }
+
+    fn can_accept_leadership(&self) -> bool {
+        self.disk_shortage.borrow().is_none()
+            && !self.draining.is_cancelled()
+            && !is_journal_failing(&self.replicas)
+    }
+
+    /// Returns the highest log index of `shard` that `node` has acknowledged to this node, with the Raft term
+    /// of that acknowledgement.
+    fn match_index(&self, node: NodeId, shard: u16) -> log_loss_check::MatchIndexResponse {
+        let (leader, index) = self.peers.match_index(node, shard).latest()?;
+        Some((leader.into(), index))
+    }
+
+    async fn handle_other_call(
+        &self,
+        from: NodeId,
+        shard: u16,
+        kind: CallKind,
+        body: Bytes,
+    ) -> Result<Bytes, PeerRefusal> {
+        let shard = ShardId(shard);
+        let coordinator = &self.membership;
+        match kind {
+            RemoteReadCall::KIND => self.remote_reads.handle_call(shard, &body).await,
+            NodeStatusCall::KIND => NodeStatusCall::respond(
+                &self.cluster_view.local_status(NodeStatusCall::request(&body)?).await,
+            ),
+            PollClusterViewCall::KIND => self.cluster_view.handle_poll(from, &body).await,
+            ConfirmedMembersCall::KIND => {
+                ConfirmedMembersCall::respond(&self.cluster_view.confirm_members_as_leader(shard).await)
+            }
+            PollProductChangesCall::KIND
+            | LocalQueriesCall::KIND
+            | AccessViewsCall::KIND
+            | DrawProofCall::KIND => self.remote_cache.handle_call(shard, kind, &body).await,
+            NodeReportCall::KIND => NodeReportCall::respond(&coordinator.local_report()),
+            AdvanceReplicaMoveCall::KIND => {
+                AdvanceReplicaMoveCall::respond(&coordinator.advance_move_locally(shard).await)
+            }
+            ReplicaMoveProgressCall::KIND => {
+                ReplicaMoveProgressCall::respond(&coordinator.lock_move_stages())
+            }
+            StateMachineVersionCall::KIND => {
+                StateMachineVersionCall::respond(&self.config.max_state_machine_version)
+            }
+            IsLeaderSilentCall::KIND => {
+                let leader = IsLeaderSilentCall::request(&body)?;
+                IsLeaderSilentCall::respond(&self.silent_leaders.borrow().contains(&leader))
+            }
+            CanLeadCall::KIND => CanLeadCall::respond(&self.can_accept_leadership()),
+            RequestLaneStockCall::KIND => self.stock_lanes.handle_call(&body).await,
+            AttemptCountsCall::KIND => self.attempt_counts.handle_call(),
+            MemoryShortageCall::KIND => self.memory_room.handle_call(&self.replicas, &body),
+            ReplacementHistoryCall::KIND => {
+                let update = ReplacementHistoryCall::request(&body)?;
+                let conflict =
+                    replace::record_replacements(self.config.node, &self.peer_registry, &self.peers, update)
+                        .await?;
+                ReplacementHistoryCall::respond(&conflict)
+            }
+            _ => {
+                let replica = self.replicas.get(shard).ok_or(PeerRefusal::UnknownShard)?;
+                let response =
+                    replica.while_open(self.handle_replica_call(&replica, from, kind, &body)).await;
+                response.unwrap_or(Err(PeerRefusal::Abandoned))
+            }
+        }
+    }
+
+    /// Handles the calls that need an open replica.
+    async fn handle_replica_call(
+        &self,
+        replica: &Replica,
+        from: NodeId,
+        kind: CallKind,
+        body: &Bytes,
+    ) -> Result<Bytes, PeerRefusal> {
+        match kind {
+            LeaderInfoCall::KIND => LeaderInfoCall::respond(&leader_info_response(&replica.leader_info)),
+            NodeTimeCall::KIND => NodeTimeCall::respond(&node_time(replica).await?),
+            StateHashesCall::KIND => consistency_check::handle_hashes_request(replica, body).await,
+            MatchIndexCall::KIND => MatchIndexCall::respond(&self.match_index(from, replica.shard.0)),
+            EventJournalCall::KIND => journal_repair::handle_call(replica, body).await,
+            OrderArchiveCall::KIND => self.archive.handle_call(replica, body).await,
+            DeliveryStatusCall::KIND => DeliveryStatusCall::respond(&self.delivery.report(replica.shard)),
+            ReplicaReportCall::KIND => replica_report::handle_report_request(replica, body).await,
+            ReplicaReportPageCall::KIND => replica_report::handle_audit_page_request(replica, body),
+            ReplacementStepCall::KIND => {
+                let request = ReplacementStepCall::request(body)?;
+                let step = replica_change::take_replacement_step(replica, &self.membership, &request);
+                ReplacementStepCall::respond(&step.await)
+            }
+            _ => Err(PeerRefusal::UnknownCallKind),
+        }
+    }
+}
+
+impl PeerRequestHandler for NodePeerRequestHandler {
+    type StateMachine = ShardStateMachine;
+    type Sink = SnapshotWriter;
+
+    fn raft_group(&self, shard: u16) -> Option<Raft> {
+        self.replica(shard).map(|replica| replica.raft.clone())
+    }
+
+    fn latest_vote(&self, shard: u16) -> Option<Option<Vote>> {
+        self.replica(shard).map(|replica| replica.leadership_check.local_vote())
+    }
+
+    fn on_unknown_shard(&self, shard: u16, is_from_leader: bool) {
+        // Open an empty replica of the shard, because a new Raft group needs the votes of empty replicas for
+        // its first election. The exception is a replica that this node has deleted. It must not vote, so
+        // only a message from the leader reopens it.
+        let slot = self.replicas.slot(ShardId(shard));
+        if let Some(slot) = slot.filter(|slot| is_from_leader || !slot.is_deleted()) {
+            slot.open_signal.notify_one();
+        }
+    }
+
+    fn on_leader_message(&self, shard: u16) {
+        if let Some(slot) = self.replicas.slot(ShardId(shard)) {
+            slot.has_heard_leader.store(true, std::sync::atomic::Ordering::Relaxed);
+        }
+    }
+
+    fn knows_node(&self, node: NodeId) -> bool {
+        self.peers.address(node).is_some() || self.peer_registry.replacements().is_replacement(node)
+    }
+
+    fn may_vote_for(&self, shard: u16, last_log_id: Option<LogId>) -> bool {
+        let tombstone = self.replicas.slot(ShardId(shard)).and_then(ReplicaSlot::tombstone);
+        tombstone.is_none_or(|tombstone| tombstone.allows_vote_for(last_log_id))
+    }
+
+    async fn create_snapshot_sink(&self, shard: u16, meta: &SnapshotMeta) -> io::Result<SnapshotWriter> {
+        let snapshots = self.snapshot_store.clone();
+        let meta = meta.clone();
+        let writer = blocking::run(move || snapshots.create(ShardId(shard), meta)).await;
+        writer?.map_err(io::Error::other)
+    }
+
+    /// Handles a batch of client requests that another node forwarded, without spawning a task. Each request
+    /// completes by its deadline, and the last to complete sends the response for the whole batch. Returns
+    /// any other kind of call unhandled.
+    fn call_inline(
+        &self,
+        incoming: IncomingCall,
+        responder: CallResponder,
+    ) -> Option<(IncomingCall, CallResponder)> {
+        if incoming.kind != ForwardCall::KIND {
+            return Some((incoming, responder));
+        }
+        match self.replica(incoming.shard) {
+            Some(replica) => handle_forwarded(&replica, incoming.from, &incoming.body, responder),
+            None => responder.send_now(Err(PeerRefusal::UnknownShard)),
+        }
+        None
+    }
+
+    async fn call(
+        &self,
+        from: NodeId,
+        shard: u16,
+        kind: CallKind,
+        body: Bytes,
+    ) -> Result<Bytes, PeerRefusal> {
+        // Tests simulate a release without rounds by its state machine version.
+        if !matches!(kind, RefusalRoundCall::KIND | RefuseCall::KIND)
+            || !Feature::RefusalRounds.is_in(self.config.max_state_machine_version)
+        {
+            // Boxed so that it does not enlarge the task of every refusal round, which is copied several times.
+            return Box::pin(self.handle_other_call(from, shard, kind, body)).await;
+        }
+        let replica = self.replica(shard).ok_or(PeerRefusal::UnknownShard)?;
+        let response = if kind == RefusalRoundCall::KIND {
+            replica.while_open(refuser::handle_round_call(&replica, from, &body)).await
+        } else {
+            let refuser = self.router.refuser(replica.shard);
+            replica.while_open(Box::pin(refuser.handle_refuse_call(self.config.node, &body))).await
+        };
+        response.unwrap_or(Err(PeerRefusal::Abandoned))
+    }
+}
+
+fn leader_info_response(leader_info: &watch::Receiver<Option<LeaderInfo>>) -> Option<LeaderInfoResponse> {
+    leader_info.borrow().as_ref().map(|leader_info| leader_info.to_response(ClockReading::now()))
+}
+
+async fn node_time(replica: &Replica) -> Result<NodeClockReport, PeerRefusal> {
+    replica.inbox.inspect(|core| core.node_time(ClockReading::now())).await.ok_or(PeerRefusal::Stopping)
+}
+
+fn handle_forwarded(replica: &Replica, from: NodeId, body: &[u8], responder: CallResponder) {
+    let ForwardRequest { requests, traces, sender_votes_for_leader } = match ForwardCall::request(body) {
+        Ok(forward) => forward,
+        Err(refusal) => return responder.send_now(Err(refusal)),
+    };
+    let leader_info = replica.leader_info.clone();
+    let respond = move |replies: Vec<LeaderReply>| {
+        let response = ForwardResponse { leader_info: leader_info_response(&leader_info), replies };
+        responder.send_now(Ok(response.to_bytes()));
+    };
+    let Some(leader_term) = requests.first().map(|request| request.leader_term) else {
+        return respond(Vec::new());
+    };
+    // The responses are sent together, so all spans end when the last request completes.
+    let traces = traces.into_iter().take(requests.len());
+    let spans: Vec<Span> =
+        traces.filter_map(|trace| Span::for_forwarded_request(TraceParent(trace), "lead")).collect();
+    let reply_handles = ReplyTo::for_batch(requests.len(), move |replies| {
+        drop(spans);
+        respond(replies);
+    });
+    let is_leadership_confirmed =
+        sender_votes_for_leader && replica.leadership_check.is_confirmed_by(from, leader_term);
+    let origin = if is_leadership_confirmed { Origin::ConfirmingPeer } else { Origin::Peer };
+    replica.inbox.push_requests(requests.into_iter().zip(reply_handles), origin);
+}

@@ -1,0 +1,116 @@
+//! Sample messages that pin the wire encoding of calls between nodes. These calls change the cluster's
+//! membership, or share the cluster view (the leader and members of every shard).
+//!
+//! The samples also pin the stored encoding of `ClusterLayout`, which equals its wire encoding. The layout is
+//! stored in shard 0's replicated state and in the cluster view's file (named `directory`).
+
+use std::collections::BTreeMap;
+
+use engine::ShardId;
+use raft::members::Members;
+use raft::replacement_history::ReplacementHistory;
+use raft::sample_messages::FrameSample;
+
+use super::{call, empty_call};
+use crate::base::config::Role;
+use crate::cluster::membership::coordinator::{AdvanceReplicaMoveCall, ReplicaMoveProgressCall};
+use crate::cluster::membership::layout::{
+    ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,
+};
+use crate::cluster::membership::node_reports::{NodeReport, NodeReportCall};
+use crate::cluster::membership::replica_change::ReplicaChangeStage;
+use crate::cluster::view::peer_polling::PollClusterViewCall;
+use crate::cluster::view::report_feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
+use crate::cluster::view::shard_rpc::ConfirmedMembersCall;
+use crate::replica::shard::request::LeaderTerm;
+
+const VIEW_FEED_CURSOR: FeedCursor = FeedCursor { epoch: 90_000, report_number: 7 };
+
+pub(super) fn samples() -> Vec<FrameSample> {
+    let request = FeedRequest { cursor: VIEW_FEED_CURSOR, layout_version: Some(300) };
+    let add_node_change =
+        ClusterChange::Add { nodes: [(300, "c:9080".to_owned())].into(), replica_count: Some(3) };
+    let replica_change_stages =
+        BTreeMap::from([(0_u16, ReplicaChangeStage::Done), (513, ReplicaChangeStage::Swapping)]);
+    vec![
+        call::<PollClusterViewCall>("call: directory", request),
+        FrameSample::response("directory update: add", cluster_view_update(add_node_change)),
+        FrameSample::response(
+            "directory update: remove",
+            cluster_view_update(ClusterChange::Remove { node: 2 }),
+        ),
+        FrameSample::response(
+            "directory update: rebalance",
+            cluster_view_update(ClusterChange::Rebalance { replica_count: None }),
+        ),
+        empty_call::<ConfirmedMembersCall>("call: confirmed members"),
+        FrameSample::response("confirmed members", Some(members())),
+        empty_call::<NodeReportCall>("call: node report"),
+        FrameSample::response("node report", node_report()),
+        empty_call::<AdvanceReplicaMoveCall>("call: move step"),
+        FrameSample::response("move step", ReplicaChangeStage::TransferringLeadership),
+        empty_call::<ReplicaMoveProgressCall>("call: move stages"),
+        FrameSample::response("move stages", (300_u64, replica_change_stages)),
+    ]
+}
+
+fn members() -> Members {
+    let addresses = [(1, "a:9080".to_owned()), (300, "c:9080".to_owned())].into();
+    Members { log_index: Some(90_001), voter_sets: vec![[1].into()], addresses }
+}
+
+fn layout_node(zone: Option<&str>, role: Role) -> LayoutNode {
+    LayoutNode {
+        peer_address: "a:9080".to_owned(),
+        http_address: "a:8080".to_owned(),
+        zone: zone.map(str::to_owned),
+        role,
+    }
+}
+
+fn cluster_view_update(request: ClusterChange) -> FeedUpdate {
+    let replica_moves = vec![PlannedMove { original_voters: [1].into(), target_voters: [1, 300].into() }];
+    let joining_nodes = [300].into();
+    let leaving_nodes = [2].into();
+    let layout = ClusterLayout {
+        cluster_name: "shop".to_owned(),
+        version: 301,
+        replica_count: 3,
+        nodes: [(1, layout_node(Some("west"), Role::Storage)), (2, layout_node(None, Role::Gateway))].into(),
+        former_addresses: Default::default(),
+        preferred_leaders: vec![1, 300],
+        active_change: Some(ActiveChange {
+            request,
+            moves: replica_moves,
+            joining_nodes,
+            leaving_nodes,
+            previous_replica_count: 1,
+        }),
+        added_nodes: [4].into(),
+        removed_nodes: [5].into(),
+    };
+    let leader = Some(LeaderTerm { term: 4, node: 1 });
+    let report = RaftGroupReport {
+        shard: ShardId(513),
+        leader,
+        is_leader: true,
+        members: members(),
+        active_state_machine_version: 2,
+    };
+    FeedUpdate {
+        cursor: VIEW_FEED_CURSOR,
+        reports: vec![report],
+        layout: Some(layout),
+        is_caller_configured: false,
+    }
+}
+
+fn node_report() -> NodeReport {
+    NodeReport {
+        node: layout_node(None, Role::Gateway),
+        connected_nodes: [1, 300].into(),
+        replacements: ReplacementHistory::from_retired([5].into()),
+        shard_memberships: vec![members()],
+        layout_version: 301,
+    }
+}

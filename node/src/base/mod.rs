@@ -1,0 +1,13 @@
+//! Settings, and the types that every layer uses.
+
+pub(crate) mod config;
+pub(crate) mod error;
+pub mod log_entry;
+pub mod peer_call;
+pub(crate) mod placement;
+#[cfg(test)]
+#[path = "../../../raft/tests/raft/peer/support/random.rs"]
+#[allow(dead_code, unreachable_pub, reason = "the peer tests use the remaining items")]
+pub(crate) mod random;
+pub mod randomness_beacon;
+pub(crate) mod windowed_min;

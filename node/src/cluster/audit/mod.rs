@@ -1,0 +1,6 @@
+//! Checks of the replicas: stock audits, state hash comparison and detection of lost log entries.
+
+pub(crate) mod consistency_check;
+pub(crate) mod hash_comparison;
+pub(crate) mod log_loss_check;
+pub(crate) mod replica_report;

@@ -1,0 +1,235 @@
+//! Elects a new leader as soon as the old one is gone, without waiting for the election timeout.
+//!
+//! When a process exits, its host refuses new connections, which peers detect within one round trip. If the
+//! leader also misses heartbeats, the followers end its lease (the period in which they vote for no other
+//! node) and start elections in priority order. A host that is down or partitioned does not refuse
+//! connections. It counts as gone once a quorum finds it [silent](super::silence).
+//!
+//! An exit needs the refusal and the missed heartbeats, because either alone can mislead: a
+//! firewall may refuse connections to a
+//! running leader, and a busy leader may send heartbeats late. A mistake does little harm. If only a minority
+//! of followers is mistaken, their Pre-Vote fails and nothing changes. If a quorum cannot hear the leader,
+//! that leader could not serve requests anyway.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::future::try_join;
+use futures_util::stream::FuturesUnordered;
+use openraft::Instant as _;
+use openraft::alias::InstantOf;
+use openraft::errors::Fatal;
+use openraft::raft::TransferLeaderRequest;
+use raft::peer::{PeerPool, RefusedDialTimes};
+use raft::types::{NodeId, RaftTypes, Vote};
+use tokio::sync::watch::Receiver;
+use tokio::time::{Instant, interval_at, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::info;
+
+use super::silence::SilentLeaders;
+use crate::base::peer_call::{Call, call};
+use crate::replica::Replica;
+use crate::replica::replicas::Replicas;
+use crate::replica::shard::state_machine::Raft;
+
+/// The leader must be silent for this many heartbeat intervals before it counts as dead. One interval is not
+/// enough, because a heartbeat can be up to 20% late.
+const MISSED_HEARTBEATS_MIN: u32 = 2;
+/// Delay before the first election. It gives the other followers time to end the old leader's lease.
+const FIRST_CANDIDATE_DELAY: Duration = Duration::from_millis(10);
+/// Delay between the elections of successive candidates. Several candidates take turns, because a candidate
+/// loses if its log is behind.
+const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
+
+// Checks whether the node, too, hears nothing from the given leader.
+call!(pub IsLeaderSilentCall = 42: NodeId => bool);
+
+/// Monitors each shard's leader until `stop` is cancelled. Once `draining` is cancelled (at shutdown), this
+/// node starts no elections. It still ends a dead leader's lease, so that it can vote for another follower.
+pub(crate) async fn run_fast_failover(
+    replicas: Replicas,
+    peers: PeerPool,
+    silent_leaders: SilentLeaders,
+    draining: CancellationToken,
+    stop: CancellationToken,
+) {
+    let replicas = &replicas;
+    let peers = &peers;
+    let silent_leaders = &silent_leaders;
+    let draining = &draining;
+    let monitors = replicas.run_for_each(|replica| async move {
+        let may_elect = || !draining.is_cancelled() && replicas.get_serving(replica.shard).is_some();
+        let exit = monitor_exit(&replica, peers.watch_refused_dials(), &may_elect);
+        let silence = monitor_silence(&replica, peers, silent_leaders, &may_elect);
+        if let Err(error) = try_join(exit, silence).await {
+            tracing::debug!(shard = %replica.shard, %error, "fast failover stopped: the group is shutting down");
+        }
+    });
+    stop.run_until_cancelled(monitors).await;
+}
+
+async fn monitor_exit(
+    replica: &Replica,
+    mut refused_dials: Receiver<RefusedDialTimes>,
+    may_elect: &(dyn Fn() -> bool + Sync),
+) -> Result<(), Fatal<RaftTypes>> {
+    let raft = &replica.raft;
+    let heartbeat_interval = Duration::from_millis(raft.config().heartbeat_interval);
+    // The channel changes on every refused connection. Check whether the leader is the node that refused.
+    while refused_dials.changed().await.is_ok() {
+        let refusal_times = refused_dials.borrow_and_update().clone();
+        let Some(contact) = last_contact(raft).await? else { continue };
+        let Some(&refused_at) = refusal_times.get(&contact.leader()) else { continue };
+        let Some(remaining_wait) =
+            remaining_grace_period(contact.received_at.elapsed(), refused_at.elapsed(), heartbeat_interval)
+        else {
+            continue;
+        };
+        sleep(remaining_wait).await;
+        if last_contact(raft).await? == Some(contact) {
+            fail_over(replica, contact, "the leader's process is gone", may_elect).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn monitor_silence(
+    replica: &Replica,
+    peers: &PeerPool,
+    silent_leaders: &SilentLeaders,
+    may_elect: &(dyn Fn() -> bool + Sync),
+) -> Result<(), Fatal<RaftTypes>> {
+    let mut silent = silent_leaders.subscribe();
+    let mut abandoned = None;
+    while silent.changed().await.is_ok() {
+        let Some(contact) = last_contact(&replica.raft).await? else { continue };
+        let is_silent = || silent.borrow().contains(&contact.leader());
+        // A lease cannot be restored, so a follower that alone is cut off must not end it.
+        if abandoned != Some(contact)
+            && is_silent()
+            && is_silent_for_quorum(replica, peers, contact.leader()).await
+            && last_contact(&replica.raft).await? == Some(contact)
+        {
+            abandoned = Some(contact);
+            fail_over(replica, contact, "the leader is silent", may_elect).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn is_silent_for_quorum(replica: &Replica, peers: &PeerPool, leader: NodeId) -> bool {
+    let members = replica.membership.get();
+    let mut agreeing = BTreeSet::from([*replica.raft.node_id()]);
+    let deadline = Instant::now() + Duration::from_millis(replica.raft.config().heartbeat_interval);
+    let ask = |node| async move {
+        IsLeaderSilentCall::send(peers, node, replica.shard, &leader, deadline).await.ok()?.then_some(node)
+    };
+    let others = members.all_voters().into_iter().filter(|node| *node != leader && !agreeing.contains(node));
+    let mut answers: FuturesUnordered<_> = others.map(ask).collect();
+    while !members.is_quorum(&agreeing)
+        && let Some(answer) = answers.next().await
+    {
+        agreeing.extend(answer);
+    }
+    members.is_quorum(&agreeing)
+}
+
+/// The most recent contact with a shard's leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct LeaderContact {
+    /// The leader's committed vote.
+    vote: Vote,
+    received_at: InstantOf<RaftTypes>,
+}
+
+impl LeaderContact {
+    fn leader(&self) -> NodeId {
+        self.vote.leader_id.node_id
+    }
+}
+
+/// Returns the last contact with the leader. Returns `None` if there is no leader, or if this node has not
+/// heard from the leader since startup.
+async fn last_contact(raft: &Raft) -> Result<Option<LeaderContact>, Fatal<RaftTypes>> {
+    let contact =
+        raft.with_raft_state(|state| Some((*state.vote_ref(), state.vote_last_modified()?))).await?;
+    Ok(contact
+        .filter(|(vote, _)| vote.committed)
+        .map(|(vote, received_at)| LeaderContact { vote, received_at }))
+}
+
+/// Returns how much longer the leader must stay silent to be considered dead. Returns `None` if a message
+/// from the leader arrived after the refused connection.
+fn remaining_grace_period(
+    since_contact: Duration,
+    since_refusal: Duration,
+    heartbeat_interval: Duration,
+) -> Option<Duration> {
+    // Wait at least one heartbeat interval after the refused connection. If this process was paused, it needs
+    // that time to read any messages that the leader sent during the pause.
+    let remaining = (MISSED_HEARTBEATS_MIN * heartbeat_interval)
+        .saturating_sub(since_contact)
+        .max(heartbeat_interval.saturating_sub(since_refusal));
+    (since_refusal < since_contact).then_some(remaining)
+}
+
+/// Releases the dead leader's lease, then takes turns with the other followers to start elections, until a
+/// leader is elected or a normal election is due.
+async fn fail_over(
+    replica: &Replica,
+    contact: LeaderContact,
+    cause: &str,
+    may_elect: &(dyn Fn() -> bool + Sync),
+) -> Result<(), Fatal<RaftTypes>> {
+    let raft = &replica.raft;
+    let dead_leader = contact.leader();
+    let election_timeout = Duration::from_millis(raft.config().election_timeout_max);
+    // A node does not vote for others while the leader's lease lasts. End the lease by pretending that the
+    // leader asked to transfer leadership to itself.
+    if raft
+        .handle_transfer_leader(TransferLeaderRequest::new(contact.vote, dead_leader, None))
+        .await?
+        .is_err()
+    {
+        return Ok(());
+    }
+    let candidates = replica.membership.failover_order(dead_leader, replica.shard.0);
+    let Some(rank) = candidates.iter().position(|candidate| candidate == raft.node_id()) else {
+        return Ok(());
+    };
+    let stagger = |count| CANDIDATE_STAGGER * u32::try_from(count).unwrap_or(u32::MAX);
+    let mut ticks =
+        interval_at(Instant::now() + FIRST_CANDIDATE_DELAY + stagger(rank), stagger(candidates.len()));
+    // Detecting a silence takes most of the election timeout, and each candidate needs a turn.
+    let time_left = election_timeout.saturating_sub(contact.received_at.elapsed());
+    let give_up_at = Instant::now() + time_left.max(FIRST_CANDIDATE_DELAY + stagger(candidates.len()));
+    loop {
+        ticks.tick().await;
+        let is_over = Instant::now() >= give_up_at || last_contact(raft).await? != Some(contact);
+        if is_over || !may_elect() {
+            return Ok(());
+        }
+        info!(shard = %replica.shard, gone = dead_leader, "starting election: {cause}");
+        raft.trigger().elect(true).await?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn leader_is_dead_after_refusal_and_missed_heartbeats() {
+        let millis = Duration::from_millis;
+        let grace_period = |since_contact, since_refusal| {
+            remaining_grace_period(millis(since_contact), millis(since_refusal), millis(100))
+        };
+        assert_eq!(grace_period(1, 0), Some(millis(199)), "killed right after a heartbeat");
+        assert_eq!(grace_period(99, 0), Some(millis(101)), "killed right before the next heartbeat");
+        assert_eq!(grace_period(900, 0), Some(millis(100)), "long silence, but refused only now");
+        assert_eq!(grace_period(900, 100), Some(millis(0)));
+        assert_eq!(grace_period(50, 51), None, "heard from after the refusal");
+    }
+}

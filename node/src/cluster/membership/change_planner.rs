@@ -1,0 +1,388 @@
+//! Validates a request to add, remove or rebalance nodes, and computes the new cluster layout. The layout is
+//! the stored list of nodes and of planned moves of shard replicas between them. This module does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use raft::members::Members;
+use raft::types::NodeId;
+
+use crate::base::config::{Config, Role};
+use crate::base::placement;
+use crate::cluster::membership::abort;
+use crate::cluster::membership::layout::{
+    ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,
+};
+use crate::cluster::membership::node_reports::{ClusterReport, NodeReport};
+
+/// Returns a layout in which `request` is the change in progress. `cluster_report` must include the reports
+/// of the nodes to add.
+///
+/// # Errors
+/// If the request is refused, returns a message with the reason and the remedy.
+pub(crate) fn plan_change(
+    current_layout: &ClusterLayout,
+    request: &ClusterChange,
+    cluster_report: &ClusterReport,
+) -> Result<ClusterLayout, String> {
+    if *request == ClusterChange::Abort {
+        return abort::plan_abort(current_layout, cluster_report);
+    }
+    let mut layout = current_layout.clone();
+    let superseded = take_superseded_change(&mut layout, request, cluster_report)?;
+    for (id, node) in &mut layout.nodes {
+        if let Some(Ok(report)) = cluster_report.reports.get(id) {
+            // Keep the stored address, which is known to work. Use the reported address only if none is
+            // stored, which happens only in a single-node cluster.
+            let peer_address =
+                if node.peer_address.is_empty() { &report.node.peer_address } else { &node.peer_address };
+            *node = LayoutNode { peer_address: peer_address.clone(), ..report.node.clone() };
+        }
+    }
+    let is_superseding = superseded.is_some();
+    let mut stored_request = request.clone();
+    let (mut joining_nodes, mut leaving_nodes, previous_replica_count) = match superseded {
+        Some(change) => {
+            if let ClusterChange::Substitute { old, new, address } = request {
+                // A further abort must end the continued one, instead of waiting for its spare.
+                let is_abort = change.requested_change() == ClusterChange::Abort;
+                stored_request = if is_abort { ClusterChange::Remove { node: *old } } else { change.request };
+                if let ClusterChange::Add { nodes, .. } = &mut stored_request
+                    && nodes.remove(old).is_some()
+                {
+                    nodes.insert(*new, address.clone());
+                }
+            }
+            (change.joining_nodes, change.leaving_nodes, change.previous_replica_count)
+        }
+        None => (BTreeSet::new(), BTreeSet::new(), layout.replica_count),
+    };
+    match request {
+        ClusterChange::Add { nodes, replica_count } => {
+            add_nodes(&mut layout, nodes, cluster_report)?;
+            joining_nodes.extend(nodes.keys());
+            layout.replica_count = replica_count.unwrap_or(layout.replica_count);
+        }
+        ClusterChange::Remove { node } | ClusterChange::Substitute { old: node, .. }
+            if !layout.nodes.contains_key(node) =>
+        {
+            return Err(format!("node {node} is not a member; `flashsale cluster status` lists the members"));
+        }
+        ClusterChange::Remove { node } => {
+            leaving_nodes.insert(*node);
+            if is_superseding {
+                let replica_count_min =
+                    if cluster_report.is_reachable(*node) { previous_replica_count } else { 1 };
+                fit_change_to_remaining_nodes(
+                    &mut layout,
+                    &mut leaving_nodes,
+                    *node,
+                    replica_count_min,
+                    cluster_report,
+                );
+            }
+        }
+        ClusterChange::Substitute { .. } if !is_superseding => {
+            return Err("the change in progress has just ended: run the command again".to_owned());
+        }
+        ClusterChange::Substitute { old, new, address } => {
+            add_nodes(&mut layout, &[(*new, address.clone())].into(), cluster_report)?;
+            if layout.nodes[new].role == Role::Gateway {
+                return Err(format!(
+                    "node {new} is a gateway and holds no shards; give it the role \"storage\""
+                ));
+            }
+            joining_nodes.insert(*new);
+            leaving_nodes.insert(*old);
+        }
+        ClusterChange::Abort | ClusterChange::SetAddress { .. } => unreachable!("planned elsewhere"),
+        ClusterChange::Rebalance { replica_count } => {
+            layout.replica_count = replica_count.unwrap_or(layout.replica_count)
+        }
+    }
+    let storage_nodes = layout.storage_nodes(&leaving_nodes);
+    check_node_and_replica_counts(&layout, storage_nodes.len(), request)?;
+    let voters_by_shard = Vec::from_iter(cluster_report.shard_memberships.iter().map(Members::target_voters));
+    let placement = placement::plan(&voters_by_shard, &storage_nodes, layout.replica_count);
+    layout.preferred_leaders = placement.iter().map(|shard| shard.leader).collect();
+    let moves = voters_by_shard
+        .into_iter()
+        .zip(placement)
+        .map(|(original_voters, shard)| PlannedMove { original_voters, target_voters: shard.voters });
+    let mut moves = Vec::from_iter(moves);
+    for (shard, (planned, members)) in moves.iter_mut().zip(&cluster_report.shard_memberships).enumerate() {
+        // An operator may have to add a node before an unreachable node can be removed. When adding, leave a
+        // shard where it is if moving it would wait for the unreachable node.
+        if matches!(request, ClusterChange::Add { .. })
+            && planned.original_voters.len() == planned.target_voters.len()
+            && planned
+                .original_voters
+                .intersection(&planned.target_voters)
+                .any(|&node| !cluster_report.is_reachable(node))
+            && planned.original_voters.iter().all(|node| storage_nodes.contains_key(node))
+            && let Some(&responding) =
+                planned.original_voters.iter().find(|&&node| cluster_report.is_reachable(node))
+        {
+            planned.target_voters.clone_from(&planned.original_voters);
+            if !planned.target_voters.contains(&layout.preferred_leaders[shard]) {
+                layout.preferred_leaders[shard] = responding;
+            }
+        }
+        // Skip the check if the request supersedes an unfinished change. That change's moves must be cleaned
+        // up in any case, so the new change waits for unreachable nodes instead of being refused.
+        if !planned.is_complete(members) && !is_superseding {
+            check_nodes_available_for_move(current_layout, shard, planned, request, cluster_report)?;
+        }
+    }
+    layout.active_change = Some(ActiveChange {
+        request: stored_request,
+        moves,
+        joining_nodes,
+        leaving_nodes,
+        previous_replica_count,
+    });
+    Ok(layout)
+}
+
+/// Takes the change in progress out of `layout` if `request` may supersede it. A request may do so only if it
+/// removes or replaces a joining or unreachable node, so that a failed node never blocks the cluster. Any
+/// other request is refused while a change or a node replacement is in progress.
+fn take_superseded_change(
+    layout: &mut ClusterLayout,
+    request: &ClusterChange,
+    cluster_report: &ClusterReport,
+) -> Result<Option<ActiveChange>, String> {
+    match (layout.active_change.take(), request, cluster_report.replacements.unfinished_replacement()) {
+        (Some(change), ClusterChange::Remove { node } | ClusterChange::Substitute { old: node, .. }, _)
+            if change.joining_nodes.contains(node) || !cluster_report.is_reachable(*node) =>
+        {
+            Ok(Some(change))
+        }
+        (Some(change), ..) => Err(change.conflict_reason()),
+        (None, _, Some((old, new))) => Err(format!(
+            "node {new} is still replacing node {old}: end that with `flashsale cluster abort`, or {}",
+            continue_replacement_remedy(old, new)
+        )),
+        (None, _, None) => Ok(None),
+    }
+}
+
+/// Scales back the superseded change if, without `removed_node`, too few nodes remain to store the replicas.
+/// First cancels the removal of nodes that still respond, then lowers the replica count, down to
+/// `replica_count_min`.
+fn fit_change_to_remaining_nodes(
+    layout: &mut ClusterLayout,
+    leaving: &mut BTreeSet<NodeId>,
+    removed_node: NodeId,
+    replica_count_min: u16,
+    cluster_report: &ClusterReport,
+) {
+    if layout.storage_nodes(leaving).len() < usize::from(layout.replica_count) {
+        // A replacement ends only when one of its two nodes is retired, so its abort cannot be cancelled.
+        let is_in_replacement = |node| cluster_report.replacements.unretired_lineage(node).len() > 1;
+        leaving.retain(|&node| {
+            node == removed_node || !cluster_report.is_reachable(node) || is_in_replacement(node)
+        });
+    }
+    let storage_node_count = layout.storage_nodes(leaving).len();
+    let fits = |count: &u16| {
+        (replica_count_min..=layout.replica_count).contains(count)
+            && usize::from(*count) <= storage_node_count
+    };
+    layout.replica_count = Config::REPLICA_COUNTS.into_iter().rfind(fits).unwrap_or(layout.replica_count);
+}
+
+fn add_nodes(
+    layout: &mut ClusterLayout,
+    nodes: &BTreeMap<NodeId, String>,
+    cluster_report: &ClusterReport,
+) -> Result<(), String> {
+    if nodes.is_empty() {
+        return Err("no node was named; give the id and the peer address of each node to add".to_owned());
+    }
+    for (&id, peer) in nodes {
+        if layout.removed_nodes.contains(&id) || cluster_report.replacements.retired_nodes().contains(&id) {
+            return Err(format!(
+                "node {id} was removed or replaced, and its id cannot be reused: give the new node an unused id \
+                 and an empty directory"
+            ));
+        }
+        if layout.nodes.contains_key(&id) {
+            return Err(format!("node {id} is already a member: the new node needs an unused id"));
+        }
+        let report = cluster_report.report(id).map_err(|reason| {
+            format!(
+                "node {id} cannot join: {reason}; check that {peer} is its peer address (`peer.advertise`), and \
+                 that it runs with this cluster's name and node list"
+            )
+        })?;
+        layout.nodes.insert(id, LayoutNode { peer_address: peer.clone(), ..report.node.clone() });
+    }
+    for &id in nodes.keys() {
+        check_same_cluster(layout, id, cluster_report.report(id)?, cluster_report)?;
+    }
+    match layout.nodes.iter().find(|(_, node)| node.peer_address.is_empty()) {
+        Some((id, _)) => Err(format!(
+            "node {id} has no peer address, so other nodes cannot reach it: give it one in its configuration and \
+             restart it"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses a node that belongs to another cluster with the same name. The connection handshake cannot detect
+/// this, because it compares only cluster names.
+fn check_same_cluster(
+    layout: &ClusterLayout,
+    id: NodeId,
+    report: &NodeReport,
+    cluster_report: &ClusterReport,
+) -> Result<(), String> {
+    let their_shard_count = report.shard_memberships.len();
+    let our_shard_count = cluster_report.shard_memberships.len();
+    if their_shard_count != our_shard_count {
+        // A member that has connected to the node remembers which data directory belongs to its node id. The
+        // node therefore needs a new id if it restarts with an empty directory.
+        let is_id_used =
+            cluster_report.reports.values().flatten().any(|other| other.connected_nodes.contains(&id));
+        let suffix = if is_id_used { " and an unused id" } else { "" };
+        return Err(format!(
+            "node {id} has {their_shard_count} shards, but this cluster has {our_shard_count}: correct `cluster.shards` and start it \
+             with an empty directory{suffix}"
+        ));
+    }
+    let is_known = |node| {
+        layout.nodes.contains_key(&node)
+            || layout.removed_nodes.contains(&node)
+            || cluster_report.replacements.retired_nodes().contains(&node)
+    };
+    let is_ours = |members: &Members| !members.contains(id) && members.nodes().all(is_known);
+    let mut logged_memberships =
+        report.shard_memberships.iter().filter(|members| members.log_index.is_some());
+    if report.layout_version > layout.version || !logged_memberships.all(is_ours) {
+        return Err(format!(
+            "node {id} already has data from another cluster: start it with an empty directory, an unused id, and \
+             a configuration that lists this cluster's nodes"
+        ));
+    }
+    Ok(())
+}
+
+fn check_node_and_replica_counts(
+    layout: &ClusterLayout,
+    storage_node_count: usize,
+    request: &ClusterChange,
+) -> Result<(), String> {
+    let replica_count = layout.replica_count;
+    if !Config::REPLICA_COUNTS.contains(&replica_count) {
+        return Err(format!(
+            "{replica_count} replicas are not supported: use 1, 3, 5 or 7; an even number tolerates no more failures \
+             than the odd number below it"
+        ));
+    }
+    if layout.nodes.len() > Config::NODES_MAX && matches!(request, ClusterChange::Add { .. }) {
+        return Err(format!("a cluster has at most {} nodes: remove one first", Config::NODES_MAX));
+    }
+    match request {
+        _ if storage_node_count >= usize::from(replica_count) => Ok(()),
+        ClusterChange::Remove { node } if storage_node_count == 0 => {
+            Err(format!("node {node} is the only storage node: add another one first"))
+        }
+        ClusterChange::Remove { node } => Err(format!(
+            "removing node {node} would leave {storage_node_count} storage nodes for {replica_count} replicas: {}",
+            replacement_remedy(*node)
+        )),
+        _ => Err(format!(
+            "{replica_count} replicas need {replica_count} storage nodes, but the cluster would have {storage_node_count}: add \
+             more nodes"
+        )),
+    }
+}
+
+/// Returns advice for taking out a node when too few storage nodes would remain without it.
+fn replacement_remedy(node: NodeId) -> String {
+    format!(
+        "{}, or add a storage node with `flashsale cluster add-node` and then remove node {node}",
+        spare_remedy(node)
+    )
+}
+
+pub(super) fn spare_remedy(node: NodeId) -> String {
+    format!("replace it with `flashsale cluster replace --old {node} --new ID --peer HOST:PORT`")
+}
+
+pub(super) fn continue_replacement_remedy(old: NodeId, new: NodeId) -> String {
+    format!(
+        "finish with `flashsale cluster replace --old {old} --new {new} --peer HOST:PORT`; if node {new} is \
+         permanently lost, {}",
+        spare_remedy(new)
+    )
+}
+
+/// Refuses to move a shard if nodes that do not respond would block the move or leave it without a quorum.
+fn check_nodes_available_for_move(
+    current_layout: &ClusterLayout,
+    shard: usize,
+    planned_move: &PlannedMove,
+    request: &ClusterChange,
+    cluster_report: &ClusterReport,
+) -> Result<(), String> {
+    let members = &cluster_report.shard_memberships[shard];
+    let removed = if let ClusterChange::Remove { node } = request { Some(*node) } else { None };
+    let find_unresponsive = |nodes: &BTreeSet<NodeId>| {
+        let others = nodes.iter().filter(|&&node| Some(node) != removed);
+        others.copied().find_map(|node| Some((node, cluster_report.report(node).err()?)))
+    };
+    let responding =
+        planned_move.original_voters.iter().copied().filter(|&node| cluster_report.is_reachable(node));
+    if !members.is_quorum(&responding.clone().filter(|&node| Some(node) != removed).collect()) {
+        if let Some((node, reason)) = find_unresponsive(&planned_move.original_voters) {
+            let suffix = removed.filter(|node| planned_move.original_voters.contains(node));
+            let suffix = suffix.map_or_else(String::new, |removed| format!(" and node {removed}"));
+            return Err(format!(
+                "node {node} is not responding ({reason}): shard {shard} has no quorum without it{suffix}; bring \
+                 it back first"
+            ));
+        }
+        if let Some(node) = removed.filter(|_| responding.count() == 0) {
+            return Err(format!(
+                "node {node} has the only replica of shard {shard} and is not responding: bring it back, or use \
+                 `flashsale restore`"
+            ));
+        }
+    }
+    let responding_target_count =
+        planned_move.target_voters.iter().filter(|&&node| cluster_report.is_reachable(node)).count();
+    // A majority of the target voters is enough only if the move adds no node, because an incoming node must
+    // connect to every other voter.
+    if planned_move.target_voters.is_subset(&planned_move.original_voters)
+        && responding_target_count * 2 > planned_move.target_voters.len()
+    {
+        return Ok(());
+    }
+    let unreachable_nodes =
+        current_layout.nodes.keys().copied().filter(|&node| !cluster_report.is_reachable(node));
+    let can_remove_all_unreachable =
+        current_layout.storage_nodes(&unreachable_nodes.chain(removed).collect()).len()
+            >= usize::from(current_layout.replica_count);
+    // Allow the removal of an unreachable node even if a target voter is unreachable too. Otherwise, neither
+    // of two failed nodes could be removed. The move then waits until that voter is removed as well. So allow
+    // this only if enough nodes would remain without all the unreachable ones.
+    let may_wait =
+        can_remove_all_unreachable && removed.is_some_and(|node| !cluster_report.is_reachable(node));
+    match find_unresponsive(&planned_move.target_voters).filter(|_| !may_wait) {
+        Some((node, reason)) => {
+            let remedy = if can_remove_all_unreachable {
+                format!("remove it first with `flashsale cluster remove-node {node}`")
+            } else {
+                replacement_remedy(node)
+            };
+            Err(format!(
+                "node {node} is not responding ({reason}), and shard {shard} needs it: bring it back, or {remedy}"
+            ))
+        }
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,127 @@
+//! Decides whether this node must exit because its data directory does not belong to the running cluster.
+//!
+//! Two nodes in a [`Dispute`] never exchange a message, and that alone protects acknowledged writes. The exit
+//! only tells the operator which node to repair. A node with a log therefore stays unless a majority rejects
+//! it: it may have the only copy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use raft::peer::Dispute;
+use raft::types::NodeId;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::coordinator::MembershipCoordinator;
+use super::{bootstrap, status};
+use crate::base::config::Role;
+use crate::replica::replicas::ReplicaSlot;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(crate) async fn run(node: MembershipCoordinator, stop: CancellationToken) {
+    let MembershipCoordinator { config, replicas, cluster_view, peer_registry, .. } = &node;
+    let watch = async {
+        if !config.is_bootstrap_allowed
+            && config.peer_ids().is_empty()
+            && !cluster_view.is_raft_group_known(engine::ShardId(0))
+            && !has_log(&node).await
+        {
+            return peer_registry.evict(bootstrap::FORBIDDEN);
+        }
+        let mut logged = BTreeMap::new();
+        loop {
+            peer_registry.set_is_voter(replicas.slots().iter().any(ReplicaSlot::is_serving));
+            let disputes = peer_registry.disputes();
+            if let Some(reason) = find_reason_to_exit(&node, &disputes).await {
+                return peer_registry.evict(&reason);
+            }
+            for (peer, dispute) in disputes {
+                if logged.insert(peer, dispute.clone()).as_ref() != Some(&dispute) {
+                    warn!(node = config.node, "{}", describe(peer, &dispute));
+                }
+            }
+            sleep(CHECK_INTERVAL).await;
+        }
+    };
+    stop.run_until_cancelled(watch).await;
+}
+
+pub(crate) fn describe(peer: NodeId, dispute: &Dispute) -> String {
+    match dispute {
+        Dispute::Rejected { .. } => format!(
+            "node {peer} is refused, because it does not accept this node's id and data directory; if node {peer} \
+             is left from an earlier cluster of this name, stop it and empty its data directory"
+        ),
+        Dispute::PeerChanged => format!(
+            "node {peer} is refused, because its data directory has changed; either it has lost its data, or this \
+             node is left from an earlier cluster of this name and must be stopped"
+        ),
+    }
+}
+
+async fn find_reason_to_exit(
+    node: &MembershipCoordinator,
+    disputes: &BTreeMap<NodeId, Dispute>,
+) -> Option<String> {
+    if disputes.is_empty() {
+        return None;
+    }
+    let MembershipCoordinator { config, replicas, cluster_view, peers, .. } = node;
+    let mut rejections = BTreeMap::new();
+    let mut changed_peers = Vec::new();
+    // A gateway of release 0.2.0 also demands exits.
+    for (&peer, dispute) in
+        disputes.iter().filter(|(peer, _)| config.attributes_of(**peer).role == Role::Storage)
+    {
+        match dispute {
+            Dispute::Rejected { reason, demands_exit: true } => _ = rejections.insert(peer, reason),
+            Dispute::Rejected { .. } => {}
+            Dispute::PeerChanged => changed_peers.push(peer),
+        }
+    }
+    let mut voters: BTreeSet<NodeId> =
+        replicas.slots().iter().flat_map(|slot| cluster_view.members(slot.shard).all_voters()).collect();
+    if voters.is_empty() {
+        voters.extend(config.storage_nodes().into_keys());
+    }
+    // Only voters demand an exit, and this node's memberships may be too old to list them.
+    voters.extend(rejections.keys());
+
+    let has_log = has_log(node).await;
+    let may_be_wiped_voter = !has_log && config.role() == Role::Storage;
+    if let Some(&reason) = rejections.values().next()
+        && (may_be_wiped_voter || rejections.len() * 2 > voters.len())
+    {
+        return Some(reason.clone());
+    }
+    changed_peers.retain(|peer| voters.contains(peer));
+    if has_log || changed_peers.is_empty() {
+        return None;
+    }
+    // If a voter accepts a changed peer, this node's record is the wrong one. Were this node to join a shard,
+    // the conflict with the leader's record would exclude that peer.
+    let is_stale = changed_peers.len() * 2 > voters.len() || {
+        let witnesses = peers.connected_nodes().into_iter().filter(|peer| voters.contains(peer)).collect();
+        let statuses = status::fetch_statuses(peers, witnesses, status::STATUS_TIMEOUT).await;
+        statuses.iter().any(|status| changed_peers.iter().any(|peer| status.connected_peers.contains(peer)))
+    };
+    is_stale.then(|| {
+        format!(
+            "it knows nodes {changed_peers:?} with other data directories, so it is probably left from an earlier \
+             cluster of this name; check that their volumes are mounted, then empty {}, which holds no shard",
+            config.data_dir.display()
+        )
+    })
+}
+
+/// Asks Raft, because the published memberships lag at startup.
+async fn has_log(node: &MembershipCoordinator) -> bool {
+    for replica in node.replicas.open_replicas() {
+        if replica.raft.is_initialized().await.unwrap_or(true) {
+            return true;
+        }
+    }
+    false
+}

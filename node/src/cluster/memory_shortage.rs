@@ -1,0 +1,195 @@
+//! Makes a shard refuse new reservations and new queue, waitlist and draw entries while any node with a
+//! replica of the shard is short of memory. Every replica stores that data, so checking only the leader's
+//! memory is not enough.
+//!
+//! Measurements come too late to stop a burst. Each member therefore reports how much room it has, and a
+//! leader counts every command against that room when it admits the command.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::codec;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use raft::peer::{PeerPool, PeerRefusal};
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use crate::base::peer_call::{Call, call};
+use crate::replica::replicas::Replicas;
+use crate::replica::shard::admission::MemoryAllowance;
+use crate::replica::shard::inbox::InternalWork;
+use crate::replica::shard::message::ShardMessage;
+
+/// Interval between polls of the peers, unless the room is being used up quickly.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between checks of how much has been admitted.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Number of checks after which an admitted command is assumed to show in the members' measurements.
+const UNMEASURED_CHECKS: usize = 3;
+const SLOWDOWN_NOTICE_INTERVAL: Duration = Duration::from_secs(60);
+// Checks whether the node is short of memory, and how much room it has.
+call!(pub(crate) MemoryShortageCall = 12: () => (bool, u64));
+
+/// The body of a [`MemoryShortageCall`] call that also asks for the room. Release 0.2.0 sends an empty
+/// body, and responds to any body only with whether it is short of memory.
+const ROOM_REQUEST: &[u8] = &[1];
+
+/// How many more bytes this node can store, as last measured. It is 0 during a shortage.
+#[derive(Clone)]
+pub struct MemoryRoom(Arc<AtomicU64>);
+
+impl MemoryRoom {
+    pub(crate) fn unlimited() -> MemoryRoom {
+        MemoryRoom(Arc::new(u64::MAX.into()))
+    }
+
+    /// Divides the room among the nodes that lead this node's shards.
+    fn bytes_per_leader(&self, replicas: &Replicas) -> u64 {
+        let slots = replicas.slots().iter().filter(|slot| replicas.get(slot.shard).is_some());
+        let leaders: BTreeSet<NodeId> = slots.filter_map(|slot| *slot.leader.borrow()).collect();
+        self.0.load(Ordering::Relaxed).div_ceil(leaders.len().max(1) as u64)
+    }
+
+    /// Handles [`MemoryShortageCall`].
+    pub(crate) fn handle_call(&self, replicas: &Replicas, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+        let bytes = self.bytes_per_leader(replicas);
+        let is_short = bytes == 0;
+        if body == ROOM_REQUEST {
+            MemoryShortageCall::respond(&(is_short, bytes))
+        } else {
+            Ok(codec::encode(&is_short).into())
+        }
+    }
+
+    /// Records how many more bytes this node can store, or 0 if it is short of memory.
+    pub fn set(&self, bytes: u64) {
+        self.0.store(bytes, Ordering::Relaxed);
+    }
+
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// What a member last reported.
+#[derive(Clone, Copy)]
+struct ReportedRoom {
+    bytes: u64,
+    /// The part of the admitted bytes that the member's measurement includes.
+    measured_total: u64,
+}
+
+impl ReportedRoom {
+    fn admitted_bytes_max(&self) -> u64 {
+        self.measured_total.saturating_add(self.bytes)
+    }
+}
+
+/// Gives each local replica an allowance that fits all members of its shard, until `stop` is cancelled. A
+/// peer that does not respond counts as having enough memory, and does not delay the others' reports.
+pub(crate) async fn run(
+    own_id: NodeId,
+    own_room: MemoryRoom,
+    replicas: Replicas,
+    peers: PeerPool,
+    stop: CancellationToken,
+) {
+    let admitted_bytes = Arc::new(AtomicU64::new(0));
+    // The values of `admitted_bytes` at the latest checks, oldest first.
+    let mut totals = [0; UNMEASURED_CHECKS + 1];
+    let mut rooms = BTreeMap::<NodeId, ReportedRoom>::new();
+    let mut notices = Notices::default();
+    let mut polls = FuturesUnordered::new();
+    let mut polled_peers = BTreeSet::new();
+    let mut next_check_at = Instant::now() + CHECK_INTERVAL;
+    let mut next_poll_at = Instant::now();
+    while stop.run_until_cancelled(sleep_until(next_check_at)).await.is_some() {
+        next_check_at = Instant::now() + CHECK_INTERVAL;
+        totals.rotate_left(1);
+        totals[UNMEASURED_CHECKS] = admitted_bytes.load(Ordering::Relaxed);
+        let [measured_total, .., total] = totals;
+        // Renew the allowances long before they are used up.
+        let is_renewal_due = |room: &ReportedRoom| total > room.measured_total + room.bytes / 8;
+        if Instant::now() < next_poll_at && !rooms.values().any(is_renewal_due) && polls.is_empty() {
+            continue;
+        }
+        let members_and_replicas = Vec::from_iter(
+            replicas.open_replicas().into_iter().map(|replica| (replica.membership.get(), replica)),
+        );
+        let is_member =
+            |node: &NodeId| members_and_replicas.iter().any(|(members, _)| members.contains(*node));
+        let connected = BTreeSet::from_iter(peers.connected_nodes().into_iter().filter(is_member));
+        next_poll_at = Instant::now() + POLL_INTERVAL;
+        for &node in connected.iter().filter(|&&node| polled_peers.insert(node)) {
+            polls.push(poll_peer_room(&peers, node).map(move |bytes| (node, bytes, measured_total)));
+        }
+        while let Ok(Some((node, bytes, measured_total))) = timeout_at(next_check_at, polls.next()).await {
+            polled_peers.remove(&node);
+            rooms.remove(&node);
+            rooms.extend(bytes.map(|bytes| (node, ReportedRoom { bytes, measured_total })));
+        }
+        rooms.retain(|node, _| connected.contains(node));
+        if is_member(&own_id) {
+            rooms
+                .insert(own_id, ReportedRoom { bytes: own_room.bytes_per_leader(&replicas), measured_total });
+        }
+        for (members, replica) in &members_and_replicas {
+            let limits =
+                members.nodes().filter_map(|node| rooms.get(&node)).map(ReportedRoom::admitted_bytes_max);
+            let allowance = MemoryAllowance {
+                admitted_bytes: Arc::clone(&admitted_bytes),
+                admitted_bytes_max: limits.min().unwrap_or(u64::MAX),
+            };
+            let message = InternalWork::Message(ShardMessage::MemoryAllowance(allowance));
+            replica.while_open(async { replica.inbox.push_work(message) }).await;
+        }
+        notices.update(&rooms, total);
+    }
+}
+
+/// Logs when memory limits the holds that this node admits.
+#[derive(Default)]
+struct Notices {
+    was_short: bool,
+    slowed_at: Option<Instant>,
+}
+
+impl Notices {
+    fn update(&mut self, rooms: &BTreeMap<NodeId, ReportedRoom>, admitted_total: u64) {
+        let short_node = rooms.iter().find_map(|(&node, room)| (room.bytes == 0).then_some(node));
+        match (std::mem::replace(&mut self.was_short, short_node.is_some()), short_node) {
+            (false, Some(short_node)) => {
+                warn!(short_node, "refusing new holds, because a node is short of memory")
+            }
+            (true, None) => info!("accepting new holds again"),
+            _ => {}
+        }
+        if short_node.is_none()
+            && let Some((&full_node, _)) =
+                rooms.iter().find(|(_, room)| room.admitted_bytes_max() <= admitted_total)
+            && self.slowed_at.is_none_or(|at| at.elapsed() > SLOWDOWN_NOTICE_INTERVAL)
+        {
+            self.slowed_at = Some(Instant::now());
+            warn!(
+                full_node,
+                "admitting new holds more slowly, because a node has little free memory; give it more"
+            );
+        }
+    }
+}
+
+/// Returns the room that `node` has for this node's commands, if it is known to be limited.
+async fn poll_peer_room(peers: &PeerPool, node: NodeId) -> Option<u64> {
+    let deadline = Instant::now() + POLL_INTERVAL;
+    let response = peers.call(node, 0, MemoryShortageCall::KIND, ROOM_REQUEST.into(), deadline).await;
+    match MemoryShortageCall::response(node, response.clone()) {
+        Ok((_, bytes)) => Some(bytes),
+        Err(_) => codec::decode::<bool>(&response.ok()?).ok()?.then_some(0),
+    }
+}

@@ -1,0 +1,11 @@
+//! What the nodes do together: they share a view, change members, fail over and check each other.
+
+pub(crate) mod archive_calls;
+pub(crate) mod audit;
+pub(crate) mod failover;
+pub(crate) mod journal_repair;
+pub(crate) mod membership;
+pub(crate) mod memory_shortage;
+pub(crate) mod replica_lifecycle;
+pub mod reservation_attempt_counts;
+pub(crate) mod view;

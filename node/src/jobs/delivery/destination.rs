@@ -1,0 +1,85 @@
+//! The interface for delivering a shard's events to an external system, such as a webhook or a database.
+
+use engine::{Event, ShardId};
+
+use crate::jobs::delivery::ConsumerPosition;
+
+/// Consecutive events of one shard. They are not filtered by type.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EventBatch {
+    pub shard: ShardId,
+    /// The destination's position before this batch. The events that `missed_count` counts come next,
+    /// followed by `events`.
+    pub start_position: ConsumerPosition,
+    /// The number of events directly before `events` that the shard deleted before they could be delivered.
+    pub missed_count: u64,
+    /// The events to deliver. There is always at least one.
+    pub events: Vec<Event>,
+}
+
+/// A failed delivery. The text names the cause and the remedy, and has no secrets.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DeliveryError {
+    /// The destination responded with an error. The same batch is retried.
+    #[error("{0}")]
+    Refused(String),
+    /// The destination did not respond. The same batch is retried.
+    #[error("{0}")]
+    Unreachable(String),
+    /// The destination stores its own cursor, and that cursor does not match this batch. The caller then
+    /// calls [`EventDestination::resume_cursor`] again.
+    #[error("the destination's cursor has moved")]
+    CursorMoved,
+}
+
+/// A receiver of events. Calls for different shards run concurrently, and any call may be cancelled.
+pub trait EventDestination: Send + Sync + 'static {
+    /// Returns the maximum events per batch, counting only those that `wants` accepts. A batch also ends at
+    /// about 4 MiB.
+    fn batch_events_max(&self) -> usize;
+
+    /// Returns whether the destination needs `event`. Batches still contain the unwanted events, but a batch
+    /// with neither wanted nor missed events is not delivered. A destination that stores its own cursor must
+    /// want every event.
+    fn wants(&self, _event: &Event) -> bool {
+        true
+    }
+
+    /// Returns the cursor after which delivery continues. This method is called when this node becomes the
+    /// shard's leader, after an operator starts a replay, and after [`DeliveryError::CursorMoved`]. It may
+    /// take long, and is retried if it fails.
+    fn resume_cursor(
+        &self,
+        _shard: ShardId,
+        position: ConsumerPosition,
+    ) -> impl Future<Output = Result<u64, DeliveryError>> + Send {
+        async move { Ok(position.cursor) }
+    }
+
+    /// If the destination stores its own cursor, checks that the cursor is still at `position`. This method
+    /// is called while the shard has no new events, because data loss at the destination would otherwise go
+    /// unnoticed until the next batch.
+    fn verify_cursor(
+        &self,
+        _shard: ShardId,
+        _position: ConsumerPosition,
+    ) -> impl Future<Output = Result<(), DeliveryError>> + Send {
+        async { Ok(()) }
+    }
+
+    /// Delivers `batch` durably, or fails within a bounded time.
+    fn deliver(&self, batch: &EventBatch) -> impl Future<Output = Result<(), DeliveryError>> + Send;
+
+    /// Tells the destination that the `_missed_count` events after `_start_position` were deleted before
+    /// delivery. This method is called only if no later event is available to deliver yet. Returns whether
+    /// the cursor may advance past the deleted events. If it may not, the next batch reports them in its
+    /// `missed_count`.
+    fn report_missed(
+        &self,
+        _shard: ShardId,
+        _start_position: ConsumerPosition,
+        _missed_count: u64,
+    ) -> impl Future<Output = Result<bool, DeliveryError>> + Send {
+        async { Ok(false) }
+    }
+}

@@ -1,0 +1,383 @@
+//! Admits requests on a shard's leader, in arrival order. Each request is answered, refused, queued for the
+//! next batch of proposals, or parked.
+//!
+//! A queued reservation request claims its units until it commits ([`super::stock_claims`]). A request that
+//! needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]). A request is
+//! also parked if its lane has too few units ([`super::stock_lane_shortage`]).
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use engine::{
+    AttemptCheck, Command, IdempotencyFingerprint, PREFETCH_LOOKUP_COUNT, Proposal, Refusal, Shard,
+    ShardResponse, UnixMillis,
+};
+use smallvec::smallvec;
+
+use super::inflight_batches::{PendingProposal, ProposalMeta};
+use super::inflight_keys::{JoinResult, Waiter};
+use super::leader_state::LeaderState;
+use super::message::CoreContext;
+use super::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
+use super::stats::RequestStage;
+use super::stock_lane_shortage::{is_lane_short, outgoing_claim};
+use crate::base::log_entry;
+
+/// Maximum number of commands waiting to be proposed.
+const QUEUED_COMMANDS_MAX: usize = 100_000;
+
+impl<R> LeaderState<R> {
+    /// Admits `requests`, the first of which arrived at `arrived_at_us`.
+    ///
+    /// `is_leadership_confirmed` means that a quorum confirmed this node as leader after the requests were
+    /// made. The state then includes every write that was acknowledged before the requests, so refusals and
+    /// query results can be sent at once.
+    pub(super) fn admit_all(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut CoreContext<'_, R>,
+        (arrived_at_us, is_leadership_confirmed): (u64, bool),
+        requests: Vec<(LeaderRequest, R)>,
+    ) {
+        let request_count = requests.len();
+        let backlog_before = self.backlog_len();
+        self.current_arrived_at_us = arrived_at_us;
+        // Ignore the confirmation just after Raft failed to commit a batch, because this node may have been
+        // deposed without knowing it. Also, that batch may still commit, although this node no longer tracks
+        // its idempotency keys.
+        self.is_leadership_confirmed = is_leadership_confirmed && !self.is_backing_off;
+        let now = self.now(ctx.clock_reading);
+        let mut check = AttemptCheck::new(engine);
+        let mut remaining_requests = requests.into_iter();
+        while !remaining_requests.as_slice().is_empty() {
+            let window =
+                &remaining_requests.as_slice()[..remaining_requests.len().min(PREFETCH_LOOKUP_COUNT)];
+            let commands = window.iter().filter_map(|(request, _)| keyed_command(request));
+            let mut buyer_hashes = engine.prefetch(commands).into_iter();
+            for _ in 0..window.len() {
+                // A request is large, so it is read in place and moved once.
+                let (request, _) = &remaining_requests.as_slice()[0];
+                let buyer_hash = keyed_command(request).and_then(|_| buyer_hashes.next()?);
+                let validated = self.validate(now, request);
+                let (request, reply_to) = remaining_requests.next().expect("it is in the window");
+                match validated {
+                    Ok(now) => self.admit(&mut check, ctx, request, buyer_hash, now, reply_to),
+                    Err(reason) => ctx.reply(reply_to, LeaderReply::NotExecuted(reason)),
+                }
+            }
+        }
+        self.is_leadership_confirmed = false;
+        // A request that was neither queued nor parked has been decided, or will get the result of an
+        // in-flight duplicate.
+        let decided_count = request_count - (self.backlog_len() - backlog_before);
+        ctx.record_stage(RequestStage::Queue, arrived_at_us, decided_count);
+    }
+
+    /// Checks that this leader is ready, and that `request` is addressed to its term and has not expired.
+    /// Returns the current time on the leader's clock.
+    fn validate(
+        &self,
+        now: Option<UnixMillis>,
+        request: &LeaderRequest,
+    ) -> Result<UnixMillis, NotExecutedReason> {
+        let now = now.filter(|_| request.leader_term == self.leader_term);
+        let now = now.ok_or(NotExecutedReason::NotLeader)?;
+        if request.not_after < now { Err(NotExecutedReason::Expired) } else { Ok(now) }
+    }
+
+    /// Answers, refuses, queues or parks `request`.
+    fn admit(
+        &mut self,
+        check: &mut AttemptCheck<'_>,
+        ctx: &mut CoreContext<'_, R>,
+        request: LeaderRequest,
+        buyer_hash: Option<u64>,
+        now: UnixMillis,
+        reply_to: R,
+    ) {
+        let engine = check.shard();
+        let waiter = Waiter { reply_to, deadline: request.not_after, is_minimal: *request.is_minimal };
+        let proposal = match request.op {
+            ShardOp::Query(query) => {
+                return self.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)));
+            }
+            ShardOp::Command(command, key_fingerprint) => {
+                Proposal { command, key_fingerprint, not_after: waiter.deadline }
+            }
+        };
+        let command = &proposal.command;
+        let key = proposal.key_fingerprint.as_ref();
+        if !engine.is_initialized() {
+            return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader));
+        }
+        if command.required_state_machine_version() > engine.state_machine_version() {
+            return self.refuse(ctx, key, smallvec![waiter], &Refusal::NotReady);
+        }
+        // A command on a queue, waitlist or draw may change nothing, for example if the buyer has already joined.
+        // Such a command is answered like a query.
+        if let (Command::Access(access_command), None) = (command.unrecorded(), key)
+            && let Some(result) = engine.answer_without_log_entry(access_command)
+        {
+            return self.reply_when_confirmed(ctx, waiter, query_reply(result));
+        }
+        if let Some((waiter, has_payment_slot)) =
+            self.check_duplicates_and_load(engine, ctx, command, key, (now, request.sent_at), waiter)
+        {
+            self.enqueue_or_park(check, ctx, proposal, buyer_hash, waiter, has_payment_slot);
+        }
+    }
+
+    /// Handles repeated idempotency keys, rejects delayed duplicates of refused requests, and sheds load. If
+    /// the command passes, returns the waiter and whether the command got a payment slot (capacity for one
+    /// payment at the payment provider).
+    fn check_duplicates_and_load(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut CoreContext<'_, R>,
+        command: &Command,
+        key: Option<&IdempotencyFingerprint>,
+        (now, sent_at): (UnixMillis, UnixMillis),
+        waiter: Waiter<R>,
+    ) -> Option<(Waiter<R>, bool)> {
+        let waiter = match key {
+            Some(key) => {
+                let waiter = self.deduplicate(engine, ctx, command, key, waiter)?;
+                if self.refused_key_fence.is_fenced(&key.scope_hash, sent_at) {
+                    self.reject_fenced_request(engine, ctx, command, key, waiter);
+                    return None;
+                }
+                waiter
+            }
+            None => waiter,
+        };
+        // During a memory shortage, shed only the reservation requests that would succeed. A refused request
+        // uses no memory, so it gets its usual refusal.
+        let would_succeed = |attempt| engine.check_reservation_attempt(attempt, key.is_some()).is_ok();
+        let is_overloaded = self.queued_commands.proposals().len() >= QUEUED_COMMANDS_MAX
+            || (self.parked_requests.is_full() && command.reservation_attempt().is_some())
+            || (self.memory_allowance.is_used_up()
+                && (command.reservation_attempt().is_some_and(would_succeed) || is_access_join(command)));
+        let payment_time_left = engine.payment_time_left(command, key.is_some(), now);
+        if is_overloaded
+            || payment_time_left
+                .is_some_and(|(account, timeout)| !self.payment_admission.try_admit(account, timeout))
+        {
+            ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
+            return None;
+        }
+        Some((waiter, payment_time_left.is_some()))
+    }
+
+    /// Queues a new command. A reservation request is parked instead if uncommitted requests have claimed the
+    /// units that it needs, if its lane is short of units, or if others are already parked for its product.
+    ///
+    /// A refusal here does not need to release a payment slot. Only commands that the shard's current state
+    /// accepts get a slot, and this function refuses only commands that the same state rejects.
+    fn enqueue_or_park(
+        &mut self,
+        check: &mut AttemptCheck<'_>,
+        ctx: &mut CoreContext<'_, R>,
+        proposal: Proposal,
+        buyer_hash: Option<u64>,
+        waiter: Waiter<R>,
+        has_payment_slot: bool,
+    ) {
+        let engine = check.shard();
+        let Some(reservation_attempt) = proposal.command.reservation_attempt() else {
+            if engine.is_target_missing(&proposal.command) {
+                return self.refuse(
+                    ctx,
+                    proposal.key_fingerprint.as_ref(),
+                    smallvec![waiter],
+                    &Refusal::NotFound,
+                );
+            }
+            if let (Command::Access(command), Some(key)) =
+                (proposal.command.unrecorded(), &proposal.key_fingerprint)
+                && let Some(Err(refusal)) = engine.answer_without_log_entry(command)
+            {
+                return self.refuse(ctx, Some(key), smallvec![waiter], &refusal);
+            }
+            if let Command::Access(command) = proposal.command.unrecorded()
+                && let Err(refusal) =
+                    engine.check_postponement(command, UnixMillis(ctx.clock_reading.wall_ms))
+            {
+                return self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
+            }
+            let claim = outgoing_claim(engine, &proposal.command);
+            let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
+            return self.enqueue(proposal, ProposalMeta { claim, ..meta });
+        };
+        let product = &reservation_attempt.reserve.product;
+        match check.check(reservation_attempt, proposal.key_fingerprint.is_some(), buyer_hash) {
+            // Another lane serves this buyer and will decide the request, so do not record the idempotency
+            // key as refused here.
+            Err(refusal @ Refusal::WrongLane { .. }) => self.refuse(ctx, None, smallvec![waiter], &refusal),
+            Err(refusal) if !is_lane_short(engine, product, &refusal) => {
+                self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
+            }
+            Ok(availability)
+                if (self.parked_requests.len() == 0
+                    || !self.parked_requests.has_product(engine.competing_product(product)))
+                    && self.stock_claims.allows(&availability) =>
+            {
+                let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
+                self.enqueue(proposal, ProposalMeta { claim: Some(availability.claim), ..meta });
+            }
+            Ok(_) | Err(_) => {
+                let product = engine.competing_product(product).clone();
+                let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
+                self.parked_requests.park(product, PendingProposal { proposal, meta });
+            }
+        }
+    }
+
+    /// Handles an idempotency key that is already stored or in flight. Returns the waiter if the key is new.
+    fn deduplicate(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut CoreContext<'_, R>,
+        command: &Command,
+        key: &IdempotencyFingerprint,
+        waiter: Waiter<R>,
+    ) -> Option<Waiter<R>> {
+        match engine.lookup_idempotency_key(key) {
+            Some(Ok(result)) => {
+                ctx.reply(
+                    waiter.reply_to,
+                    LeaderReply::Done { response: engine.response(&result), replayed: true },
+                );
+                return None;
+            }
+            Some(Err(refusal)) => {
+                self.reply_when_confirmed(ctx, waiter, LeaderReply::Refused(refusal));
+                return None;
+            }
+            None => {}
+        }
+        if !self.inflight_keys.contains(&key.scope_hash) {
+            return Some(waiter);
+        }
+        match self.inflight_keys.join(key, waiter) {
+            JoinResult::First | JoinResult::Joined => self.record_duplicate(engine, command, key),
+            JoinResult::KeyReused(waiter) => {
+                self.reply_when_confirmed(ctx, waiter, LeaderReply::Refused(Refusal::KeyReused));
+            }
+            JoinResult::Full(waiter) => {
+                ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded))
+            }
+        }
+        None
+    }
+
+    /// Rejects a delayed request whose idempotency key was, or may have been, refused since it was sent.
+    ///
+    /// If the shard's state refuses the request anyway, the reply is that refusal. Otherwise the reply is
+    /// `KeyFenced`, which promises that no request with the key has taken effect so far. Before it sends
+    /// that reply, the leader fences the key (rejects all requests with it that were sent earlier) and
+    /// confirms its leadership.
+    ///
+    /// The reply is never `WrongLane`, which would redirect the request to the lane that serves the buyer.
+    /// That lane does not know which keys this shard has refused, for example before the product existed. It
+    /// could therefore accept a request that the client has already seen refused.
+    fn reject_fenced_request(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut CoreContext<'_, R>,
+        command: &Command,
+        key: &IdempotencyFingerprint,
+        waiter: Waiter<R>,
+    ) {
+        match command
+            .reservation_attempt()
+            .map(|attempt| (attempt.reserve, engine.check_reservation_attempt(attempt, true)))
+        {
+            Some((reserve, Err(refusal)))
+                if !is_lane_short(engine, &reserve.product, &refusal)
+                    && !matches!(refusal, Refusal::WrongLane { .. }) =>
+            {
+                self.refuse(ctx, Some(key), smallvec![waiter], &refusal);
+            }
+            _ => self.fence_and_reply(
+                ctx,
+                Some(key),
+                smallvec![waiter],
+                &LeaderReply::NotExecuted(NotExecutedReason::KeyFenced),
+            ),
+        }
+    }
+
+    /// Stores the waiter under the proposal's idempotency key, or in the proposal's metadata if it has no
+    /// key.
+    #[inline(always)]
+    fn register_waiter(
+        &mut self,
+        proposal: &Proposal,
+        waiter: Waiter<R>,
+        has_payment_slot: bool,
+    ) -> ProposalMeta<R> {
+        let mut meta = ProposalMeta {
+            waiter: None,
+            claim: None,
+            arrived_at_us: self.current_arrived_at_us,
+            has_payment_slot,
+        };
+        match &proposal.key_fingerprint {
+            Some(key) => {
+                let join_result = self.inflight_keys.join(key, waiter);
+                debug_assert!(
+                    matches!(join_result, JoinResult::First),
+                    "in-flight keys are deduplicated earlier"
+                );
+            }
+            None => meta.waiter = Some(waiter),
+        }
+        meta
+    }
+}
+
+fn query_reply(result: Result<ShardResponse, Refusal>) -> LeaderReply {
+    result.map_or_else(LeaderReply::Refused, |response| LeaderReply::Done { response, replayed: false })
+}
+
+/// Returns whether `command` adds a buyer to a queue, waitlist or draw.
+fn is_access_join(command: &Command) -> bool {
+    matches!(command, Command::Access(list_command) if list_command.is_join())
+}
+
+fn keyed_command(request: &LeaderRequest) -> Option<(&Command, Option<&[u8; 16]>)> {
+    match &request.op {
+        ShardOp::Command(command, key) => Some((command, key.as_ref().map(|key| &key.scope_hash))),
+        ShardOp::Query(_) => None,
+    }
+}
+
+/// Copies of a command's metadata that a replica keeps: in its state, its log cache and its events. A hold
+/// without metadata takes less than one weight unit in all.
+const STORED_COPIES: usize = 3;
+
+/// Limits the bytes that a shard's leader admits.
+#[derive(Clone, Debug)]
+pub struct MemoryAllowance {
+    /// Running total of all shards that this node leads, because they fill the same nodes.
+    pub(crate) admitted_bytes: Arc<AtomicU64>,
+    pub(crate) admitted_bytes_max: u64,
+}
+
+impl MemoryAllowance {
+    pub fn new(bytes: u64) -> MemoryAllowance {
+        MemoryAllowance { admitted_bytes: Arc::default(), admitted_bytes_max: bytes }
+    }
+
+    #[inline]
+    pub(crate) fn is_used_up(&self) -> bool {
+        self.admitted_bytes.load(Ordering::Relaxed) >= self.admitted_bytes_max
+    }
+
+    #[inline]
+    pub(crate) fn charge(&self, command: &Command) {
+        let weight = log_entry::command_weight(command);
+        let bytes = log_entry::BYTES_PER_WEIGHT_UNIT * if weight == 1 { 1 } else { weight * STORED_COPIES };
+        self.admitted_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+}
