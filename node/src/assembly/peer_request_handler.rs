@@ -26,8 +26,7 @@ use crate::cluster::failover::disk_problem_handover::{DiskShortageReceiver, is_j
 use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::CanLeadCall;
 use crate::cluster::failover::silence::SilentLeaders;
-use crate::cluster::journal_repair;
-use crate::cluster::journal_repair::EventJournalCall;
+use crate::cluster::journal_repair::{self, EventJournalCall};
 use crate::cluster::membership::coordinator::{
     AdvanceReplicaMoveCall, MembershipCoordinator, ReplicaMoveProgressCall,
 };

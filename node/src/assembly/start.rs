@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, join_all, try_join};
 use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::Disk;
@@ -344,12 +345,13 @@ impl Node {
         let config = &*self.config;
         let cluster_view = || self.cluster_view.clone();
         let divergence_marker = || self.data_dir.divergence_marker();
-        self.spawn(leadership::watch_raft_groups(replicas(), stop()));
-        self.spawn(cluster_view().run(stop()));
-        self.spawn(leadership::balance_leaders(replicas(), cluster_view(), peers(), draining()));
+        self.spawn(leadership::watch_raft_groups(replicas()));
+        self.spawn(cluster_view().run());
+        let balancing = leadership::balance_leaders(replicas(), cluster_view(), peers());
+        self.track(draining().run_until_cancelled_owned(balancing).map(drop));
         if config.timing.detects_silence {
             let heartbeat = config.timing.heartbeat;
-            self.spawn(silence::run(
+            self.track(silence::run(
                 config.node,
                 heartbeat,
                 replicas(),
@@ -358,20 +360,20 @@ impl Node {
                 stop(),
             ));
         }
-        self.spawn(fast_failover::run_fast_failover(replicas(), peers(), silent_leaders, draining(), stop()));
-        self.spawn(disk_monitor.run(replicas(), peers(), stop()));
-        self.spawn(consistency_check::run(replicas(), peers(), divergence_marker(), stop()));
-        self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker(), stop()));
-        self.spawn(state_machine_upgrade::run(replicas(), peers(), config.max_state_machine_version, stop()));
+        self.spawn(fast_failover::run_fast_failover(replicas(), peers(), silent_leaders, draining()));
+        self.track(disk_monitor.run(replicas(), peers(), stop()));
+        self.spawn(consistency_check::run(replicas(), peers(), divergence_marker()));
+        self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker()));
+        self.spawn(state_machine_upgrade::run(replicas(), peers(), config.max_state_machine_version));
         let archive_jobs = ArchiveContext {
             archive: self.archive.clone(),
             replicas: replicas(),
             peers: peers(),
             router: self.router.clone(),
         };
-        self.spawn(archive_jobs.run(config.archive_after, stop()));
-        self.spawn(journal::run(replicas(), peers(), disk, config.clone(), stop()));
-        self.spawn(memory_shortage::run(config.node, self.memory_room.clone(), replicas(), peers(), stop()));
+        self.track(archive_jobs.run(config.archive_after, stop()));
+        self.spawn(journal::run(replicas(), peers(), disk, config.clone()));
+        self.track(memory_shortage::run(config.node, self.memory_room.clone(), replicas(), peers(), stop()));
         let access_runner = AccessTaskRunner::new(
             replicas(),
             self.router.clone(),
@@ -379,18 +381,17 @@ impl Node {
             Arc::clone(&self.beacon_fetch_stats),
             draw_entries_per_command,
         );
-        self.spawn(access_runner.run(stop()));
-        self.spawn(self.membership.clone().run(stop()));
-        self.spawn(self.remote_cache.clone().run(stop()));
-        self.spawn(eviction::run(self.membership.clone(), stop()));
-        self.spawn(read_monitor.run(stop()));
+        self.spawn(access_runner.run());
+        self.spawn(self.membership.clone().run());
+        self.spawn(self.remote_cache.clone().run());
+        self.spawn(eviction::run(self.membership.clone()));
+        self.track(read_monitor.run(stop()));
         self.spawn(access_views::run_view_updates(
             replicas(),
             Arc::clone(&self.product_cache),
             config.shard_count,
-            stop(),
         ));
-        self.spawn(bootstrap::run(config.clone(), replicas(), cluster_view(), peers(), stop()));
+        self.spawn(bootstrap::run(config.clone(), replicas(), cluster_view(), peers()));
         let lane_dispatcher = LaneDispatcher::new(
             config.shard_count,
             replicas(),
@@ -399,11 +400,17 @@ impl Node {
             self.lane_client.clone(),
             Arc::clone(&self.stock_lanes.stats),
         );
-        self.spawn(lane_dispatcher.run(lane_requests, stop()));
+        self.spawn(lane_dispatcher.run(lane_requests));
     }
 
+    /// Runs `task` until the node stops.
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.background_tasks.spawn(abort_on_panic(task));
+        self.track(self.stop_token.clone().run_until_cancelled_owned(task.boxed()).map(drop));
+    }
+
+    /// The task must end by itself once the node stops. It is boxed, so that tokio's code is compiled once.
+    fn track(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.background_tasks.spawn(abort_on_panic(task.boxed()));
     }
 }
 

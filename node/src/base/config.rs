@@ -13,8 +13,7 @@ use raft::log::{FatalErrorHook, WriteMode};
 use raft::peer::{TcpTransport, Tls, Transport};
 use raft::types::NodeId;
 
-use crate::base::placement;
-use crate::base::placement::{ShardPlacement, ZonesByNode};
+use crate::base::placement::{self, ShardPlacement, ZonesByNode};
 use crate::base::randomness_beacon::RandomnessBeacon;
 
 #[derive(Clone, Debug)]

@@ -81,9 +81,8 @@ impl AccessTaskRunner {
         }
     }
 
-    /// Runs until `stop` is cancelled.
-    pub(crate) async fn run(self, stop: CancellationToken) {
-        stop.run_until_cancelled(self.replicas.run_for_each(|replica| self.run_replica_jobs(replica))).await;
+    pub(crate) async fn run(self) {
+        self.replicas.run_for_each(|replica| self.run_replica_jobs(replica)).await;
     }
 
     /// Keeps one job running for each task that `replica` currently lists as pending.

@@ -11,7 +11,6 @@ use raft::disk::Disk;
 use raft::peer::PeerPool;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::base::config::Config;
@@ -36,14 +35,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// they expire. This affects only events that every consumer (such as a webhook) has acknowledged.
 const FREE_LOG_SEGMENTS_MIN: u64 = 4;
 
-/// Runs until `stop` is cancelled.
-pub(crate) async fn run(
-    replicas: Replicas,
-    peers: PeerPool,
-    disk: Arc<dyn Disk>,
-    config: Config,
-    stop: CancellationToken,
-) {
+pub(crate) async fn run(replicas: Replicas, peers: PeerPool, disk: Arc<dyn Disk>, config: Config) {
     let peers = &peers;
     let fetch_permits = &Semaphore::new(FETCH_CONCURRENCY);
     let write_and_repair = replicas.run_for_each(|replica| async move {
@@ -51,7 +43,7 @@ pub(crate) async fn run(
             .await;
     });
     let maintenance = join(enforce_retention(&replicas, &disk, &config), verify_all_journals(&replicas));
-    stop.run_until_cancelled(join(write_and_repair, maintenance)).await;
+    join(write_and_repair, maintenance).await;
 }
 
 /// Verifies the segments one at a time, so that damage is repaired while peers still have the events.

@@ -10,7 +10,6 @@ use engine::access::{AccessModeKind, AccessView};
 use raft::types::LogId;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 
 use crate::replica::Replica;
 use crate::replica::product_cache::ProductCache;
@@ -39,24 +38,16 @@ pub(crate) struct LastUpdate {
     fresh_until: Instant,
 }
 
-/// Updates the views of the shards that this node leads, until `stop` is cancelled.
-pub(crate) async fn run_view_updates(
-    replicas: Replicas,
-    product_cache: Arc<ProductCache>,
-    shard_count: u16,
-    stop: CancellationToken,
-) {
-    let updates = async {
-        loop {
-            sleep(POLL_INTERVAL).await;
-            for replica in replicas.open_replicas() {
-                if replica.leader_info.borrow().is_some() {
-                    refresh_views(&replica, &product_cache, shard_count).await;
-                }
+/// Updates the views of the shards that this node leads.
+pub(crate) async fn run_view_updates(replicas: Replicas, product_cache: Arc<ProductCache>, shard_count: u16) {
+    loop {
+        sleep(POLL_INTERVAL).await;
+        for replica in replicas.open_replicas() {
+            if replica.leader_info.borrow().is_some() {
+                refresh_views(&replica, &product_cache, shard_count).await;
             }
         }
-    };
-    stop.run_until_cancelled(updates).await;
+    }
 }
 
 /// Reads the views again, unless they are recent or the shard has not changed. Returns `None` during

@@ -54,8 +54,7 @@ use crate::replica::shard::leadership_check::LeadershipCheck;
 use crate::replica::shard::payment_admission::SharedPaymentAdmission;
 use crate::replica::shard::request::ShardSecret;
 use crate::replica::shard::snapshot_trigger::SnapshotTrigger;
-use crate::replica::shard::state_machine;
-use crate::replica::shard::state_machine::{Raft, ShardStateMachine};
+use crate::replica::shard::state_machine::{self, Raft, ShardStateMachine};
 use crate::replica::shard::stats::ShardStats;
 use crate::storage::event_journal::Journal;
 

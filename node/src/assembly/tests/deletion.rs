@@ -17,8 +17,7 @@ use super::{SHARD, log_id, node_config};
 use crate::base::config::{Config, IndexStorage};
 use crate::replica::replicas::{ReplicaSlot, Replicas};
 use crate::replica::store::ReplicaStore;
-use crate::storage::order_archive;
-use crate::storage::order_archive::Archive;
+use crate::storage::order_archive::{self, Archive};
 
 const DATA_DIR: &str = "/data";
 /// A shard whose replica the tests do not delete.

@@ -13,12 +13,10 @@ use raft::fatal_exit;
 use raft::peer::{PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, MissedTickBehavior};
-use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use crate::base::peer_call::{Call, call};
-use crate::cluster::audit::hash_comparison;
-use crate::cluster::audit::hash_comparison::{HashComparison, HashSamples, HashVerdict};
+use crate::cluster::audit::hash_comparison::{self, HashComparison, HashSamples, HashVerdict};
 use crate::replica::Replica;
 use crate::replica::replicas::Replicas;
 
@@ -33,19 +31,11 @@ const HASHES_PER_REQUEST_MAX: usize = 64;
 // Fetches the replica's state hashes at the given log indexes.
 call!(pub(crate) StateHashesCall = 6: Vec<u64> => HashSamples);
 
-/// Checks every shard until `stop` is cancelled, with one small call per shard and peer each second. Before a
+/// Checks every shard, with one small call per shard and peer each second. Before a
 /// diverged node exits, it writes the `divergence_marker` file. That file prevents the node from starting
 /// again.
-pub(crate) async fn run(
-    replicas: Replicas,
-    peers: PeerPool,
-    divergence_marker: DivergenceMarker,
-    stop: CancellationToken,
-) {
-    stop.run_until_cancelled(
-        replicas.run_for_each(|replica| run_comparison_loop(replica, &peers, &divergence_marker)),
-    )
-    .await;
+pub(crate) async fn run(replicas: Replicas, peers: PeerPool, divergence_marker: DivergenceMarker) {
+    replicas.run_for_each(|replica| run_comparison_loop(replica, &peers, &divergence_marker)).await;
 }
 
 async fn run_comparison_loop(replica: Arc<Replica>, peers: &PeerPool, divergence_marker: &DivergenceMarker) {

@@ -11,7 +11,6 @@ use raft::fatal_exit;
 use raft::peer::PeerPool;
 use raft::types::Vote;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 
 use crate::base::peer_call::{Call, call};
 use crate::replica::Replica;
@@ -44,19 +43,15 @@ impl LogLoss {
     }
 }
 
-/// Checks every shard led by another node until `stop` is cancelled, with one small call per shard each
+/// Checks every shard led by another node, with one small call per shard each
 /// second. If entries are missing, writes `divergence_marker` to prevent the node from starting again, and
 /// exits.
 pub(crate) async fn run_log_loss_checks(
     replicas: Replicas,
     peers: PeerPool,
     divergence_marker: DivergenceMarker,
-    stop: CancellationToken,
 ) {
-    stop.run_until_cancelled(
-        replicas.run_for_each(|replica| run_check_loop(replica, &peers, &divergence_marker)),
-    )
-    .await;
+    replicas.run_for_each(|replica| run_check_loop(replica, &peers, &divergence_marker)).await;
 }
 
 async fn run_check_loop(replica: Arc<Replica>, peers: &PeerPool, divergence_marker: &DivergenceMarker) {

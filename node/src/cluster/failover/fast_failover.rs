@@ -46,14 +46,13 @@ const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
 // Checks whether the node, too, hears nothing from the given leader.
 call!(pub IsLeaderSilentCall = 42: NodeId => bool);
 
-/// Monitors each shard's leader until `stop` is cancelled. Once `draining` is cancelled (at shutdown), this
+/// Monitors each shard's leader. Once `draining` is cancelled (at shutdown), this
 /// node starts no elections. It still ends a dead leader's lease, so that it can vote for another follower.
 pub(crate) async fn run_fast_failover(
     replicas: Replicas,
     peers: PeerPool,
     silent_leaders: SilentLeaders,
     draining: CancellationToken,
-    stop: CancellationToken,
 ) {
     let replicas = &replicas;
     let peers = &peers;
@@ -67,7 +66,7 @@ pub(crate) async fn run_fast_failover(
             tracing::debug!(shard = %replica.shard, %error, "fast failover stopped: the group is shutting down");
         }
     });
-    stop.run_until_cancelled(monitors).await;
+    monitors.await;
 }
 
 async fn monitor_exit(

@@ -11,7 +11,6 @@ use raft::fatal_exit;
 use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
-use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use crate::base::peer_call::{ANY_SHARD, Call, call};
@@ -40,9 +39,9 @@ const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 // Checks whether the node can accept a leadership transfer: it has disk space and is not shutting down.
 call!(pub(crate) CanLeadCall = 7: () => bool);
 
-/// Publishes each Raft group's leader and membership until `stop` is cancelled.
-pub(crate) async fn watch_raft_groups(replicas: Replicas, stop: CancellationToken) {
-    stop.run_until_cancelled(replicas.run_for_each(|replica| watch_raft_group(replica, &replicas))).await;
+/// Publishes each Raft group's leader and membership.
+pub(crate) async fn watch_raft_groups(replicas: Replicas) {
+    replicas.run_for_each(|replica| watch_raft_group(replica, &replicas)).await;
 }
 
 /// Publishes one Raft group's leader and membership whenever they change. Exits the process if the group
@@ -75,17 +74,9 @@ async fn watch_raft_group(replica: Arc<Replica>, replicas: &Replicas) {
     }
 }
 
-/// Transfers each shard to its preferred leader whenever that node is healthy, until `stop` is cancelled.
-pub(crate) async fn balance_leaders(
-    replicas: Replicas,
-    cluster_view: ClusterView,
-    peers: PeerPool,
-    stop: CancellationToken,
-) {
-    stop.run_until_cancelled(
-        replicas.run_for_each(|replica| balance_shard_leader(replica, &cluster_view, &peers)),
-    )
-    .await;
+/// Transfers each shard to its preferred leader whenever that node is healthy.
+pub(crate) async fn balance_leaders(replicas: Replicas, cluster_view: ClusterView, peers: PeerPool) {
+    replicas.run_for_each(|replica| balance_shard_leader(replica, &cluster_view, &peers)).await;
 }
 
 async fn balance_shard_leader(replica: Arc<Replica>, cluster_view: &ClusterView, peers: &PeerPool) {

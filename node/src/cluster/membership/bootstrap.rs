@@ -14,13 +14,11 @@ use openraft::BasicNode;
 use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep, sleep_until};
-use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use crate::base::config::{Config, Role};
 use crate::base::placement::ShardPlacement;
-use crate::cluster::membership::status;
-use crate::cluster::membership::status::PeerStatus;
+use crate::cluster::membership::status::{self, PeerStatus};
 use crate::cluster::view::ClusterView;
 use crate::replica::Replica;
 use crate::replica::replicas::Replicas;
@@ -47,27 +45,17 @@ enum GroupState {
 
 /// Bootstraps the new groups of which this node is an initial voter. Then, if this node is not a cluster
 /// member, logs what it is waiting for.
-pub(crate) async fn run(
-    config: Config,
-    replicas: Replicas,
-    cluster_view: ClusterView,
-    peers: PeerPool,
-    stop: CancellationToken,
-) {
-    let bootstrap = async {
-        let fallback_at = Instant::now() + FALLBACK_DELAY;
-        let has_found_cluster = config.is_bootstrap_allowed
-            && config.can_bootstrap()
-            && bootstrap_groups(&config, &replicas, &cluster_view, &peers, fallback_at).await;
-        // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
-        sleep_until(fallback_at).await;
-        if !cluster_view.is_member() {
-            let knows_cluster =
-                replicas.slots().iter().any(|slot| cluster_view.is_raft_group_known(slot.shard));
-            log_wait_reason(&config, has_found_cluster || knows_cluster);
-        }
-    };
-    stop.run_until_cancelled(bootstrap).await;
+pub(crate) async fn run(config: Config, replicas: Replicas, cluster_view: ClusterView, peers: PeerPool) {
+    let fallback_at = Instant::now() + FALLBACK_DELAY;
+    let has_found_cluster = config.is_bootstrap_allowed
+        && config.can_bootstrap()
+        && bootstrap_groups(&config, &replicas, &cluster_view, &peers, fallback_at).await;
+    // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
+    sleep_until(fallback_at).await;
+    if !cluster_view.is_member() {
+        let knows_cluster = replicas.slots().iter().any(|slot| cluster_view.is_raft_group_known(slot.shard));
+        log_wait_reason(&config, has_found_cluster || knows_cluster);
+    }
 }
 
 /// Runs until every group that has this node as an initial voter exists. Returns `true` if the last round

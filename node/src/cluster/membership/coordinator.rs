@@ -17,7 +17,6 @@ use raft::peer::{PeerPool, PeerRegistry};
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout_at};
-use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::base::config::Config;
@@ -91,8 +90,8 @@ pub(super) struct StoredLayout {
 }
 
 impl MembershipCoordinator {
-    pub(crate) async fn run(self, stop: CancellationToken) {
-        stop.run_until_cancelled(async { tokio::join!(self.watch_layout(), self.drive_changes()) }).await;
+    pub(crate) async fn run(self) {
+        tokio::join!(self.watch_layout(), self.drive_changes());
     }
 
     /// Reads the layout linearizably.

@@ -10,7 +10,6 @@ use std::time::Duration;
 use raft::peer::Dispute;
 use raft::types::NodeId;
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::coordinator::MembershipCoordinator;
@@ -20,32 +19,29 @@ use crate::replica::replicas::ReplicaSlot;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(crate) async fn run(node: MembershipCoordinator, stop: CancellationToken) {
+pub(crate) async fn run(node: MembershipCoordinator) {
     let MembershipCoordinator { config, replicas, cluster_view, peer_registry, .. } = &node;
-    let watch = async {
-        if !config.is_bootstrap_allowed
-            && config.peer_ids().is_empty()
-            && !cluster_view.is_raft_group_known(engine::ShardId(0))
-            && !has_log(&node).await
-        {
-            return peer_registry.evict(bootstrap::FORBIDDEN);
+    if !config.is_bootstrap_allowed
+        && config.peer_ids().is_empty()
+        && !cluster_view.is_raft_group_known(engine::ShardId(0))
+        && !has_log(&node).await
+    {
+        return peer_registry.evict(bootstrap::FORBIDDEN);
+    }
+    let mut logged = BTreeMap::new();
+    loop {
+        peer_registry.set_is_voter(replicas.slots().iter().any(ReplicaSlot::is_serving));
+        let disputes = peer_registry.disputes();
+        if let Some(reason) = find_reason_to_exit(&node, &disputes).await {
+            return peer_registry.evict(&reason);
         }
-        let mut logged = BTreeMap::new();
-        loop {
-            peer_registry.set_is_voter(replicas.slots().iter().any(ReplicaSlot::is_serving));
-            let disputes = peer_registry.disputes();
-            if let Some(reason) = find_reason_to_exit(&node, &disputes).await {
-                return peer_registry.evict(&reason);
+        for (peer, dispute) in disputes {
+            if logged.insert(peer, dispute.clone()).as_ref() != Some(&dispute) {
+                warn!(node = config.node, "{}", describe(peer, &dispute));
             }
-            for (peer, dispute) in disputes {
-                if logged.insert(peer, dispute.clone()).as_ref() != Some(&dispute) {
-                    warn!(node = config.node, "{}", describe(peer, &dispute));
-                }
-            }
-            sleep(CHECK_INTERVAL).await;
         }
-    };
-    stop.run_until_cancelled(watch).await;
+        sleep(CHECK_INTERVAL).await;
+    }
 }
 
 pub(crate) fn describe(peer: NodeId, dispute: &Dispute) -> String {

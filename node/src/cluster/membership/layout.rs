@@ -14,8 +14,7 @@ use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 
 use crate::base::config::{Config, NodeAttributes, Role};
-use crate::base::placement;
-use crate::base::placement::ZonesByNode;
+use crate::base::placement::{self, ZonesByNode};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterLayout {

@@ -13,7 +13,6 @@ use futures_util::future::join_all;
 use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use crate::base::peer_call::{ANY_SHARD, Call, call};
@@ -33,19 +32,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 // Fetches the newest version of the state machine's logic that the node supports.
 call!(pub(crate) StateMachineVersionCall = 8: () => u16);
 
-/// Upgrades every shard that this node leads as soon as possible, until `stop` is cancelled.
+/// Upgrades every shard that this node leads as soon as possible.
 /// `max_state_machine_version` is the newest version that this node supports. No requests are sent for a
 /// shard that already runs that version.
-pub(crate) async fn run(
-    replicas: Replicas,
-    peers: PeerPool,
-    max_state_machine_version: u16,
-    stop: CancellationToken,
-) {
-    stop.run_until_cancelled(
-        replicas.run_for_each(|replica| upgrade_shard(replica, &peers, max_state_machine_version)),
-    )
-    .await;
+pub(crate) async fn run(replicas: Replicas, peers: PeerPool, max_state_machine_version: u16) {
+    replicas.run_for_each(|replica| upgrade_shard(replica, &peers, max_state_machine_version)).await;
 }
 
 /// Tries to activate `max_state_machine_version` whenever this node leads the shard. Returns once the shard

@@ -14,7 +14,6 @@ use openraft::async_runtime::watch::WatchReceiver;
 use raft::peer::{Error, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
 use super::ClusterView;
 use super::report_feed::{FeedCursor, FeedRequest, FeedUpdate, RaftGroupReport};
@@ -40,23 +39,20 @@ const VERSION_POLL_INTERVAL: Duration = Duration::from_millis(100);
 call!(pub(crate) PollClusterViewCall = 19: FeedRequest => FeedUpdate);
 
 impl ClusterView {
-    /// Keeps the view current until `stop` is cancelled. The node must have opened its replicas first.
-    pub(crate) async fn run(self, stop: CancellationToken) {
-        let work = async {
-            // A peer's reports are fully trusted only if the peer is a known member. Record the local Raft
-            // groups first, so that their members are known before any peer is polled.
-            for replica in self.replicas.open_replicas() {
-                self.report_raft_group(&replica).await;
-            }
-            let local_reporting = self.replicas.run_for_each(|replica| self.report_changes(replica));
-            tokio::join!(
-                local_reporting,
-                self.poll_all_peers(),
-                self.update_slots_on_replica_changes(),
-                self.persist_changes()
-            );
-        };
-        stop.run_until_cancelled(work).await;
+    /// Keeps the view current. The node must have opened its replicas first.
+    pub(crate) async fn run(self) {
+        // A peer's reports are fully trusted only if the peer is a known member. Record the local Raft
+        // groups first, so that their members are known before any peer is polled.
+        for replica in self.replicas.open_replicas() {
+            self.report_raft_group(&replica).await;
+        }
+        let local_reporting = self.replicas.run_for_each(|replica| self.report_changes(replica));
+        tokio::join!(
+            local_reporting,
+            self.poll_all_peers(),
+            self.update_slots_on_replica_changes(),
+            self.persist_changes()
+        );
     }
 
     /// Handles [`PollClusterViewCall`].

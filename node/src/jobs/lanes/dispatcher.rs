@@ -18,7 +18,6 @@ use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval};
-use tokio_util::sync::CancellationToken;
 
 use super::client::LaneClient;
 use super::coordinator::{CoordinatorJob, LaneCoordinator, QUEUED_JOBS_MAX};
@@ -77,18 +76,12 @@ impl LaneDispatcher {
         }
     }
 
-    /// Runs until `stop` is cancelled.
-    pub(crate) async fn run(
-        mut self,
-        mut requests: mpsc::Receiver<PendingUnitsRequest>,
-        stop: CancellationToken,
-    ) {
+    pub(crate) async fn run(mut self, mut requests: mpsc::Receiver<PendingUnitsRequest>) {
         let mut scan_ticks = interval(SCAN_INTERVAL);
         scan_ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 biased;
-                () = stop.cancelled() => return,
                 _ = scan_ticks.tick() => self.scan_product_cache(),
                 Some(pending) = requests.recv() => self.dispatch_units_request(pending),
                 Some(()) = self.tasks.next() => {}

@@ -20,7 +20,6 @@ use futures_util::future::join_all;
 use raft::peer::{CallKind, PeerPool, PeerRefusal};
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
 use self::queries::RemoteQueryQueue;
@@ -87,8 +86,8 @@ impl RemoteShardCache {
         }
     }
 
-    /// Polls and forwards queries for each shard that has no voting replica here, until `stop` is cancelled.
-    pub(crate) async fn run(self, stop: CancellationToken) {
+    /// Polls and forwards queries for each shard that has no voting replica here.
+    pub(crate) async fn run(self) {
         let remote_cache = &self;
         let shard_tasks =
             self.replicas.slots().iter().zip(self.shards.iter()).map(|(slot, state)| async move {
@@ -97,7 +96,7 @@ impl RemoteShardCache {
                     state.queries.run(remote_cache, slot.shard)
                 );
             });
-        stop.run_until_cancelled(join_all(shard_tasks)).await;
+        join_all(shard_tasks).await;
     }
 
     pub(crate) fn shard(&self, shard: ShardId) -> Option<&RemoteShardState> {

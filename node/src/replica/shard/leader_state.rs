@@ -15,8 +15,7 @@ use super::payment_admission::SharedPaymentAdmission;
 use super::refusal_round::RefusedProducts;
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason};
 use super::stock_claims::PendingClaims;
-use crate::base::log_entry;
-use crate::base::log_entry::BatchWithNonce;
+use crate::base::log_entry::{self, BatchWithNonce};
 use crate::replica::shard::admission::MemoryAllowance;
 
 /// State of one leader term.
