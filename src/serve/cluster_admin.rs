@@ -93,11 +93,8 @@ impl ClusterAdmin for NodeClusterAdmin {
         replacement: NodeReplacement,
     ) -> Result<ReplacementStatus, ReplacementError> {
         let NodeReplacement { old_node, new_node, peer_address } = replacement;
-        let result = self
-            .node
-            .membership
-            .replace_node(&node::NodeReplacement { old: old_node, new: new_node, address: peer_address })
-            .await;
+        let replacement = node::NodeReplacement { old: old_node, new: new_node, address: peer_address };
+        let result = self.node.membership.replace_node(&replacement).await;
         let progress = result.map_err(|error| match error {
             ReplaceError::Refused(reason) => ReplacementError::Refused(reason),
             ReplaceError::WrongNode => ReplacementError::WrongNode,
@@ -159,11 +156,8 @@ impl ClusterAdmin for NodeClusterAdmin {
         after_sequence: u64,
         through_sequence: u64,
     ) -> Result<Bytes, SnapshotExportError> {
-        self.node
-            .backups
-            .journal_page(ShardId(shard), after_sequence, through_sequence)
-            .await
-            .map_err(|error| to_export_error(shard, &error))
+        let page = self.node.backups.journal_page(ShardId(shard), after_sequence, through_sequence).await;
+        page.map_err(|error| to_export_error(shard, &error))
     }
 
     async fn read_archive_file(
@@ -174,11 +168,8 @@ impl ClusterAdmin for NodeClusterAdmin {
     ) -> Result<Bytes, SnapshotExportError> {
         let id = node::storage::order_archive::parse_file_name(name)
             .ok_or(SnapshotExportError::InvalidFileName)?;
-        self.node
-            .backups
-            .archive_file_for_backup(ShardId(shard), id, log_index)
-            .await
-            .map_err(|error| to_export_error(shard, &error))
+        let file = self.node.backups.archive_file_for_backup(ShardId(shard), id, log_index).await;
+        file.map_err(|error| to_export_error(shard, &error))
     }
 
     fn check_ready(&self) -> Result<(), String> {

@@ -139,7 +139,6 @@ impl Node {
             .map_err(Error::InvalidShardState)?;
 
         let attempt_counts = AttemptCountsReader::default();
-
         let memory_room = memory_shortage::MemoryRoom::unlimited();
         let product_cache = Arc::new(ProductCache::default());
         let (stock_lanes, lane_requests) = LanesHandle::new();
@@ -308,7 +307,6 @@ impl Node {
             memory_room,
             randomness_beacon,
             beacon_fetch_stats: Arc::default(),
-
             replica_lifecycle_task: spawn_local(abort_on_panic(
                 replica_lifecycle.run(replica_lifecycle_stop.clone()),
             )),

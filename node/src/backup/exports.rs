@@ -1,8 +1,8 @@
 //! Keeps a node's state for backups in progress, and serves their snapshot downloads.
 //!
-//! A product's stock can be split across shards, and each shard's share is called a lane. A backup takes a
-//! cut: a set of snapshots of those shards that must agree with each other. During the cut, the backup pauses
-//! lane commands, which coordinate the lanes of a product.
+//! A product's lanes are on several shards. A backup takes a cut: a set of snapshots of those shards that
+//! must agree with each other. During the cut, the backup pauses lane commands, which coordinate the lanes of
+//! a product.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

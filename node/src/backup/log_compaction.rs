@@ -20,11 +20,8 @@ impl Backups {
     /// That includes gateways, which may once have held replicas.
     pub fn compact_logs(&self, deadline: Instant) -> BoxFuture<'_, Vec<(NodeId, Result<(), String>)>> {
         let compact = move |node| async move {
-            let response = self
-                .remote_reads
-                .backup_peer_client(node)
-                .send(ShardId(0), RemoteRead::CompactLog, deadline)
-                .await;
+            let client = self.remote_reads.backup_peer_client(node);
+            let response = client.send(ShardId(0), RemoteRead::CompactLog, deadline).await;
             let no_response = |error| Err(format!("{error}; check that it is running and upgraded"));
             (node, response.unwrap_or_else(no_response))
         };

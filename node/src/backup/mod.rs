@@ -167,12 +167,8 @@ impl Backups {
         }
         // A lagging replica could leak personal data: it may have the events but not know of a buyer's later
         // erasure. It therefore refuses until it has applied the events up to `through_sequence`.
-        if self
-            .replicas
-            .inspect_shard(shard, Shard::event_sequence)
-            .await
-            .is_none_or(|applied| applied < through_sequence)
-        {
+        let applied = self.replicas.inspect_shard(shard, Shard::event_sequence).await;
+        if applied.is_none_or(|applied| applied < through_sequence) {
             return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
         let (last_sequence, blocks) =
@@ -258,11 +254,8 @@ impl Backups {
         read: impl FnOnce(FileReply) -> RemoteRead,
     ) -> Result<Bytes, BackupReadError> {
         self.replicas.slot(shard).ok_or(BackupReadError::UnknownShard)?;
-        let file = self
-            .remote_reads
-            .read_remote(shard, read, REMOTE_READ_TIMEOUT)
-            .await
-            .map_err(unavailable_error)?;
+        let response = self.remote_reads.read_remote(shard, read, REMOTE_READ_TIMEOUT).await;
+        let file = response.map_err(unavailable_error)?;
         file.map(Bytes::from).ok_or(BackupReadError::FileOutdated)
     }
 }

@@ -73,7 +73,7 @@ pub struct VerifiedSnapshot {
     /// Sequence number of the latest erasure of a buyer, or 0.
     pub last_erasure_sequence: u64,
     pub archive_files: Vec<Arc<ArchiveFile>>,
-    /// The shard's lane of each product that has lanes. A lane is one shard's share of a product's stock.
+    /// The shard's lane of each product that has lanes.
     pub stock_lanes: Vec<(ProductId, LaneView)>,
 }
 

@@ -1,4 +1,5 @@
-//! Types for the peer calls that are not part of the Raft protocol. A subsystem declares its own with [`call!`].
+//! Types for the peer calls that are not part of the Raft protocol. A subsystem declares its own with
+//! [`call!`].
 
 use std::marker::PhantomData;
 

@@ -1,5 +1,5 @@
-//! Sends and handles [`OrderArchiveCall`], the RPC between nodes about a shard's archive. The archive is a
-//! set of files that hold the orders of finished sales. A replicated manifest lists these files.
+//! Sends and handles [`OrderArchiveCall`], the RPC between nodes about a shard's archive. A replicated
+//! manifest lists its files.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -28,7 +28,7 @@ const STRAGGLER_WAIT: Duration = Duration::from_millis(200);
 /// Time that a replica spends verifying files in one audit. The next audit continues where this one stopped.
 const AUDIT_TIME_BUDGET: Duration = Duration::from_secs(4);
 
-// Stores, fetches or lists the replica's archive files, which hold old orders.
+// Stores, fetches or lists the replica's archive files.
 call!(pub(crate) OrderArchiveCall = 11: ArchiveRequest => PerVariant);
 
 /// Variant order is part of the peer protocol: add new variants at the end.

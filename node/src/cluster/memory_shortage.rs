@@ -36,8 +36,8 @@ const SLOWDOWN_NOTICE_INTERVAL: Duration = Duration::from_secs(60);
 // Checks whether the node is short of memory, and how much room it has.
 call!(pub(crate) MemoryShortageCall = 12: () => (bool, u64));
 
-/// The body of a [`MemoryShortageCall`] call that also asks for the room. Release 0.2.0 sends an empty
-/// body, and responds to any body only with whether it is short of memory.
+/// The body of a [`MemoryShortageCall`] that also asks for the room. Release 0.2.0 sends an empty body, and
+/// responds to any body only with whether it is short of memory.
 const ROOM_REQUEST: &[u8] = &[1];
 
 /// How many more bytes this node can store, as last measured. It is 0 during a shortage.

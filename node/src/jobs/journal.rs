@@ -32,7 +32,7 @@ const IDLE_SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// Minimum interval between warnings that events were dropped early.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// When the free disk space is less than the size of this many Raft log segments, events are dropped before
-/// they expire. This affects only events that every consumer (such as a webhook) has acknowledged.
+/// they expire. This affects only events that every consumer has acknowledged.
 const FREE_LOG_SEGMENTS_MIN: u64 = 4;
 
 pub(crate) async fn run(replicas: Replicas, peers: PeerPool, disk: Arc<dyn Disk>, config: Config) {

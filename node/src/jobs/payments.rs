@@ -83,7 +83,8 @@ impl fmt::Debug for PaymentWorker {
 }
 
 impl PaymentWorker {
-    /// Starts executing payment tasks for the shards that this node leads. Must be called on the node's thread.
+    /// Starts executing payment tasks for the shards that this node leads. Must be called on the node's
+    /// thread.
     pub fn start(
         provider_handle: ProviderHandle,
         orders: &Arc<Orders>,

@@ -123,11 +123,8 @@ impl EventReader {
     /// Later reads on this node see a state that includes that event.
     pub async fn applied_event_sequence(&self, shard: ShardId) -> Result<u64, JournalReadError> {
         if self.replicas.serves_shard(shard) {
-            return self
-                .replicas
-                .inspect_shard(shard, engine::Shard::event_sequence)
-                .await
-                .ok_or(JournalReadError::Unavailable);
+            let sequence = self.replicas.inspect_shard(shard, engine::Shard::event_sequence).await;
+            return sequence.ok_or(JournalReadError::Unavailable);
         }
         let sequence = self.read_remote_journal(shard, RemoteRead::AppliedEventSequence).await?;
         self.remote_reads.require_event_sequence(shard, sequence);

@@ -104,8 +104,8 @@ pub struct Orders {
 }
 
 impl Orders {
-    /// Like [`ShardRouter::request`], but also finds archived orders. A query reads the order from disk, and a
-    /// command restores the order before changing it. For `date_us`, see
+    /// Like [`ShardRouter::request`], but also finds archived orders. A query reads the order from disk, and
+    /// a command restores the order before changing it. For `date_us`, see
     /// [`ShardRouter::request_without_timeout`].
     pub fn request_with_archive(
         &self,
@@ -311,11 +311,8 @@ impl Orders {
         let generation = self.archive_generation(shard, deadline).await?;
         let key = OrderKey::Buyer(buyer.clone());
         loop {
-            let view = self
-                .replicas
-                .inspect_shard(shard, ArchiveView::from_shard)
-                .await
-                .ok_or(SubmitError::Unavailable)?;
+            let inspection = self.replicas.inspect_shard(shard, ArchiveView::from_shard);
+            let view = inspection.await.ok_or(SubmitError::Unavailable)?;
             if view.manifest.generation() >= generation
                 && let Ok(mut orders) = self.archive.find(&view, &key, CONCURRENT_RESTORES_MAX).await
             {

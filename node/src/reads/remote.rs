@@ -1,7 +1,7 @@
 //! Forwards reads of a shard that this node does not store, using the peer call [`RemoteReadCall`].
 //!
-//! If a read finds no usable local replica, it sends a [`RemoteRead`] to a node that has
-//! one. There, `Node::serve_remote_reads` runs the same method.
+//! If a read finds no usable local replica, it sends a [`RemoteRead`] to a node that has one. There,
+//! `Node::serve_remote_reads` runs the same method.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -42,7 +42,8 @@ pub(crate) type JournalReply<T> = Reply<Result<T, JournalReadError>>;
 /// A file's bytes, or `None` if the file is outdated.
 pub(crate) type FileReply = Reply<Option<Vec<u8>>>;
 
-/// A read that another node executes. Variant order is part of the peer protocol: add new variants at the end.
+/// A read that another node executes. Variant order is part of the peer protocol: add new variants at the
+/// end.
 #[derive(Encode, Decode)]
 pub(crate) enum RemoteRead {
     Events { after_sequence: u64, limit: usize, reply: JournalReply<RemoteEventPage> },

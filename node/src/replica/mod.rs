@@ -222,7 +222,8 @@ impl Replica {
         let state_machine_dropped = shard_state_machine.dropped_token();
         let tombstone = slot.tombstone();
         // A tombstone means that this node was once removed from the shard. The replica must not start
-        // elections until it sees a membership newer than that removal. `members::publish` then enables them.
+        // elections until it sees a membership newer than that removal. `publish_membership` then enables
+        // them.
         let raft_config = openraft::Config { enable_elect: tombstone.is_none(), ..deps.raft_config.clone() };
         let started = Raft::new(
             deps.config.node,

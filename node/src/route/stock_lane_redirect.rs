@@ -1,6 +1,6 @@
-//! Redirects a reservation request that reached the wrong lane. A lane is one shard's share of a product's
-//! stock, and each buyer reserves from one fixed lane, the home lane. The sending node chooses the lane from
-//! its product cache, so it can choose wrongly for a new product that is not cached yet.
+//! Redirects a reservation request that reached the wrong lane. Each buyer reserves from one fixed lane, the
+//! home lane. The sending node chooses the lane from its product cache, so it can choose wrongly for a new
+//! product that is not cached yet.
 //!
 //! The router resends the request, instead of asking the client to retry, so that the request keeps its
 //! original arrival time. A shard needs that time to recognize and reject a delayed request whose retry was

@@ -105,14 +105,7 @@ async fn replica_reports_include_all_products_of_a_large_shard() {
         .replica_reports(SHARD, true, Some("product-7".parse().unwrap()))
         .await;
     assert!(filtered.iter().all(|report| report.audit.as_ref().unwrap().products.len() == 1));
-    assert!(
-        cluster
-            .leader
-            .cluster_view
-            .replica_reports(SHARD, false, None)
-            .await
-            .iter()
-            .all(|report| report.audit.is_none())
-    );
+    let unaudited = cluster.leader.cluster_view.replica_reports(SHARD, false, None).await;
+    assert!(unaudited.iter().all(|report| report.audit.is_none()));
     cluster.stop().await;
 }

@@ -1,5 +1,5 @@
-//! Starts the tasks that deliver events to the configured webhooks, sinks and mail. [`node::jobs::delivery`] implements
-//! the delivery itself.
+//! Starts the tasks that deliver events to the configured webhooks, sinks and mail. [`node::jobs::delivery`]
+//! implements the delivery itself.
 
 #[cfg(feature = "kafka")]
 mod kafka;

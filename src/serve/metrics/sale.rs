@@ -28,12 +28,8 @@ struct ProductMetrics {
 
 /// Writes stock, reservation, order and revenue metrics.
 pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let led_shards = node
-        .replicas
-        .raft_group_statuses()
-        .filter(|(_, group)| group.is_leader)
-        .map(|(shard, _)| shard)
-        .collect();
+    let statuses = node.replicas.raft_group_statuses();
+    let led_shards = statuses.filter(|(_, group)| group.is_leader).map(|(shard, _)| shard).collect();
     let rows = collect_product_metrics(
         &node.product_cache,
         &led_shards,

@@ -107,12 +107,8 @@ async fn read_attempt_counts(node: Arc<Node>) -> (Arc<ClusterAttemptCounts>, Dur
         AttemptCounts { started_at, outcomes: counts_by_outcome, latency_buckets }
     };
     let read_at = now();
-    let nodes = node
-        .attempt_counts
-        .collect(&node.cluster_view)
-        .await
-        .into_iter()
-        .map(|(id, counts)| (id, counts.map(convert)));
+    let counts_by_node = node.attempt_counts.collect(&node.cluster_view).await;
+    let nodes = counts_by_node.into_iter().map(|(id, counts)| (id, counts.map(convert)));
     (Arc::new(ClusterAttemptCounts { read_at, nodes: nodes.collect() }), CACHE_TTL_MIN)
 }
 

@@ -31,9 +31,8 @@ const HASHES_PER_REQUEST_MAX: usize = 64;
 // Fetches the replica's state hashes at the given log indexes.
 call!(pub(crate) StateHashesCall = 6: Vec<u64> => HashSamples);
 
-/// Checks every shard, with one small call per shard and peer each second. Before a
-/// diverged node exits, it writes the `divergence_marker` file. That file prevents the node from starting
-/// again.
+/// Checks every shard, with one small call per shard and peer each second. Before a diverged node exits, it
+/// writes the `divergence_marker` file. That file prevents the node from starting again.
 pub(crate) async fn run(replicas: Replicas, peers: PeerPool, divergence_marker: DivergenceMarker) {
     replicas.run_for_each(|replica| run_comparison_loop(replica, &peers, &divergence_marker)).await;
 }

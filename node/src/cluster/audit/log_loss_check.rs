@@ -43,9 +43,8 @@ impl LogLoss {
     }
 }
 
-/// Checks every shard led by another node, with one small call per shard each
-/// second. If entries are missing, writes `divergence_marker` to prevent the node from starting again, and
-/// exits.
+/// Checks every shard led by another node, with one small call per shard each second. If entries are missing,
+/// writes `divergence_marker` to prevent the node from starting again, and exits.
 pub(crate) async fn run_log_loss_checks(
     replicas: Replicas,
     peers: PeerPool,

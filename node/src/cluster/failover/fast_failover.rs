@@ -46,8 +46,8 @@ const CANDIDATE_STAGGER: Duration = Duration::from_millis(50);
 // Checks whether the node, too, hears nothing from the given leader.
 call!(pub IsLeaderSilentCall = 42: NodeId => bool);
 
-/// Monitors each shard's leader. Once `draining` is cancelled (at shutdown), this
-/// node starts no elections. It still ends a dead leader's lease, so that it can vote for another follower.
+/// Monitors each shard's leader. Once `draining` is cancelled (at shutdown), this node starts no elections.
+/// It still ends a dead leader's lease, so that it can vote for another follower.
 pub(crate) async fn run_fast_failover(
     replicas: Replicas,
     peers: PeerPool,

@@ -1,8 +1,8 @@
 //! Keeps a node replacement and a cluster change (add, remove or rebalance) from starting at the same time.
 //!
-//! A cluster change is stored with the layout (the cluster's list of nodes), in a value on shard 0 that is
-//! written by compare-and-set. A replacement is stored elsewhere, in each node's replacement history. Before
-//! a cluster change starts, it reads the layout first and the histories afterwards.
+//! A cluster change is stored with the layout, in a value on shard 0 that is written by compare-and-set. A
+//! replacement is stored elsewhere, in each node's replacement history. Before a cluster change starts, it
+//! reads the layout first and the histories afterwards.
 //!
 //! A replacement therefore stores a lock with the layout, records its old and new node ids in the histories,
 //! and then releases the lock. Taking and releasing the lock both require that no cluster change is in

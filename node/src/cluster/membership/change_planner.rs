@@ -1,5 +1,5 @@
-//! Validates a request to add, remove or rebalance nodes, and computes the new cluster layout. The layout is
-//! the stored list of nodes and of planned moves of shard replicas between them. This module does no I/O.
+//! Validates a request to add, remove or rebalance nodes, and computes the new cluster layout. This module
+//! does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

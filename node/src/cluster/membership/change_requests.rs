@@ -1,5 +1,5 @@
-//! Records cluster changes and node replacements in the cluster layout, and reports their progress. The
-//! layout is the list of the cluster's nodes, and shard 0 stores it. This code can run on any node.
+//! Records cluster changes and node replacements in the cluster layout, and reports their progress. Shard 0
+//! stores the layout, but this code can run on any node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Stores the cluster layout, which lists the nodes and any membership change in progress, and drives that
-//! change to completion. The layout is kept in a compare-and-set register in shard 0's replicated state.
+//! Stores the cluster layout, and drives its change in progress to completion. The layout is kept in a
+//! compare-and-set register in shard 0's replicated state.
 //!
 //! Every node runs a coordinator, but only the one on shard 0's leader drives changes. A coordinator needs no
 //! state of its own. After a failover, the next one reads the change from the layout, and each shard's

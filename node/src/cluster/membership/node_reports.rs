@@ -28,8 +28,7 @@ pub(crate) struct NodeReport {
     pub(crate) replacements: ReplacementHistory,
     /// For each shard, the newest Raft membership that the node knows.
     pub(crate) shard_memberships: Vec<Members>,
-    /// The version of the newest cluster layout (the stored list of nodes) that the node knows, or 0 for
-    /// none.
+    /// The version of the newest cluster layout that the node knows, or 0 for none.
     pub(crate) layout_version: u64,
 }
 

@@ -30,7 +30,7 @@ use crate::cluster::membership::replica_change::{MembershipChangeRequest, NewNod
 use crate::cluster::membership::status::{NodeStatusCall, PeerShardStatus, STATUS_TIMEOUT, StatusRequest};
 use crate::cluster::membership::{preflight, replica_change};
 
-/// Timeout of one call to [`Self::replace_node`]. Shorter than the client's timeout.
+/// Timeout of one call to [`MembershipCoordinator::replace_node`]. Shorter than the client's timeout.
 const REPLACE_TIMEOUT: Duration = Duration::from_secs(4);
 /// Number of shards processed concurrently.
 const CONCURRENT_SHARDS_MAX: usize = 16;
@@ -170,8 +170,8 @@ impl MembershipCoordinator {
         let all_done = shard_stages.iter().all(|(_, stage)| *stage == ReplicaChangeStage::Done);
         let mut wait_reason = None;
         if all_done {
-            // Update the cluster layout (the stored list of nodes) before retiring the old node. Once that
-            // node is retired, other cluster changes may start, and they must see the new layout.
+            // Update the cluster layout before retiring the old node. Once that node is retired, other
+            // cluster changes may start, and they must see the new layout.
             wait_reason = match self.record_replacement(replacement, &outgoing_nodes).await {
                 Ok(()) => self.retire_nodes(&preflight, outgoing_nodes, new_node_id, deadline).await,
                 Err(error) => Some(error.to_string()),

@@ -3,8 +3,7 @@
 //!
 //! The incoming nodes are added as learners, catch up, and copy the shard's event files and archived orders.
 //! One joint-consensus change then switches to the target voters. Each step depends only on the membership in
-//! the Raft log and on the layout (the stored list of nodes and planned moves). Any leader can therefore
-//! resume a move at any time.
+//! the Raft log and on the layout. Any leader can therefore resume a move at any time.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
 //! Tracks the leader and the members of every shard, including the shards that this node has no replica of.
-//! Also distributes the cluster layout: the list of nodes and any change to that list that is in progress.
+//! Also distributes the cluster layout.
 //!
 //! Each node reports the state of its own Raft groups ([`report_feed`]) and long-polls the reports of all
 //! other nodes ([`peer_polling`]). A node without a replica therefore learns of a new leader one message

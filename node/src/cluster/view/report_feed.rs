@@ -1,5 +1,5 @@
 //! A node's feed of reports about its own Raft groups. Reports are numbered, so that a peer fetches only the
-//! changes. The feed also passes on the layout (the cluster's list of nodes).
+//! changes. The feed also passes on the layout.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -57,7 +57,7 @@ pub(crate) struct FeedCursor {
     pub(crate) report_number: u64,
 }
 
-/// The body of [`crate::call::POLL_CLUSTER_VIEW`]: what the caller already has.
+/// The body of [`super::peer_polling::PollClusterViewCall`]: what the caller already has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct FeedRequest {
     pub(crate) cursor: FeedCursor,

@@ -1,5 +1,6 @@
 //! Moves the orders of finished sales from memory into archive files. Also rewrites those files to drop
-//! restored orders (orders that were moved back into memory), and restores the orders of cancelled sales. Runs on each shard's leader.
+//! restored orders (orders that were moved back into memory), and restores the orders of cancelled sales.
+//! Runs on each shard's leader.
 //!
 //! A file is always stored on a quorum before the leader proposes the command that adds it to the shard's
 //! manifest (its replicated list of archive files).

@@ -1,5 +1,4 @@
-//! Identifies the consumers that events are delivered to, and sets the timing of deliveries. A consumer is a
-//! webhook or a sink.
+//! Identifies the consumers that events are delivered to, and sets the timing of deliveries.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! Delivers each shard's events in order and at least once to every consumer: a configured webhook,
-//! PostgreSQL database or Kafka cluster.
+//! Delivers each shard's events in order and at least once to every consumer.
 //!
 //! A shard's leader reads the events from disk and passes them to the consumer's [`EventDestination`]. The
 //! position of the last event that each consumer accepted is replicated through Raft. A new leader resumes

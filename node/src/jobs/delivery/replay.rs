@@ -1,5 +1,4 @@
-//! Redelivers events at an operator's request, by moving a consumer's cursor in the event log. A consumer is
-//! a webhook, a PostgreSQL database or a Kafka cluster.
+//! Redelivers events at an operator's request, by moving a consumer's cursor in the event log.
 
 use std::time::Duration;
 

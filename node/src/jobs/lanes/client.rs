@@ -1,5 +1,5 @@
-//! Reads and changes the lanes of a product through the leaders of their shards. A lane is one shard's share
-//! of the product's stock. Lane 0 is the source of the sale terms (price, limits and so on).
+//! Reads and changes the lanes of a product through the leaders of their shards. Lane 0 is the source of the
+//! sale terms (price, limits and so on).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Moves units of one product between its stock lanes. A lane is one shard's share of the product's stock.
+//! Moves units of one product between its stock lanes.
 //!
 //! The coordinator works in rounds. Each round reads all lanes and performs the transfers that [`Rebalancer`]
 //! plans. A lane that runs short sends the coordinator a request for units. The coordinator answers once that

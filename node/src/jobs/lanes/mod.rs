@@ -1,4 +1,4 @@
-//! Coordinates the lanes of a product. A lane is one shard's share of the product's stock.
+//! Coordinates the lanes of a product.
 //!
 //! Each product with lanes has one coordinator, on the leader of lane 0's shard. The coordinator copies
 //! product edits from lane 0 to the other lanes, moves units between lanes, and proves when the product is

@@ -140,11 +140,9 @@ impl AccountPollState {
     async fn poll(&mut self, orders: &Orders, provider: &Provider) -> Result<(), String> {
         let started_at = orders.replicas.log_clock_time(CURSOR_SHARD);
         let account = self.account.clone();
-        let replicated_cursor = orders
-            .replicas
-            .inspect_shard(CURSOR_SHARD, move |shard| shard.payment_event_cursor(&account))
-            .await
-            .flatten();
+        let inspection =
+            orders.replicas.inspect_shard(CURSOR_SHARD, move |shard| shard.payment_event_cursor(&account));
+        let replicated_cursor = inspection.await.flatten();
         let since_ms = match self.cursor.max(replicated_cursor) {
             Some(cursor) => cursor.0.saturating_sub(CURSOR_OVERLAP.0),
             None => started_at.0.saturating_sub(PROVIDER_EVENT_RETENTION.0),
@@ -174,17 +172,9 @@ impl AccountPollState {
         self.cursor = Some(started_at);
         if has_new_events {
             let advance_cursor = Command::AdvanceProviderCursor(self.account.clone(), started_at);
+            let deadline = Instant::now() + RECORD_TIMEOUT;
             // Ignore a failure: the next leader would start from the older cursor and only repeat some work.
-            drop(
-                orders
-                    .router
-                    .request(
-                        CURSOR_SHARD,
-                        ShardOp::Command(advance_cursor, None),
-                        Instant::now() + RECORD_TIMEOUT,
-                    )
-                    .await,
-            );
+            drop(orders.router.request(CURSOR_SHARD, ShardOp::Command(advance_cursor, None), deadline).await);
         }
         Ok(())
     }

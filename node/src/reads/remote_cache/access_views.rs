@@ -58,8 +58,8 @@ impl RemoteShardCache {
         views.unwrap_or_default()
     }
 
-    /// Brings [`Self::access_views`] up to date for all shards. A shard without a reachable replica
-    /// keeps its previous views.
+    /// Brings [`Self::access_views`] up to date for all shards. A shard without a reachable replica keeps its
+    /// previous views.
     pub async fn update_access_views(&self) {
         let shard_count = self.shard_count;
         let updates = (0..shard_count).map(ShardId).map(|shard| async move {

@@ -73,7 +73,7 @@ async fn send_batch(remote_cache: &RemoteShardCache, shard: ShardId, mut batch: 
     }
 }
 
-/// Answers a batch of queries that another node sent in a [`LocalQueriesCall`] call.
+/// Answers a batch of queries that another node sent in a [`LocalQueriesCall`].
 pub(super) async fn handle_queries(replica: &Replica, body: &[u8]) -> Result<Bytes, PeerRefusal> {
     let queries = LocalQueriesCall::request(body)?;
     if queries.len() > QUEUED_QUERIES_MAX {

@@ -1,5 +1,5 @@
-//! One product in the node's cache. A product's stock can be split over several shards, and each shard's
-//! share is called a lane. The cache keeps each shard's part, and the merged product that readers see.
+//! One product in the node's cache. A product can have lanes on several shards, so the cache keeps each
+//! shard's part, and the merged product that readers see.
 
 use std::sync::Arc;
 

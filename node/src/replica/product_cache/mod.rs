@@ -161,8 +161,8 @@ impl ProductCache {
         *self.summary(shard).restore_id
     }
 
-    /// Returns `name`, followed by `/` and a random id if `shard` was restored from a backup. Each restore has
-    /// another id. Returns `None` if this node does not know the shard's state yet.
+    /// Returns `name`, followed by `/` and a random id if `shard` was restored from a backup. Each restore
+    /// has another id. Returns `None` if this node does not know the shard's state yet.
     pub fn with_restore_id(&self, shard: ShardId, name: &str) -> Option<String> {
         let summary = self.summary(shard);
         summary.hash_key.map(|_| match *summary.restore_id {

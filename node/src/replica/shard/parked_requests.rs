@@ -15,8 +15,8 @@ use super::stock_lane_shortage::UnitRequest;
 /// Maximum number of parked requests per shard.
 pub(super) const PARKED_REQUESTS_MAX: usize = 100_000;
 
-/// FIFO queues of parked requests, by [`engine::Shard::competing_product`]. Only the first request of each queue is rechecked against the
-/// available stock.
+/// FIFO queues of parked requests, by [`engine::Shard::competing_product`]. Only the first request of each
+/// queue is rechecked against the available stock.
 #[derive(Debug)]
 pub(super) struct ParkedRequests<R> {
     /// A queue is removed as soon as it is empty.

@@ -8,8 +8,8 @@ use engine::{Availability, UncommittedStockClaim};
 use super::prehashed_map::PrehashedMap;
 
 /// Claimed units, keyed by a hash of the limit that they count against. That limit is a product's stock, a
-/// quota, the uses of an access code, or a buyer's purchase limit for a product or product group. A hash collision only makes a request wait
-/// unnecessarily.
+/// quota, the uses of an access code, or a buyer's purchase limit for a product or product group. A hash
+/// collision only makes a request wait unnecessarily.
 #[derive(Debug, Default)]
 pub(super) struct PendingClaims {
     claimed_units: PrehashedMap<u64, u64>,

@@ -1,9 +1,9 @@
-//! Handles requests whose lane has too few units. A lane is one shard's share of a product's stock.
+//! Handles requests whose lane has too few units.
 //!
 //! Other lanes may still have units, so this shard's `SoldOut` refusal is not final. The leader parks such
 //! requests, and sends one [`UnitRequest`] for all of them. It goes to the lane coordinator, which moves
-//! stock between lanes ([`crate::jobs::lanes`]). The coordinator either moves units to this lane, or proves that
-//! the whole product had too few units at some time after the unit request was sent.
+//! stock between lanes ([`crate::jobs::lanes`]). The coordinator either moves units to this lane, or proves
+//! that the whole product had too few units at some time after the unit request was sent.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
-//! Tracks which events a shard's journal holds and which it lacks. The journal stores the shard's events in
-//! segment files, and queues the events that are not yet on disk. This module does no I/O.
+//! Tracks which events a shard's journal holds, in segment files or in its write queue, and which it lacks.
+//! This module does no I/O.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Finds and lists archived orders: the orders of finished sales, which were moved from memory to files.
+//! Finds and lists archived orders.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

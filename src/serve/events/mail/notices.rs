@@ -101,12 +101,9 @@ impl Notifier {
             // A presale list has unverified addresses, and would delay real turns.
             let list = change.list.clone();
             let buyer = change.buyer.clone();
-            if node
-                .replicas
-                .inspect_shard(shard, move |shard| shard.is_admitted_by_operator(&list, &buyer))
-                .await
-                == Some(true)
-            {
+            let is_admitted =
+                node.replicas.inspect_shard(shard, move |shard| shard.is_admitted_by_operator(&list, &buyer));
+            if is_admitted.await == Some(true) {
                 return Ok(None);
             }
         }

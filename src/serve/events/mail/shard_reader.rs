@@ -90,12 +90,8 @@ impl ShardReader<'_> {
         }
         // The refund may have waited for the capture, and failed after this event. Otherwise its failure directly
         // precedes the event.
-        let previous = self
-            .node
-            .events
-            .read_events(self.shard, event.sequence.saturating_sub(2), 1)
-            .await
-            .unwrap_or_default();
+        let read = self.node.events.read_events(self.shard, event.sequence.saturating_sub(2), 1);
+        let previous = read.await.unwrap_or_default();
         Ok(previous.first().is_none_or(|previous| match &previous.payload {
             EventPayload::Refund(refund) => refund.order == id && refund.status != RefundStatus::Pending,
             EventPayload::Order(order) => order.id == id && order.capture == CaptureStatus::Captured,

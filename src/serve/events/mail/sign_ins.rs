@@ -88,12 +88,8 @@ impl Progress {
     async fn record_mailed(&mut self, node: &Node) -> bool {
         if !self.mailed.is_empty() {
             let command = Command::SignIn(Box::new(SignInCommand::Mailed(self.mailed.clone())));
-            if node
-                .router
-                .request(SIGN_IN_SHARD, ShardOp::Command(command, None), Instant::now() + COMMIT_TIMEOUT)
-                .await
-                .is_ok()
-            {
+            let deadline = Instant::now() + COMMIT_TIMEOUT;
+            if node.router.request(SIGN_IN_SHARD, ShardOp::Command(command, None), deadline).await.is_ok() {
                 self.mailed.clear();
             }
         }

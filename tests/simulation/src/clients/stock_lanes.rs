@@ -95,8 +95,8 @@ pub(super) async fn run_operator(client: SimClient, sale: Rc<LaneSale>) {
     while client.may_start_work() && !sale.is_created.get() {
         request_number += 1;
         sale.is_created.set(save_product(&client, product, request_number, false).await);
-        // The gateway would now call `LaneClient::sync_terms` to create the other lanes. Skip that call to simulate
-        // a crash, so that the coordinator has to create them.
+        // The gateway would now call `LaneClient::sync_terms` to create the other lanes. Skip that call to
+        // simulate a crash, so that the coordinator has to create them.
         client.sleep_random_ms(200, 600).await;
     }
     while client.may_start_work() {

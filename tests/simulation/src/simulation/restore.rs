@@ -1,5 +1,5 @@
-//! Starts a run from a paused restore. `node::backup::restore` needs real files, so this module writes the same data
-//! directories to the simulated disks.
+//! Starts a run from a paused restore. `node::backup::restore` needs real files, so this module writes the
+//! same data directories to the simulated disks.
 
 use std::collections::BTreeMap;
 use std::path::Path;
