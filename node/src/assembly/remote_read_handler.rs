@@ -59,6 +59,7 @@ impl Node {
         if !matches!(read, RemoteRead::Backup(_) | RemoteRead::CompactLog(_)) {
             self.wait_until_event_applied(shard, sequence_min).await?;
         }
+
         match read {
             RemoteRead::Events { after_sequence, limit, reply } => {
                 respond_from_journal(reply, self.events.read_event_page(shard, after_sequence, limit).await)

@@ -103,6 +103,7 @@ impl Node {
         inject_bug_from_env();
         #[cfg(feature = "injected-bugs")]
         let config = limit_rules_from_env(config);
+
         let NodeEnvironment {
             disk,
             write_mode,
@@ -113,12 +114,14 @@ impl Node {
             randomness_beacon,
             draw_entries_per_command,
         } = env;
+
         let data_dir_owner = DataDirOwner {
             cluster: config.cluster_name.clone(),
             node: config.node,
             shard_count: config.shard_count,
         };
         let data_dir = DataDir::open(&disk, &config.data_dir, &data_dir_owner)?;
+
         let log_options = log::Options {
             segment_bytes: config.segment_bytes,
             cache_bytes: config.log_cache_bytes,
@@ -126,6 +129,7 @@ impl Node {
             on_fatal,
             ..log::Options::default()
         };
+
         let snapshot_store = SnapshotStore::open(disk.clone(), &data_dir.snapshot_dir())?;
         // The snapshots start loading first, on other threads, because opening the log blocks this thread on
         // disk I/O.
@@ -143,6 +147,7 @@ impl Node {
         let product_cache = Arc::new(ProductCache::default());
         let (stock_lanes, lane_requests) = LanesHandle::new();
         let payment_tasks = Arc::new(PaymentTaskQueue::default());
+
         let peer_registry = PeerRegistry::open(disk.clone(), data_dir.path(), data_dir.instance_id())?;
         let peer_options = peer::Options {
             peer_registry: peer_registry.clone(),
@@ -151,6 +156,7 @@ impl Node {
             ..peer::Options::new(config.cluster_name.clone(), config.node)
         };
         let peers = PeerPool::new(peer_options.clone(), peer_addresses(&config, &peer_registry));
+
         let replicas = Replicas::new(&config, &raft_log);
         let replica_store = ReplicaStore {
             disk: Arc::clone(&disk),
@@ -159,6 +165,7 @@ impl Node {
             archive: archive.clone(),
         };
         replica_store.recover(replicas.slots()).await.map_err(Error::ReplicaDeletion)?;
+
         let cluster_view = ClusterView::open(
             Arc::clone(&disk),
             &config,
@@ -167,6 +174,7 @@ impl Node {
             peer_registry.clone(),
         )
         .map_err(Error::InvalidShardState)?;
+
         let replica_deps = ReplicaDeps {
             config: config.clone(),
             raft_config: config.raft_config().validate()?,
@@ -179,6 +187,7 @@ impl Node {
             payment_tasks: Arc::clone(&payment_tasks),
             payment_admission,
         };
+
         let replica_lifecycle = ReplicaLifecycle {
             deps: replica_deps,
             store: replica_store,
@@ -191,15 +200,18 @@ impl Node {
             raft_log.close().await;
             return Err(error);
         }
+
         let disk_monitor = DiskSpaceMonitor {
             raft_log_shortage: raft_log.watch_allocation_error(),
             shortage_sender: watch::Sender::new(None),
         };
         let disk_shortage = disk_monitor.shortage_sender.subscribe();
+
         let background_tasks = TaskTracker::new();
         let stop_token = CancellationToken::new();
         let draining_token = stop_token.child_token();
         let replica_lifecycle_stop = stop_token.child_token();
+
         let remote_cache = RemoteShardCache::new(
             &config,
             replicas.clone(),
@@ -208,6 +220,7 @@ impl Node {
             Arc::clone(&product_cache),
         );
         let router = ShardRouter::start(&replicas, &peers, &product_cache, &background_tasks, &stop_token);
+
         let config = Arc::new(config);
         let remote_reads = RemoteReadState::new(&config, peers.clone(), cluster_view.clone());
         let (read_monitor, readiness) = ReadMonitor::new(cluster_view.clone(), remote_cache.clone());
@@ -217,6 +230,7 @@ impl Node {
             peers: peers.clone(),
             remote_reads: remote_reads.clone(),
         };
+
         let orders = Arc::new(Orders {
             config: Arc::clone(&config),
             replicas: replicas.clone(),
@@ -225,6 +239,7 @@ impl Node {
             archive: archive.clone(),
             remote_reads: remote_reads.clone(),
         });
+
         let delivery = Delivery {
             config: Arc::clone(&config),
             replicas: replicas.clone(),
@@ -234,6 +249,7 @@ impl Node {
             events: events.clone(),
             progress: Arc::default(),
         };
+
         let backups = Backups {
             config: Arc::clone(&config),
             replicas: replicas.clone(),
@@ -246,6 +262,7 @@ impl Node {
             remote_reads: remote_reads.clone(),
             stock_lanes: stock_lanes.clone(),
         };
+
         let membership = MembershipCoordinator {
             config: Arc::clone(&config),
             replicas: replicas.clone(),
@@ -256,6 +273,7 @@ impl Node {
             archive: archive.clone(),
             replica_move_stages: Arc::default(),
         };
+
         let silent_leaders = SilentLeaders::default();
         let handler = NodePeerRequestHandler {
             membership: membership.clone(),
@@ -277,9 +295,11 @@ impl Node {
             disk_shortage: disk_monitor.shortage_sender.subscribe(),
             draining: draining_token.clone(),
         };
+
         let peer_server =
             PeerServer::start(listener, Arc::new(handler), peer_options).map_err(Error::PeerListener)?;
         peers.connect_all().expect("peers are not shut down during startup");
+
         let node = Node {
             lane_client: LaneClient::new(&router, &stock_lanes),
             config,
@@ -316,6 +336,7 @@ impl Node {
             draining_token,
             data_dir,
         };
+
         node.spawn_tasks(
             disk,
             disk_monitor,
@@ -343,10 +364,12 @@ impl Node {
         let config = &*self.config;
         let cluster_view = || self.cluster_view.clone();
         let divergence_marker = || self.data_dir.divergence_marker();
+
         self.spawn(leadership::watch_raft_groups(replicas()));
         self.spawn(cluster_view().run());
         let balancing = leadership::balance_leaders(replicas(), cluster_view(), peers());
         self.track(draining().run_until_cancelled_owned(balancing).map(drop));
+
         if config.timing.detects_silence {
             let heartbeat = config.timing.heartbeat;
             self.track(silence::run(
@@ -360,9 +383,11 @@ impl Node {
         }
         self.spawn(fast_failover::run_fast_failover(replicas(), peers(), silent_leaders, draining()));
         self.track(disk_monitor.run(replicas(), peers(), stop()));
+
         self.spawn(consistency_check::run(replicas(), peers(), divergence_marker()));
         self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker()));
         self.spawn(state_machine_upgrade::run(replicas(), peers(), config.max_state_machine_version));
+
         let archive_jobs = ArchiveContext {
             archive: self.archive.clone(),
             replicas: replicas(),
@@ -372,6 +397,7 @@ impl Node {
         self.track(archive_jobs.run(config.archive_after, stop()));
         self.spawn(journal::run(replicas(), peers(), disk, config.clone()));
         self.track(memory_shortage::run(config.node, self.memory_room.clone(), replicas(), peers(), stop()));
+
         let access_runner = AccessTaskRunner::new(
             replicas(),
             self.router.clone(),
@@ -380,6 +406,7 @@ impl Node {
             draw_entries_per_command,
         );
         self.spawn(access_runner.run());
+
         self.spawn(self.membership.clone().run());
         self.spawn(self.remote_cache.clone().run());
         self.spawn(eviction::run(self.membership.clone()));
@@ -390,6 +417,7 @@ impl Node {
             config.shard_count,
         ));
         self.spawn(bootstrap::run(config.clone(), replicas(), cluster_view(), peers()));
+
         let lane_dispatcher = LaneDispatcher::new(
             config.shard_count,
             replicas(),

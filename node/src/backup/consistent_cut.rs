@@ -65,6 +65,7 @@ impl Backups {
                 );
             }
         }
+
         // Only these leaders need to pause. Every transfer of a product's stock is sent by one of them: the
         // leader of the shard that has the product's first lane.
         let leaders: BTreeSet<NodeId> = snapshot_ids.values().map(|snapshot_id| snapshot_id.node).collect();
@@ -76,6 +77,7 @@ impl Backups {
         // Wait for every reply, even after a failure, so that no node starts its pause after `EndCut` was
         // sent.
         let mut result: Result<(), String> = join_all(pauses).await.into_iter().collect();
+
         if result.is_ok() {
             let request = |reply| BackupRequest::TakeCutSnapshot { id: cut_id, reply };
             let request_snapshot = |(&shard, snapshot_id): (&ShardId, &CutSnapshotId)| {
@@ -84,6 +86,7 @@ impl Backups {
             let requests: Vec<_> = snapshot_ids.iter().map(request_snapshot).collect();
             result = try_join_all(requests).await.map(drop);
         }
+
         let is_complete = result.is_ok();
         let deadline = Instant::now() + END_CUT_TIMEOUT;
         let request = |reply| BackupRequest::EndCut { id: cut_id, is_complete, reply };

@@ -165,12 +165,14 @@ impl Backups {
             let read = |reply| RemoteRead::EventJournalPage { after_sequence, through_sequence, reply };
             return self.read_remote_file(shard, read).await;
         }
+
         // A lagging replica could leak personal data: it may have the events but not know of a buyer's later
         // erasure. It therefore refuses until it has applied the events up to `through_sequence`.
         let applied = self.replicas.inspect_shard(shard, Shard::event_sequence).await;
         if applied.is_none_or(|applied| applied < through_sequence) {
             return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
+
         let (last_sequence, blocks) =
             match self.events.read_event_blocks(shard, after_sequence, through_sequence).await {
                 Ok(blocks) => (
@@ -182,6 +184,7 @@ impl Backups {
                 }
                 Err(error @ JournalReadError::Unavailable) => return Err(unavailable_error(error)),
             };
+
         let state = self
             .replicas
             .inspect_shard(shard, |state| (state.erased_buyers(), acknowledged_sequence(state)))
@@ -210,6 +213,7 @@ impl Backups {
         if replica.stats.applied_index() < log_index {
             return Err(unavailable_error(NOT_CAUGHT_UP_MESSAGE));
         }
+
         let state = self.replicas.inspect_shard(shard, move |state| {
             (state.archive_manifest().file(id.number).cloned(), state.erased_buyers())
         });
@@ -218,6 +222,7 @@ impl Backups {
         // that buyer's orders, but their personal data stays in the file until the file is rewritten.
         let file = file.filter(|file| file.id == id && file.restored_positions.is_empty());
         let file = file.ok_or(BackupReadError::FileOutdated)?;
+
         // An interrupted erasure may not have restored the orders yet, so also check the file's content.
         let no_erasures = Shard::new(shard).erased_buyers();
         let stored_orders =
@@ -231,6 +236,7 @@ impl Backups {
         if has_erased_buyer.await.map_err(unavailable_error)? {
             return Err(BackupReadError::FileOutdated);
         }
+
         self.archive.read_archive_bytes(shard, id).await.map_err(unavailable_error)
     }
 

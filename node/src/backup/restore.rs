@@ -157,6 +157,7 @@ pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result
     if names.any(|name| name != "lost+found" && !name.starts_with(STAGING_PREFIX)) {
         return Err(Error::NotEmpty { path: target_dir.to_owned() });
     }
+
     let lane_resets = plan_lane_resets(backup)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     // The target may be a mount point or a link, so it cannot be replaced as a whole.
@@ -164,6 +165,7 @@ pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result
     if staging_dir.exists() {
         std::fs::remove_dir_all(&staging_dir).map_err(io_error("remove", &staging_dir))?;
     }
+
     let owner = DataDirOwner {
         cluster: config.cluster_name.clone(),
         node: config.node,
@@ -172,6 +174,7 @@ pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result
     let data_dir = DataDir::open(&disk, &staging_dir, &owner)?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
     let _throttle_bypass = store.throttle_bypass().engage();
+
     let placements = config.initial_placement();
     if placements.iter().any(|placement| !placement.voters.contains(&config.node)) {
         // Record that every shard already exists. Some shards are assigned only to other nodes. If the
@@ -179,6 +182,7 @@ pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result
         mark_all_shards_existing(Arc::clone(&disk), &staging_dir, config.shard_count)
             .map_err(io_error("write to", &staging_dir))?;
     }
+
     let shards = (0..).map(ShardId).zip(&backup.snapshot_paths).zip(placements);
     for ((shard, path), placement) in shards.filter(|(_, placement)| placement.voters.contains(&config.node))
     {
@@ -187,10 +191,12 @@ pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result
         let (mut state, log_index) = read_snapshot(path, shard, false)?;
         state.mark_restored(is_paused);
         reset_lanes(&mut state, &lane_resets, config.shard_count);
+
         let meta = initial_snapshot_meta(log_index, &voter_addresses);
         let chunks = state.snapshot().chunks();
         let writer = state_machine::write_chunks(&store, shard, meta, chunks, &CancellationToken::new())?;
         writer.map(SnapshotWriter::finish).transpose()?;
+
         let shard_dir = shard.0.to_string();
         for file in backup
             .journal_and_archive_files
@@ -201,6 +207,7 @@ pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result
             copy_file(&source, &staging_dir.join(file)).map_err(io_error("copy", &source))?;
         }
     }
+
     drop(store);
     data_dir.move_into(target_dir)?;
     std::fs::remove_dir(&staging_dir).map_err(io_error("remove", &staging_dir))?;

@@ -183,6 +183,7 @@ impl Replica<'_> {
                 SnapshotMeta { last_log_id: None, last_membership: StoredMembership::default() },
             ),
         };
+
         for id in source.log.ids_after(shard, meta.last_log_id) {
             if stops_before(&state, id.index) {
                 break;
@@ -222,6 +223,7 @@ impl Replica<'_> {
                 last_entries.extend((index < end).then(|| (state.archive_manifest().generation(), index)));
                 index >= end
             })?;
+
             let missing = state.archive_manifest().files().find_map(|file| {
                 order_archive::salvage::read(shard, file, dirs).err().map(|error| (file.id, error))
             });
@@ -229,6 +231,7 @@ impl Replica<'_> {
             if error.kind() == io::ErrorKind::PermissionDenied {
                 return Err(Error::Copy(shard, error));
             }
+
             let Some((_, &index)) = last_entries.range(..=version).next_back() else {
                 return Err(Error::MissingArchiveFile(error));
             };
@@ -286,6 +289,7 @@ pub fn write_shard(
         latest = replica.latest_complete_state(&dirs, warn);
     }
     let (mut state, meta) = latest?;
+
     let copy_error = |error| Error::Copy(shard, error);
     order_archive::salvage::copy(&mut state, &dirs, out).map_err(copy_error)?;
     if state.has(Feature::Journal) {
@@ -297,6 +301,7 @@ pub fn write_shard(
             ));
         }
     }
+
     let end = meta.last_log_id.ok_or(Error::NoReplica(shard))?;
     let committed = replicas.iter().filter_map(|replica| replica.committed).max().map_or(0, |id| id.index);
     let members = meta.last_membership.membership().nodes();

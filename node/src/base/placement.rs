@@ -246,6 +246,7 @@ impl Assignment {
         let mut reached_by: Vec<Option<Reassignment>> = vec![None; self.shard_counts.len()];
         let mut queue = VecDeque::from([source]);
         let mut chain_end = source;
+
         while let Some(from) = queue.pop_front().filter(|_| self.shard_counts[chain_end] > lowest_shard_count)
         {
             let source_shards = Vec::from_iter(
@@ -258,6 +259,7 @@ impl Assignment {
                     candidates.filter_map(|&(shard, nodes)| Some((cost(shard, nodes, from, to)?, shard)));
                 reassignments.extend(costs.min().map(|(cost, shard)| (cost, shard, to)));
             }
+
             reassignments.sort();
             for (_, shard, to) in reassignments {
                 reached_by[to] = Some(Reassignment { shard, from, to });
@@ -267,6 +269,7 @@ impl Assignment {
                 }
             }
         }
+
         if self.shard_counts[chain_end] + 2 > self.shard_counts[source] {
             return Vec::new();
         }

@@ -118,6 +118,7 @@ impl Archive {
                 damaged_ids.insert(file.id);
             }
         }
+
         // Ignore manifest changes during the audit: a replaced file is not missing, and an added file may not
         // have arrived yet.
         let view_at_end = archive_view(replica).await?;
@@ -130,6 +131,7 @@ impl Archive {
             .filter(|file| product.is_none_or(|product| *product == file.product));
         damaged_ids.extend(selected_files.map(|file| file.id).filter(|&id| !files.has_intact_file(id)));
         damaged_ids.retain(is_still_in_manifest);
+
         Some(
             damaged_ids
                 .first()
@@ -152,6 +154,7 @@ impl Archive {
         {
             return Vec::new();
         }
+
         let request = |reply| ArchiveRequest::Audit(product.cloned(), reply);
         let deadline = Instant::now() + CALL_TIMEOUT;
         let audit_node = |node: NodeId| async move {
@@ -166,6 +169,7 @@ impl Archive {
                 file_name(first_file)
             ))
         };
+
         join_all(cluster_view.members(shard).all_voters().into_iter().map(audit_node))
             .await
             .into_iter()
@@ -188,12 +192,14 @@ pub(crate) async fn store_on_quorum(
     let members = replica.membership.get();
     let request = OrderArchiveCall::body(&ArchiveRequest::Store(id, bytes.clone()));
     archive.run_blocking(shard, move |shard, _| shard.files.write(id, &bytes)).await?;
+
     let store_on_node = |node| {
         let response = send_request(peers, node, shard, request.clone());
         async move { response.await.map(|_| node) }
     };
     let mut calls: FuturesUnordered<_> =
         members.nodes().filter(|&node| node != own_id).map(store_on_node).collect();
+
     let mut nodes_with_file = BTreeSet::from([own_id]);
     let mut errors = Vec::new();
     while !members.is_quorum(&nodes_with_file) {
@@ -205,6 +211,7 @@ pub(crate) async fn store_on_quorum(
             }
         }
     }
+
     drop(timeout(STRAGGLER_WAIT, calls.count()).await);
     Ok(())
 }

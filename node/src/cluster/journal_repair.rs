@@ -190,9 +190,11 @@ async fn fill_gap(replica: &Replica, peers: &PeerPool, gap: &SequenceRange) -> b
     if journal.store.index().is_write_failing {
         return false;
     }
+
     let mut nodes: Vec<NodeId> = members.nodes().filter(|node| node != replica.raft.node_id()).collect();
     let connected = peers.connected_nodes();
     nodes.sort_by_key(|node| !connected.contains(node));
+
     let mut failures = Vec::new();
     for node in nodes {
         match fetch_from(replica, peers, node, gap).await {
@@ -206,6 +208,7 @@ async fn fill_gap(replica: &Replica, peers: &PeerPool, gap: &SequenceRange) -> b
             Err(failure) => failures.push(failure),
         }
     }
+
     // Mark events as lost only if the member list came from the Raft log. A list from the configuration may
     // omit a node that has the events.
     if members.log_index.is_some() {

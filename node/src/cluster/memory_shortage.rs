@@ -109,6 +109,7 @@ pub(crate) async fn run(
     let mut polled_peers = BTreeSet::new();
     let mut next_check_at = Instant::now() + CHECK_INTERVAL;
     let mut next_poll_at = Instant::now();
+
     while stop.run_until_cancelled(sleep_until(next_check_at)).await.is_some() {
         next_check_at = Instant::now() + CHECK_INTERVAL;
         totals.rotate_left(1);
@@ -119,12 +120,14 @@ pub(crate) async fn run(
         if Instant::now() < next_poll_at && !rooms.values().any(is_renewal_due) && polls.is_empty() {
             continue;
         }
+
         let members_and_replicas = Vec::from_iter(
             replicas.open_replicas().into_iter().map(|replica| (replica.membership.get(), replica)),
         );
         let is_member =
             |node: &NodeId| members_and_replicas.iter().any(|(members, _)| members.contains(*node));
         let connected = BTreeSet::from_iter(peers.connected_nodes().into_iter().filter(is_member));
+
         next_poll_at = Instant::now() + POLL_INTERVAL;
         for &node in connected.iter().filter(|&&node| polled_peers.insert(node)) {
             polls.push(poll_peer_room(&peers, node).map(move |bytes| (node, bytes, measured_total)));
@@ -134,11 +137,13 @@ pub(crate) async fn run(
             rooms.remove(&node);
             rooms.extend(bytes.map(|bytes| (node, ReportedRoom { bytes, measured_total })));
         }
+
         rooms.retain(|node, _| connected.contains(node));
         if is_member(&own_id) {
             rooms
                 .insert(own_id, ReportedRoom { bytes: own_room.bytes_per_leader(&replicas), measured_total });
         }
+
         for (members, replica) in &members_and_replicas {
             let limits =
                 members.nodes().filter_map(|node| rooms.get(&node)).map(ReportedRoom::admitted_bytes_max);

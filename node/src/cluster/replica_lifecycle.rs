@@ -85,6 +85,7 @@ impl ReplicaLifecycle {
                 Ok(())
             });
         };
+
         stop.run_until_cancelled(self.wait_for_removal(slot)).await?;
         self.replicas.set_replica(slot, None);
         replica.stop().await;
@@ -93,12 +94,14 @@ impl ReplicaLifecycle {
         self.replicas.set_serving(slot, false);
         stop.run_until_cancelled(replica.wait_for_state_machine_drop()).await?;
         drop(replica);
+
         // Confirm the removal again now that the replica has stopped. Between the first confirmation and the
         // stop, the leader may have added the replica back. The leader would then rely on the entries that
         // the replica acknowledged, so they must not be deleted.
         let Some(removal_index) = stop.run_until_cancelled(self.confirm_removal(slot.shard)).await? else {
             return Some(self.open(slot, stop).await);
         };
+
         let mut result = Ok(());
         if !has_never_had_replica_data(slot) {
             result = self.store.delete(slot, removal_index).await.map_err(Error::ReplicaDeletion);
@@ -106,6 +109,7 @@ impl ReplicaLifecycle {
                 info!(shard = %slot.shard, "deleted the replica, because the shard has moved to other nodes");
             }
         }
+
         // Discard any pending request to open the replica, because it may predate the removal. A leader that
         // still needs the replica sends the request again.
         let _stale = slot.open_signal.notified().now_or_never();

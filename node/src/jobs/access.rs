@@ -92,6 +92,7 @@ impl AccessTaskRunner {
         let allocation_permits = Semaphore::new(ALLOCATIONS_IN_FLIGHT_MAX);
         let mut cancel_tokens_by_job = BTreeMap::<JobKey, CancellationToken>::new();
         let mut jobs = FuturesUnordered::new();
+
         loop {
             let mut tasks: BTreeMap<JobKey, AccessTask> = published_tasks
                 .borrow_and_update()
@@ -103,6 +104,7 @@ impl AccessTaskRunner {
                     cancel_token.cancel();
                 }
             }
+
             for (key, task) in tasks {
                 let cancel_token = cancel_tokens_by_job.entry(key).or_default().clone();
                 let job = AccessJob {
@@ -116,6 +118,7 @@ impl AccessTaskRunner {
                     key
                 });
             }
+
             tokio::select! {
                 biased;
                 changed = published_tasks.changed() => if changed.is_err() { return },
@@ -205,6 +208,7 @@ impl AccessJob<'_> {
         while let wait_ms @ 1.. = round.due_at.since(self.now()).0 {
             sleep(Duration::from_millis(wait_ms).min(BEACON_WAIT_SLEEP_MAX)).await;
         }
+
         let mut backoff = RETRY_INTERVAL;
         let mut warn_after_ms = OVERDUE_WARN_AFTER_MS;
         loop {
@@ -219,6 +223,7 @@ impl AccessJob<'_> {
                     hex::encode(round.chain_hash)
                 )
             };
+
             let overdue_ms = self.now().since(round.due_at).0;
             if overdue_ms >= warn_after_ms {
                 warn_after_ms = overdue_ms + WARN_INTERVAL_MS;
@@ -231,6 +236,7 @@ impl AccessJob<'_> {
                      to POST /v1/groups/{{group}}/draw/beacon"
                 );
             }
+
             sleep(backoff).await;
             backoff = (backoff * 2).min(BEACON_FETCH_BACKOFF_MAX);
         }
@@ -246,6 +252,7 @@ impl AccessJob<'_> {
         };
         let (decided_count, ranking) =
             self.compute_on_draw_contents(draw, &self.runner.ranking_thread_permits, rank).await?;
+
         let chunks = ranking.get(decided_count as usize..)?.chunks(self.runner.draw_entries_per_command);
         // The commands are sent in order. If a retry reorders them, the engine refuses one and the job starts again.
         let mut in_flight = FuturesUnordered::new();
@@ -258,12 +265,14 @@ impl AccessJob<'_> {
                     permit = &mut acquiring => break permit,
                 }
             };
+
             let command = AccessCommand::AllocateDraw { draw: draw.id, start, entries: entries.to_vec() };
             in_flight.push(async move {
                 let _permit = permit;
                 self.submit(command).await.map(drop)
             });
         }
+
         while let Some(response) = in_flight.next().await {
             response?;
         }

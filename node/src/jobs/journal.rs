@@ -79,11 +79,13 @@ async fn enforce_retention(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &C
     let mut previous_bytes = 0;
     let mut next_space_check = Instant::now();
     let mut next_warning = Instant::now();
+
     loop {
         sleep(CHECK_INTERVAL).await;
         let journals =
             Vec::from_iter(replicas.open_replicas().iter().map(|replica| replica.event_journal.clone()));
         let journal_bytes: u64 = journals.iter().map(|journal| journal.store.index().stats().bytes).sum();
+
         let mut shortage_bytes = 0;
         if journal_bytes > 0 && (journal_bytes != previous_bytes || Instant::now() >= next_space_check) {
             let free_bytes = available_space(Arc::clone(disk), config.data_dir.clone()).await;
@@ -91,6 +93,7 @@ async fn enforce_retention(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &C
             previous_bytes = journal_bytes;
             next_space_check = Instant::now() + IDLE_SPACE_CHECK_INTERVAL;
         }
+
         let plan = plan_retention(
             &journals,
             config.journal_retention,
@@ -101,6 +104,7 @@ async fn enforce_retention(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &C
             warn!("{warning}");
             next_warning = Instant::now() + WARNING_INTERVAL;
         }
+
         for (position, last_sequence) in plan.drop_through {
             let journal = &journals[position];
             if let Err(error) =

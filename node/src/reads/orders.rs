@@ -210,6 +210,7 @@ impl Orders {
                 |reply| RemoteRead::LocateOrder { target: owned_target, archive_generation_min, reply };
             return self.remote_reads.read_remote(shard, read, REMOTE_LOOKUP_TIMEOUT).await.ok();
         }
+
         let inspection = self.replicas.inspect_shard(shard, move |shard| {
             (ArchiveView::from_shard(shard), owned_target.is_in_memory(shard))
         });
@@ -218,6 +219,7 @@ impl Orders {
         if is_in_memory {
             return Some((generation, OrderLocation::Memory));
         }
+
         let found = self.archive.find(&view, &target.index_key(), 1).await;
         let found = found.inspect_err(|error| debug!(%shard, %error, "archive lookup failed")).ok()?.pop();
         let is_target = |found: &RestoreOrder| match target {
@@ -308,6 +310,7 @@ impl Orders {
             let read = |reply| RemoteRead::RestoreErasedOrders(buyer.clone(), reply);
             return self.remote_reads.read_remote(shard, read, timeout).await;
         }
+
         let generation = self.archive_generation(shard, deadline).await?;
         let key = OrderKey::Buyer(buyer.clone());
         loop {

@@ -136,6 +136,7 @@ impl ReadMonitor {
         } else {
             (self.remote_cache.shard(slot.shard).is_some_and(RemoteShardState::is_following), false)
         };
+
         progress.silent_for = if is_in_contact {
             Some(Duration::ZERO)
         } else {
@@ -143,6 +144,7 @@ impl ReadMonitor {
         };
         progress.stalled_for =
             if is_stalled { progress.stalled_for + CHECK_INTERVAL } else { Duration::ZERO };
+
         if let Some(replica) = replica {
             // Nodes that copy the shard from this replica then turn to another one.
             let is_frozen =

@@ -160,6 +160,7 @@ impl Replica {
         let shard = engine.id();
         let snapshot_meta = snapshot.as_ref().map(|file| file.meta().clone());
         let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::file_size);
+
         let mut shard_log = slot.log.clone();
         let last_purged_log_id =
             shard_log.get_log_state().await.map_err(Error::InvalidShardState)?.last_purged_log_id;
@@ -170,15 +171,18 @@ impl Replica {
             let path = deps.snapshots.dir().to_owned();
             return Err(Error::MissingSnapshot { shard, purged_index: last_purged_log_id.index, path });
         }
+
         let core = ShardCore::new(*engine, snapshot_end, generate_random_seeds())
             .with_entry_bytes_max(deps.entry_bytes_max)
             .with_payment_admission(SharedPaymentAdmission::clone(&deps.payment_admission));
         let event_journal =
             Journal::open(Arc::clone(&deps.disk), &deps.config, shard).await.map_err(Error::EventJournal)?;
+
         let inbox = Arc::clone(&slot.inbox);
         let stats = Arc::clone(&slot.stats);
         stats.set_applied(snapshot_end);
         inbox.open();
+
         let raft_cell = Arc::new(OnceLock::new());
         let leader_info = slot.leader_info.clone();
         let membership = slot.membership.clone();
@@ -186,6 +190,7 @@ impl Replica {
         let leadership_check =
             LeadershipCheck::new(deps.peers.clone(), shard, deps.config.node, shard_log.clone(), raft);
         let leadership_check = Arc::new(leadership_check);
+
         let (expiry_actor, deadline_sender) = ExpiryActor::new(Arc::clone(&inbox), leader_info.clone());
         let inventory_deps = InventoryDeps {
             shard,
@@ -208,9 +213,11 @@ impl Replica {
                 shard,
             ),
         };
+
         let access_tasks = inventory_deps.access_tasks.subscribe();
         spawn_local(actors::run(InventoryActor::new(core, inventory_deps)));
         spawn_local(actors::run(expiry_actor));
+
         let shard_state_machine = ShardStateMachine::new(
             shard,
             Arc::clone(&inbox),
@@ -220,6 +227,7 @@ impl Replica {
         )
         .with_max_state_machine_version(deps.config.max_state_machine_version);
         let state_machine_dropped = shard_state_machine.dropped_token();
+
         let tombstone = slot.tombstone();
         // A tombstone means that this node was once removed from the shard. The replica must not start
         // elections until it sees a membership newer than that removal. `publish_membership` then enables
@@ -241,6 +249,7 @@ impl Replica {
             }
         };
         assert!(raft_cell.set(raft.clone()).is_ok(), "the Raft handle is set only once");
+
         Ok(Replica {
             shard,
             inbox,

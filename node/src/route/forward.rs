@@ -135,6 +135,7 @@ impl Forwarder {
             leader_rx: slot.leader.subscribe(),
             stats: Arc::clone(&slot.stats),
         };
+
         let queued_count = Arc::<AtomicUsize>::default();
         let forwarder = Forwarder {
             queue,
@@ -143,6 +144,7 @@ impl Forwarder {
             parkable_calls: parkable_calls.clone(),
             refuser: Arc::clone(&refuser),
         };
+
         let task = async move {
             let mut parkable_task = JoinSet::new();
             let parkable_client = client.clone();
@@ -194,6 +196,7 @@ async fn forward_queued(
         // Acquire the permit first, so that requests arriving in the meantime are batched.
         let permit = Arc::clone(&permits).acquire_owned().await.expect("the semaphore is never closed");
         while calls.try_join_next().is_some() {}
+
         let Some(mut received) = queue.recv().await else { break };
         received.reserve(
             queued_count.load(Ordering::Relaxed).min(REQUESTS_PER_CALL_MAX).saturating_sub(received.len()),
@@ -204,6 +207,7 @@ async fn forward_queued(
             received.append(&mut more);
         }
         queued_count.fetch_sub(received.len(), Ordering::Relaxed);
+
         let permit = Arc::new(permit);
         for mut batch in split_into_calls(received) {
             let candidates = refuser.take_candidates(&mut batch);
@@ -219,6 +223,7 @@ async fn forward_queued(
             }
         }
     }
+
     calls.join_all().await;
 }
 
@@ -315,6 +320,7 @@ impl LeaderClient {
         // The items of one HTTP batch request share a trace. Send it once, so that the leader creates only
         // one span for it.
         traces.dedup();
+
         let (requests, waiters): (Vec<LeaderRequest>, Vec<_>) =
             batch.into_iter().map(|queued| (queued.request, (queued.deadline, queued.reply_to))).unzip();
         let Some(leader_term) = requests.first().map(|request| request.leader_term) else { return };
@@ -324,6 +330,7 @@ impl LeaderClient {
         let sender_votes_for_leader =
             self.raft_log.vote().is_some_and(|vote| LeaderTerm::from(vote.leader_id) == leader_term);
         let body = ForwardRequest { requests, traces, sender_votes_for_leader }.to_bytes();
+
         let started_at = Instant::now();
         let call = self.peers.call(
             leader_term.node,
@@ -337,6 +344,7 @@ impl LeaderClient {
             () = wait_for_new_leader(&mut self.leader_rx, leader_term.node) => Err(true),
         };
         let replies = response.and_then(|response| self.take_replies(response, request_count));
+
         let has_reason =
             |replies: &[LeaderReply], reason| replies.contains(&LeaderReply::NotExecuted(reason));
         match &replies {
@@ -351,6 +359,7 @@ impl LeaderClient {
         if replies.as_ref().map_or(true, |replies| has_reason(replies, NotExecutedReason::NotLeader)) {
             self.leader_cache.invalidate(leader_term);
         }
+
         let not_sent = LeaderReply::NotExecuted(NotExecutedReason::NotLeader);
         let replies = replies.unwrap_or_else(|may_have_arrived| {
             vec![if may_have_arrived { LeaderReply::Unknown } else { not_sent }; request_count]

@@ -71,6 +71,7 @@ impl ParkableCalls {
         let mut calls = FuturesUnordered::new();
         let mut received = Vec::new();
         let mut changed = BTreeSet::new();
+
         loop {
             let has_room = queued_count < QUEUE_CAPACITY && calls.len() < NODE_CALLS_MAX;
             tokio::select! {
@@ -82,11 +83,13 @@ impl ParkableCalls {
                 1.. = incoming.recv_many(&mut received, REQUESTS_PER_CALL_MAX), if has_room => {}
                 else => return,
             }
+
             queued_count += received.len();
             for (key, request) in received.drain(..) {
                 queues.entry(key.clone()).or_default().requests.push_back(request);
                 changed.insert(key);
             }
+
             while let Some(key) = changed.pop_first() {
                 let queue = queues.get_mut(&key).expect("a changed queue exists");
                 let has_spare_calls = self.permits.available_permits() > FIRST_CALLS_RESERVE;

@@ -167,6 +167,7 @@ impl Refuser {
         if self.lock().is_paused(leader.node) {
             return (requests, Vec::new());
         }
+
         let drafted = self.inbox.inspect(move |core| {
             (draft_refusals(core.engine(), &requests), core.last_applied().map_or(0, |id| id.index), requests)
         });
@@ -176,6 +177,7 @@ impl Refuser {
         if draft_indexes.iter().all(Option::is_none) {
             return (requests, Vec::new());
         }
+
         // If the leader declines, attempts must leave the short path and become requests before they are forwarded.
         // Twice the time that it took to get here is an estimate for that.
         let detour = short_path_wait.map_or(Duration::ZERO, |wait| 2 * (wait + started_at.elapsed()));
@@ -188,11 +190,13 @@ impl Refuser {
         };
         let response = self.call::<RefusalRoundCall>(leader.node, RefusalRoundCall::body(&round)).await;
         let Some(RoundResponse { leader_info, confirmed }) = response else { return (requests, Vec::new()) };
+
         let round_trip = started_at.elapsed() + detour;
         self.round_trip_us.store(round_trip.as_micros().try_into().unwrap_or(0), Ordering::Relaxed);
         if let Some(info) = leader_info {
             self.leader_cache.update(info);
         }
+
         let confirmed_refusal = |index: Option<usize>| {
             index
                 .filter(|&index| confirmed.get(index) == Some(&true))

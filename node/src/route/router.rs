@@ -60,6 +60,7 @@ impl ShardRouter {
         let detector = Arc::clone(&pause_detector);
         let stop = stop.clone();
         tasks.spawn(abort_on_panic(async move { detector.run(stop).await }));
+
         let parkable_calls = ParkableCalls::new(Arc::clone(product_cache));
         let build_both_routes = |slot: &ReplicaSlot| {
             let leader_cache =
@@ -70,6 +71,7 @@ impl ShardRouter {
                 Arc::clone(&leader_cache),
                 Arc::clone(product_cache),
             ));
+
             let build_route = || {
                 let (forwarder, forward_task) = Forwarder::new(
                     slot,
@@ -89,8 +91,10 @@ impl ShardRouter {
             };
             (build_route(), build_route())
         };
+
         let (routes, lane_refill_routes): (Vec<ShardRoute>, Vec<ShardRoute>) =
             replicas.slots().iter().map(build_both_routes).unzip();
+
         let start_short_path = |route: &ShardRoute| {
             let (short_path, task) = ShortPath::new(route.clone(), Arc::clone(product_cache));
             tasks.spawn(abort_on_panic(task));
@@ -215,6 +219,7 @@ impl ShardRouter {
                 .await
                 .into_iter();
         }
+
         let mut results = Vec::with_capacity(ops.len());
         let mut pending_retries = FuturesUnordered::new();
         for op in &mut ops {
@@ -227,6 +232,7 @@ impl ShardRouter {
                 }
                 NextStep::Resend(shard) => shard,
             };
+
             let index = results.len();
             let op = op.clone();
             results.push(Err(SubmitError::OutcomeUnknown));
@@ -235,6 +241,7 @@ impl ShardRouter {
                 (index, self.send_with_retries(shard, op, times, may_have_executed, deadline).await)
             });
         }
+
         // A retry counts its own result.
         self.refusal_counts.count(ops.iter().zip(&results).filter_map(refused_command));
         // At the timeout, still return the results that are known. The others remain `OutcomeUnknown`.
@@ -287,6 +294,7 @@ impl ShardRouter {
                 sleep(BACKOFF_MAX).await;
                 send_time = ClockReading::now();
             }
+
             if let ShardOp::Command(command, key) = &mut op {
                 let version = route.stats.active_state_machine_version();
                 if matches!(command, Command::Recorded(_))
@@ -298,6 +306,7 @@ impl ShardRouter {
                     *key = None;
                 }
             }
+
             let mut backoff = BACKOFF_MIN;
             while let Some(timeout) = time_left(deadline) {
                 let outcome = route.send(&op, (arrived_at, send_time), (deadline, timeout)).await;
@@ -310,6 +319,7 @@ impl ShardRouter {
                         NextStep::Resend(shard) => route = &self.routes[usize::from(shard.0)],
                     }
                 }
+
                 sleep(backoff.min(deadline.saturating_duration_since(Instant::now()))).await;
                 backoff = (backoff * 2).min(BACKOFF_MAX);
                 send_time = ClockReading::now();

@@ -92,6 +92,7 @@ async fn decide_queued(
             requests.push(request);
         }
         queued_count.fetch_sub(attempt_count, Ordering::Relaxed);
+
         match route.cached_target(ClockReading::now()) {
             Some(target) if target.is_local => {
                 // Internal work has priority, so the actor gets one list at a time.
@@ -109,6 +110,7 @@ async fn decide_queued(
             _ => drop(requests),
         }
     }
+
     rounds.join_all().await;
 }
 

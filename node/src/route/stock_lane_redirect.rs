@@ -35,6 +35,7 @@ pub(super) fn redirect_or_reply<K>(
         ShardOp::Command(Command::Purchase(purchase), _) => &mut purchase.reserve,
         _ => return NextStep::Reply(result),
     };
+
     let product = &reserve.product;
     let reservation = reserve.reservation;
     let order = reserve.order;
@@ -51,6 +52,7 @@ pub(super) fn redirect_or_reply<K>(
     if shard == reservation.shard() {
         return NextStep::Reply(Err(SubmitError::Unavailable));
     }
+
     reserve.reservation = ReservationId::new(shard, reservation.timestamp_ms(), reservation.random_bits());
     reserve.order = OrderId::new(shard, order.timestamp_ms(), order.random_bits());
     NextStep::Resend(shard)

@@ -110,6 +110,7 @@ fn handle_comparison(
             divergence_marker.dir().display()
         ));
     }
+
     let mismatch_count = comparison.mismatched_nodes(own_id).count();
     replica.stats.record_state_comparison(comparison.index, mismatch_count);
     if mismatch_count == 0 {

@@ -185,6 +185,7 @@ async fn fail_over(
     let raft = &replica.raft;
     let dead_leader = contact.leader();
     let election_timeout = Duration::from_millis(raft.config().election_timeout_max);
+
     // A node does not vote for others while the leader's lease lasts. End the lease by pretending that the
     // leader asked to transfer leadership to itself.
     if raft
@@ -194,16 +195,19 @@ async fn fail_over(
     {
         return Ok(());
     }
+
     let candidates = replica.membership.failover_order(dead_leader, replica.shard.0);
     let Some(rank) = candidates.iter().position(|candidate| candidate == raft.node_id()) else {
         return Ok(());
     };
+
     let stagger = |count| CANDIDATE_STAGGER * u32::try_from(count).unwrap_or(u32::MAX);
     let mut ticks =
         interval_at(Instant::now() + FIRST_CANDIDATE_DELAY + stagger(rank), stagger(candidates.len()));
     // Detecting a silence takes most of the election timeout, and each candidate needs a turn.
     let time_left = election_timeout.saturating_sub(contact.received_at.elapsed());
     let give_up_at = Instant::now() + time_left.max(FIRST_CANDIDATE_DELAY + stagger(candidates.len()));
+
     loop {
         ticks.tick().await;
         let is_over = Instant::now() >= give_up_at || last_contact(raft).await? != Some(contact);

@@ -27,11 +27,13 @@ pub(super) fn plan_abort(
     if aborted.is_none() && report.replacements.unfinished_replacement().is_none() {
         return Ok(layout);
     }
+
     let mut leaving_nodes = end_replacements(&mut layout, report);
     if let Some(aborted) = &aborted {
         leaving_nodes.extend(&aborted.joining_nodes);
         layout.replica_count = aborted.previous_replica_count;
     }
+
     let responding = report.responding_nodes();
     let mut moves = Vec::new();
     for (shard, members) in report.shard_memberships.iter().enumerate() {
@@ -41,12 +43,14 @@ pub(super) fn plan_abort(
                  permanently lost, follow {LOST_QUORUM_RUNBOOK}"
             ));
         }
+
         let voters = members.target_voters();
         let earlier_voters = match &aborted {
             Some(aborted) => aborted.moves[shard].original_voters.clone(),
             None => voters.iter().flat_map(|&node| report.replacements.unretired_lineage(node)).collect(),
         };
         let target_voters = choose_voters(&layout, &voters, &earlier_voters, &leaving_nodes, &responding);
+
         // A node becomes a voter only once it has connected to all the others.
         let can_move = if target_voters.is_subset(&voters) {
             (&target_voters & &responding).len() * 2 > target_voters.len()
@@ -63,6 +67,7 @@ pub(super) fn plan_abort(
                  {remedy}"
             ));
         }
+
         if target_voters.len() < usize::from(layout.replica_count) {
             return Err(format!(
                 "too few storage nodes would remain for shard {shard}: let the change finish"
@@ -70,6 +75,7 @@ pub(super) fn plan_abort(
         }
         moves.push(PlannedMove { original_voters: voters, target_voters });
     }
+
     layout.preferred_leaders =
         placement::choose_leaders(&Vec::from_iter(moves.iter().map(|planned| planned.target_voters.clone())));
     layout.active_change = Some(ActiveChange {

@@ -32,6 +32,7 @@ impl MembershipCoordinator {
             // Shard 0 may need the moved node, as its leader or for its quorum.
             self.peers.set_address(node, address);
         }
+
         let StoredLayout { version, layout: stored_layout, replacement_lock } = self.read_layout().await?;
         let report =
             self.collect_cluster_report(self.cluster_view.nodes().into_iter(), &BTreeMap::new()).await;
@@ -41,6 +42,7 @@ impl MembershipCoordinator {
             let preferred_leaders = placement::choose_leaders(&voters);
             ClusterLayout { preferred_leaders, ..self.derive_layout(&report.shard_memberships) }
         });
+
         // The rules version says nothing about gateways, and release 0.2.0 cannot read former addresses.
         let mut stopped_gateways = report.unreachable_nodes();
         stopped_gateways
@@ -50,6 +52,7 @@ impl MembershipCoordinator {
                 "node {node} is still replacing a node: rerun `flashsale cluster replace` with `--peer {address}`"
             )));
         };
+
         if stored_layout.is_none() || listed.peer_address != address {
             self.check_nodes_upgraded(&report).await?;
             if let Some(gateway) = stopped_gateways.first().filter(|_| layout.former_addresses.is_empty()) {
@@ -61,6 +64,7 @@ impl MembershipCoordinator {
             if is_dry_run {
                 return Ok(ChangeProgress::default());
             }
+
             listed.http_address = moved.http_address;
             let previous = std::mem::replace(&mut listed.peer_address, moved.peer_address);
             // A derived layout has the address from this node's file, which may be the new one already.
@@ -72,11 +76,13 @@ impl MembershipCoordinator {
             }
             former.retain(|old| old != address);
             former.drain(..former.len().saturating_sub(FORMER_ADDRESSES_MAX));
+
             if !self.write_layout_and_lock(version, Some(&mut layout), replacement_lock).await? {
                 return Err(ChangeError::Unavailable("the layout changed concurrently; retry".to_owned()));
             }
             info!(node, address, "peer address recorded");
         }
+
         let wait_reason = report.reports.iter().find_map(|(&other, report)| {
             let report = report.as_ref().ok().filter(|_| other != node)?;
             if report.layout_version < layout.version {
@@ -100,6 +106,7 @@ impl MembershipCoordinator {
                 "node {node} is not a member; `flashsale cluster status` lists the members"
             ));
         }
+
         let rules =
             self.replicas.slot(ShardId(0)).map_or(0, |slot| slot.stats.active_state_machine_version());
         if !Feature::AddressChanges.is_in(rules) {
@@ -108,6 +115,7 @@ impl MembershipCoordinator {
                  node's configuration and restart the nodes one at a time"
             ));
         }
+
         // The handshake checks the node's id and data directory.
         match tokio::join!(self.fetch_joining_node_report(node, address), self.fetch_report(node)) {
             (Err(reason), _) => refuse(format!(

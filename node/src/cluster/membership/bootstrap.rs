@@ -71,6 +71,7 @@ async fn bootstrap_groups(
     let mut storage_peers = BTreeSet::from_iter(config.peer_ids());
     storage_peers.retain(|&node| config.attributes_of(node).role == Role::Storage);
     let mut has_logged_wait = false;
+
     loop {
         let mut uninitialized_groups: Vec<(Arc<Replica>, &ShardPlacement)> = Vec::new();
         for (slot, placement) in replicas.slots().iter().zip(&initial_placement) {
@@ -86,6 +87,7 @@ async fn bootstrap_groups(
         if uninitialized_groups.is_empty() {
             return false;
         }
+
         let statuses = status::fetch_statuses(peers, config.peer_ids(), STATUS_TIMEOUT).await;
         let is_fallback_due = Instant::now() >= fallback_at;
         let mut all_exist = true;
@@ -99,6 +101,7 @@ async fn bootstrap_groups(
         if all_exist {
             return true;
         }
+
         let is_unresponsive = |peer: &&NodeId| statuses.iter().all(|status| status.node != **peer);
         let silent = Vec::from_iter(storage_peers.iter().filter(is_unresponsive));
         if is_fallback_due && !silent.is_empty() && !std::mem::replace(&mut has_logged_wait, true) {

@@ -27,6 +27,7 @@ pub(crate) fn plan_change(
     if *request == ClusterChange::Abort {
         return abort::plan_abort(current_layout, cluster_report);
     }
+
     let mut layout = current_layout.clone();
     let superseded = take_superseded_change(&mut layout, request, cluster_report)?;
     for (id, node) in &mut layout.nodes {
@@ -38,6 +39,7 @@ pub(crate) fn plan_change(
             *node = LayoutNode { peer_address: peer_address.clone(), ..report.node.clone() };
         }
     }
+
     let is_superseding = superseded.is_some();
     let mut stored_request = request.clone();
     let (mut joining_nodes, mut leaving_nodes, previous_replica_count) = match superseded {
@@ -56,6 +58,7 @@ pub(crate) fn plan_change(
         }
         None => (BTreeSet::new(), BTreeSet::new(), layout.replica_count),
     };
+
     match request {
         ClusterChange::Add { nodes, replica_count } => {
             add_nodes(&mut layout, nodes, cluster_report)?;
@@ -99,6 +102,7 @@ pub(crate) fn plan_change(
             layout.replica_count = replica_count.unwrap_or(layout.replica_count)
         }
     }
+
     let storage_nodes = layout.storage_nodes(&leaving_nodes);
     check_node_and_replica_counts(&layout, storage_nodes.len(), request)?;
     let voters_by_shard = Vec::from_iter(cluster_report.shard_memberships.iter().map(Members::target_voters));
@@ -109,6 +113,7 @@ pub(crate) fn plan_change(
         .zip(placement)
         .map(|(original_voters, shard)| PlannedMove { original_voters, target_voters: shard.voters });
     let mut moves = Vec::from_iter(moves);
+
     for (shard, (planned, members)) in moves.iter_mut().zip(&cluster_report.shard_memberships).enumerate() {
         // An operator may have to add a node before an unreachable node can be removed. When adding, leave a
         // shard where it is if moving it would wait for the unreachable node.
@@ -127,12 +132,14 @@ pub(crate) fn plan_change(
                 layout.preferred_leaders[shard] = responding;
             }
         }
+
         // Skip the check if the request supersedes an unfinished change. That change's moves must be cleaned
         // up in any case, so the new change waits for unreachable nodes instead of being refused.
         if !planned.is_complete(members) && !is_superseding {
             check_nodes_available_for_move(current_layout, shard, planned, request, cluster_report)?;
         }
     }
+
     layout.active_change = Some(ActiveChange {
         request: stored_request,
         moves,
@@ -209,6 +216,7 @@ fn add_nodes(
         if layout.nodes.contains_key(&id) {
             return Err(format!("node {id} is already a member: the new node needs an unused id"));
         }
+
         let report = cluster_report.report(id).map_err(|reason| {
             format!(
                 "node {id} cannot join: {reason}; check that {peer} is its peer address (`peer.advertise`), and \
@@ -217,6 +225,7 @@ fn add_nodes(
         })?;
         layout.nodes.insert(id, LayoutNode { peer_address: peer.clone(), ..report.node.clone() });
     }
+
     for &id in nodes.keys() {
         check_same_cluster(layout, id, cluster_report.report(id)?, cluster_report)?;
     }
@@ -250,6 +259,7 @@ fn check_same_cluster(
              with an empty directory{suffix}"
         ));
     }
+
     let is_known = |node| {
         layout.nodes.contains_key(&node)
             || layout.removed_nodes.contains(&node)
@@ -332,6 +342,7 @@ fn check_nodes_available_for_move(
         let others = nodes.iter().filter(|&&node| Some(node) != removed);
         others.copied().find_map(|node| Some((node, cluster_report.report(node).err()?)))
     };
+
     let responding =
         planned_move.original_voters.iter().copied().filter(|&node| cluster_report.is_reachable(node));
     if !members.is_quorum(&responding.clone().filter(|&node| Some(node) != removed).collect()) {
@@ -350,6 +361,7 @@ fn check_nodes_available_for_move(
             ));
         }
     }
+
     let responding_target_count =
         planned_move.target_voters.iter().filter(|&&node| cluster_report.is_reachable(node)).count();
     // A majority of the target voters is enough only if the move adds no node, because an incoming node must
@@ -359,6 +371,7 @@ fn check_nodes_available_for_move(
     {
         return Ok(());
     }
+
     let unreachable_nodes =
         current_layout.nodes.keys().copied().filter(|&node| !cluster_report.is_reachable(node));
     let can_remove_all_unreachable =

@@ -132,11 +132,13 @@ impl MembershipCoordinator {
                 Some(layout) if layout.has_completed(request) => return Ok(completed_progress()),
                 _ => {}
             }
+
             // An abort need not wait for the lock: its holder stops when it finds a change in progress.
             let lock = stored.replacement_lock.filter(|_| *request != ClusterChange::Abort);
             if let Some(reason) = lock.and_then(NodeReplacementLock::conflict_reason) {
                 return Err(ChangeError::Refused(reason));
             }
+
             let (mut layout, report) = match self.query_nodes_and_plan(stored.layout.as_ref(), request).await
             {
                 Ok(planned) => planned,
@@ -145,6 +147,7 @@ impl MembershipCoordinator {
                 Err(_) if self.read_layout().await?.version != stored.version => continue,
                 Err(error) => return Err(error),
             };
+
             let Some(change) = layout.active_change.clone() else { return Ok(completed_progress()) };
             let needs_no_moves = stored.layout.as_ref().is_none_or(|stored| stored.active_change.is_none())
                 && change.leaving_nodes.is_empty()
@@ -153,6 +156,7 @@ impl MembershipCoordinator {
                     .iter()
                     .zip(&report.shard_memberships)
                     .all(|(planned, members)| planned.is_complete(members));
+
             let mut plan = change_progress(&change, &report.shard_memberships, &MoveStages::new());
             plan.warnings = change_warnings::warnings(&layout, &report.unreachable_nodes());
             if *request == ClusterChange::Abort && !change.leaving_nodes.is_empty() {
@@ -163,6 +167,7 @@ impl MembershipCoordinator {
                 let is_done = needs_no_moves && change.joining_nodes.is_empty();
                 return Ok(ChangeProgress { is_done, is_started: false, ..plan });
             }
+
             if needs_no_moves {
                 layout.complete_change();
             }
@@ -189,6 +194,7 @@ impl MembershipCoordinator {
             ClusterChange::Substitute { new, address, .. } => [(*new, address.clone())].into(),
             _ => BTreeMap::new(),
         };
+
         let current_layout = stored_layout.cloned().unwrap_or_else(|| {
             let shard_memberships = self.known_shard_memberships();
             let mut derived = self.derive_layout(&shard_memberships);
@@ -201,6 +207,7 @@ impl MembershipCoordinator {
         joining_nodes.retain(|node, _| {
             !current_layout.nodes.contains_key(node) && !current_layout.removed_nodes.contains(node)
         });
+
         let mut members = BTreeSet::from_iter(current_layout.nodes.keys().copied());
         if *request == ClusterChange::Abort {
             // The layout lacks the new node of a replacement.
@@ -211,10 +218,12 @@ impl MembershipCoordinator {
         // The nodes copy the layout's retired ids to their histories only after a delay.
         cluster_report.replacements = ReplacementHistory::from_retired(current_layout.removed_nodes.clone())
             .merge(&cluster_report.replacements);
+
         if *request == ClusterChange::Abort && cluster_report.replacements.unfinished_replacement().is_some()
         {
             self.check_nodes_upgraded(&cluster_report).await?;
         }
+
         let layout = change_planner::plan_change(&current_layout, request, &cluster_report)
             .map_err(ChangeError::Refused)?;
         let voters = Vec::from_iter(cluster_report.shard_memberships.iter().flat_map(Members::all_voters));
@@ -282,6 +291,7 @@ impl MembershipCoordinator {
         if !self.can_store_layout() {
             return Ok(());
         }
+
         let StoredLayout { version, mut layout, replacement_lock } = self.read_layout().await?;
         match &mut layout {
             None if outgoing_nodes.is_subset(&self.peer_registry.retired_nodes()) => return Ok(()),
@@ -302,6 +312,7 @@ impl MembershipCoordinator {
                 layout.replace_nodes(outgoing_nodes, replacement.new, node);
             }
         }
+
         let is_stored = self.write_layout_and_lock(version, layout.as_mut(), replacement_lock).await?;
         is_stored
             .then_some(())
@@ -354,6 +365,7 @@ fn change_progress(
             wait_reason = wait_reason.or_else(|| Some(format!("shard {shard}: {reason}")));
         }
     }
+
     ChangeProgress {
         is_done: false,
         change: Some(change.requested_change()),

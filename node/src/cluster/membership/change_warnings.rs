@@ -22,6 +22,7 @@ pub(super) fn warnings(layout: &ClusterLayout, down: &BTreeSet<NodeId>) -> Vec<S
             .filter(|ids| !ids.is_empty())
             .map(|ids| name_ids("shard", &ids))
     };
+
     let mut warnings = Vec::new();
     let count = layout.replica_count;
     if count == 1 {
@@ -37,6 +38,7 @@ pub(super) fn warnings(layout: &ClusterLayout, down: &BTreeSet<NodeId>) -> Vec<S
             count / 2
         ));
     }
+
     let new_nodes = &change.joining_nodes - &change.leaving_nodes;
     let needs_new_nodes = |voters: &BTreeSet<NodeId>| {
         !voters.is_disjoint(&new_nodes) && (&(voters - &new_nodes) - down).len() * 2 <= voters.len()
@@ -48,6 +50,7 @@ pub(super) fn warnings(layout: &ClusterLayout, down: &BTreeSet<NodeId>) -> Vec<S
             name_ids("new node", &new_nodes)
         ));
     }
+
     if let Some(shards) = shards_where(&|_, to| !to.is_disjoint(down)) {
         let down_voters = change.moves.iter().flat_map(|planned| &planned.target_voters & down).collect();
         warnings.push(format!(
@@ -56,6 +59,7 @@ pub(super) fn warnings(layout: &ClusterLayout, down: &BTreeSet<NodeId>) -> Vec<S
             name_ids("unreachable node", &down_voters)
         ));
     }
+
     let has_zone_majority = |voters: &BTreeSet<NodeId>| {
         let zones = Vec::from_iter(voters.iter().filter_map(|node| layout.nodes.get(node)?.zone.as_deref()));
         zones.iter().any(|zone| zones.iter().filter(|&other| other == zone).count() * 2 > voters.len())

@@ -111,6 +111,7 @@ impl ClusterLayout {
     ) -> ClusterLayout {
         let logged_addresses = members.iter().flat_map(|members| members.addresses.clone());
         let mut peer_addresses: BTreeMap<NodeId, String> = logged_addresses.collect();
+
         // A configured storage node without replicas is a member only if the cluster's initial placement gave
         // it none. Any other such node has yet to be added to the cluster.
         let initially_empty =
@@ -123,6 +124,7 @@ impl ClusterLayout {
                 peer_addresses.insert(node, address.clone());
             }
         }
+
         let nodes = peer_addresses.into_iter().map(|(node, peer_address)| {
             let NodeAttributes { zone, role } = config.attributes_of(node);
             (node, LayoutNode { peer_address, http_address: String::new(), zone, role })

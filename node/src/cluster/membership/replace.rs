@@ -91,6 +91,7 @@ impl MembershipCoordinator {
                 "node {new_node_id} cannot replace itself: the new node needs an unused id"
             )));
         }
+
         let (mut preflight, layout) =
             tokio::join!(self.run_replacement_preflight(old, new_node_id), self.layout_for_replacement());
         if let Some(layout) = &layout {
@@ -105,29 +106,34 @@ impl MembershipCoordinator {
                 return self.continue_change(old, &request).await;
             }
         }
+
         let outgoing_nodes = preflight.outgoing_nodes(old, new_node_id).map_err(ReplaceError::Refused)?;
         let is_complete = preflight.is_complete(&outgoing_nodes, new_node_id);
         let own_id = self.config.node;
         if outgoing_nodes.contains(&own_id) || (own_id == new_node_id && !is_complete) {
             return Err(ReplaceError::WrongNode);
         }
+
         let mut new_node_states = Vec::new();
         let mut shard_wait_reasons = Vec::new();
         let involved = (0..).map(ShardId).zip(&preflight.shard_memberships);
         let involved =
             involved.filter(|(_, members)| preflight::is_involved(members, &outgoing_nodes, new_node_id));
         let involved_shards = Vec::from_iter(involved.map(|(shard, _)| shard));
+
         if !is_complete {
             preflight.check_layout(layout.as_ref(), old, new_node_id).map_err(ReplaceError::Refused)?;
             new_node_states = self.check_new_node(replacement, &preflight).await?;
             if let Some(reason) = preflight.wait_reason_if_all_blocked(&outgoing_nodes, new_node_id) {
                 return Err(ReplaceError::Refused(reason));
             }
+
             let start =
                 self.start_exclusively(replacement, &preflight, &outgoing_nodes, layout.as_ref(), deadline);
             if let Some(reason) = start.await? {
                 return Ok(waiting_progress(&involved_shards, &reason));
             }
+
             if !self.config.peer_addresses.contains_key(&new_node_id) {
                 self.peers.set_address(new_node_id, &replacement.address);
                 // Connecting fails only during shutdown, so the error is ignored.
@@ -135,6 +141,7 @@ impl MembershipCoordinator {
             }
             shard_wait_reasons = preflight.wait_reasons(&outgoing_nodes, new_node_id);
         }
+
         let connected_to_new = preflight.nodes_connected_to(new_node_id);
         let step = |shard: ShardId| {
             let index = usize::from(shard.0);
@@ -155,11 +162,13 @@ impl MembershipCoordinator {
                 }
             }
         };
+
         let steps: Vec<_> = involved_shards.iter().copied().map(step).collect();
         let stages: Vec<ReplicaChangeStage> =
             futures_util::stream::iter(steps).buffered(CONCURRENT_SHARDS_MAX).collect().await;
         let shard_stages: Vec<(ShardId, ReplicaChangeStage)> =
             involved_shards.into_iter().zip(stages).collect();
+
         let refusal = shard_stages.iter().find_map(|(shard, stage)| match stage {
             ReplicaChangeStage::Refused(reason) => Some(format!("{reason} (shard {shard})")),
             _ => None,
@@ -167,6 +176,7 @@ impl MembershipCoordinator {
         if let Some(reason) = refusal {
             return Err(ReplaceError::Refused(reason));
         }
+
         let all_done = shard_stages.iter().all(|(_, stage)| *stage == ReplicaChangeStage::Done);
         let mut wait_reason = None;
         if all_done {
@@ -177,6 +187,7 @@ impl MembershipCoordinator {
                 Err(error) => Some(error.to_string()),
             };
         }
+
         Ok(ReplaceProgress {
             is_done: all_done && wait_reason.is_none(),
             shard_stages,
@@ -223,6 +234,7 @@ impl MembershipCoordinator {
             let hint = if is_started { hint.as_str() } else { "" };
             ReplaceError::Refused(format!("node {new} cannot join: {reason}{hint}"))
         };
+
         let request = StatusRequest { include_hash_secrets: true };
         let deadline = Instant::now() + STATUS_TIMEOUT;
         let status = self.call_joining_node::<NodeStatusCall>(*new, address, &request, deadline).await;
@@ -233,6 +245,7 @@ impl MembershipCoordinator {
             let fetched = NodeStatusCall::send(&self.peers, *new, ANY_SHARD, &request, deadline).await;
             fetched.map_err(|error| refuse(error.to_string()))?;
         }
+
         if status.shards.len() != preflight.shard_memberships.len() {
             let theirs = status.shards.len();
             let ours = preflight.shard_memberships.len();
@@ -241,11 +254,13 @@ impl MembershipCoordinator {
                  empty directory"
             )));
         }
+
         let new_node_state = |shard: PeerShardStatus| NewNodeState {
             is_voter: shard.members.is_some_and(|members| members.is_voter(*new)),
             secret: shard.hash_secret,
         };
         let new_node_states: Vec<NewNodeState> = status.shards.into_iter().map(new_node_state).collect();
+
         if !is_started {
             let report = self.fetch_joining_node_report(*new, address).await;
             if report.is_ok_and(|report| report.node.role == Role::Gateway) {
@@ -403,11 +418,13 @@ impl MembershipCoordinator {
         other_members.extend(preflight.voters());
         other_members.insert(new);
         other_members.retain(|node| !outgoing_nodes.contains(node) && *node != self.config.node);
+
         let history = preflight.replacements.clone().merge(&self.peer_registry.replacements());
         let update = ReplacementUpdate {
             history: history.merge(&ReplacementHistory::from_retired(outgoing_nodes.clone())),
             started_pair: None,
         };
+
         let mut nodes_without_replicas = &(&self.cluster_view.nodes() - &other_members) - &outgoing_nodes;
         nodes_without_replicas.remove(&self.config.node);
         let send = |node: NodeId| self.send_history_update(node, None, &update, deadline);
@@ -415,11 +432,13 @@ impl MembershipCoordinator {
             join_all(other_members.iter().copied().map(send)),
             join_all(nodes_without_replicas.into_iter().map(send))
         );
+
         let persisted_on =
             other_members.iter().zip(&results).filter(|(_, result)| result.is_ok()).map(|(&node, _)| node);
         let mut persisted_on: BTreeSet<NodeId> = persisted_on.chain([self.config.node]).collect();
         let has_quorum = persisted_on.remove(&new) && persisted_on.len() * 2 > other_members.len() + 1;
         let error = results.into_iter().find_map(Result::err).filter(|_| !has_quorum);
+
         let local_result = self.send_history_update(self.config.node, None, &update, deadline).await;
         let error = error.or(local_result.err());
         error.map(|reason| {

@@ -76,6 +76,7 @@ pub(crate) async fn take_replacement_step(
         Err(stage) => return stage,
     };
     let LeaderView { leader, members, connected, .. } = &view;
+
     let new = request.new_node_id;
     if !members.contains(new)
         && let Some(stage) =
@@ -83,6 +84,7 @@ pub(crate) async fn take_replacement_step(
     {
         return stage;
     }
+
     let next_step =
         next_step(members, request, *leader, leadership::follower_lag(&replica.raft, new), connected);
     // The new node may connect to a leader that it replaces only after it has been added.
@@ -97,10 +99,12 @@ pub(crate) async fn take_replacement_step(
     {
         return stage;
     }
+
     // A delayed request must not bring the new node back into a shard that an abort has finished with.
     if matches!(next_step, ChangeStep::Change(..)) && coordinator.is_replacement_aborted(new).await {
         return ReplicaChangeStage::Refused("the replacement was aborted".to_owned());
     }
+
     let leader_candidates = Vec::from_iter(&(&members.all_voters() - &request.outgoing_nodes) & connected);
     view.take_step(replica, next_step, leader_candidates).await
 }
@@ -146,6 +150,7 @@ fn next_step(
     let new = *new_node_id;
     let refuse = |reason| ChangeStep::Report(ReplicaChangeStage::Refused(reason));
     let wait = |reason| ChangeStep::Report(ReplicaChangeStage::Waiting(reason));
+
     if members.is_joint() {
         return ChangeStep::Change(
             ChangeMembers::ReplaceAllVoters(members.target_voters()),
@@ -153,6 +158,7 @@ fn next_step(
             ReplicaChangeStage::Swapping,
         );
     }
+
     let voters = members.all_voters();
     let mut outgoing_voters = voters.intersection(outgoing_nodes);
     // Remove outgoing non-voters: learners that were lost before promotion, and voters that were replaced.
@@ -160,6 +166,7 @@ fn next_step(
         members.nodes().filter(|node| outgoing_nodes.contains(node) && !voters.contains(node)).collect();
     let remove_non_voters =
         |stage| ChangeStep::Change(ChangeMembers::RemoveNodes(non_voters.clone()), false, stage);
+
     let old = match (outgoing_voters.next(), voters.contains(&new)) {
         (None, true) if non_voters.is_empty() => return ChangeStep::Report(ReplicaChangeStage::Done),
         (None, true) => return remove_non_voters(ReplicaChangeStage::Done),
@@ -171,6 +178,7 @@ fn next_step(
         }
         (Some(&old), false) => old,
     };
+
     if let Some(second) = outgoing_voters.next() {
         return refuse(format!(
             "nodes {old} and {second} are both voters, but one was meant to replace the other"
@@ -179,6 +187,7 @@ fn next_step(
     if !non_voters.is_empty() {
         return remove_non_voters(ReplicaChangeStage::Adding);
     }
+
     let new_node = || BTreeMap::from([(new, BasicNode::new(new_node_address))]);
     match members.addresses.get(&new) {
         None => {
@@ -189,9 +198,11 @@ fn next_step(
         }
         Some(_) => {}
     }
+
     if lag.is_none_or(|lag| lag > PROMOTION_LAG_MAX) {
         return ChangeStep::Report(ReplicaChangeStage::CatchingUp(lag));
     }
+
     let mut target_voters = voters;
     target_voters.remove(&old);
     // Wait until a quorum of the remaining voters is connected to both the new node and the leader. Do not
@@ -204,6 +215,7 @@ fn next_step(
             return wait(format!("node {missing} is not connected to node {leader}"));
         }
     }
+
     if leader == old {
         return ChangeStep::TransferLeadership;
     }

@@ -45,6 +45,7 @@ impl MembershipCoordinator {
             .as_ref()
             .and_then(|change| change.moves.get(shard))
             .ok_or_else(outdated_change_error)?;
+
         let target_nodes = layout.nodes.iter().filter(|(id, _)| planned_move.target_voters.contains(id));
         let target_addresses: BTreeMap<NodeId, String> =
             target_nodes.map(|(&id, node)| (id, node.peer_address.clone())).collect();
@@ -56,12 +57,14 @@ impl MembershipCoordinator {
                 )
             });
         let lags: BTreeMap<NodeId, Option<u64>> = lags.collect();
+
         let next_step = next_step(&view.members, &target_addresses, view.leader, &lags);
         if matches!(next_step, ChangeStep::Change(ChangeMembers::SetNodes(_), ..)) {
             for &node in planned_move.target_voters.iter().filter(|&&node| !view.members.contains(node)) {
                 self.check_version(node).await?;
             }
         }
+
         if next_step.needs_files_copied(&view.members) {
             self.check_connections(
                 &planned_move.target_voters,
@@ -76,6 +79,7 @@ impl MembershipCoordinator {
                 check_node_has_files(replica, &self.peers, &self.archive, node).await?;
             }
         }
+
         // The checks above take time. Meanwhile, a newer cluster change may have started and reported this
         // shard as done. So stop if the layout has changed.
         if self.cluster_view.layout().is_some_and(|newest| newest.version > layout.version) {
@@ -141,9 +145,11 @@ fn next_step(
         ChangeStep::Change(ChangeMembers::ReplaceAllVoters(voters), false, ReplicaChangeStage::Swapping)
     };
     let preparatory_step = |change| ChangeStep::Change(change, true, ReplicaChangeStage::Adding);
+
     if members.is_joint() {
         return set_voters(members.target_voters());
     }
+
     let voters = members.all_voters();
     let mut target_voters = BTreeSet::from_iter(target_addresses.keys().copied());
     let unplanned_learners =
@@ -152,6 +158,7 @@ fn next_step(
     if !unplanned_learners.is_empty() {
         return preparatory_step(ChangeMembers::RemoveNodes(unplanned_learners));
     }
+
     // If the cluster started as a single node, that node's address in the Raft log may be empty or
     // unreachable. Always fill in an empty address. Replace a non-empty one only if the voters are changing.
     let is_outdated = |logged: &String, address: &String| {
@@ -165,9 +172,11 @@ fn next_step(
     if !nodes_to_record.is_empty() {
         return preparatory_step(ChangeMembers::SetNodes(nodes_to_record));
     }
+
     if voters == target_voters {
         return ChangeStep::Report(ReplicaChangeStage::Done);
     }
+
     let is_caught_up =
         |node: &NodeId| lags.get(node).copied().flatten().is_some_and(|lag| lag <= PROMOTION_LAG_MAX);
     let caught_up_nodes = BTreeSet::from_iter(target_addresses.keys().copied().filter(is_caught_up));
@@ -182,6 +191,7 @@ fn next_step(
             None => ReplicaChangeStage::Waiting(format!("node {node} is not connected to node {leader}")),
         });
     }
+
     if !target_addresses.contains_key(&leader) && !caught_up_nodes.is_disjoint(&voters) {
         return ChangeStep::TransferLeadership;
     }

@@ -67,6 +67,7 @@ impl ClusterView {
     ) -> Result<Bytes, SubmitError> {
         let preferred_voter =
             self.preferred_voters.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
+
         let mut may_have_executed = false;
         let mut is_rejected = false;
         while !is_rejected && Instant::now() < deadline {
@@ -79,6 +80,7 @@ impl ClusterView {
                     }
                     Err(error) => error,
                 };
+
                 may_have_executed |= error.is_outcome_unknown();
                 is_rejected |= is_permanent_rejection(&error);
                 if Instant::now() >= deadline {
@@ -91,6 +93,7 @@ impl ClusterView {
                 sleep_until(deadline.min(Instant::now() + RETRY_PAUSE)).await;
             }
         }
+
         Err(if may_have_executed { SubmitError::OutcomeUnknown } else { SubmitError::Unavailable })
     }
 

@@ -69,6 +69,7 @@ impl Archiver<'_> {
         let check_interval = archive_after.clamp(POLL_INTERVAL, SALE_CHECK_INTERVAL_MAX);
         let mut due_times_and_intervals =
             vec![(Instant::now(), check_interval); self.context.replicas.slots().len()];
+
         loop {
             sleep(POLL_INTERVAL).await;
             for replica in &self.context.replicas.open_replicas() {
@@ -85,6 +86,7 @@ impl Archiver<'_> {
                 if Instant::now() < *due_at {
                     continue;
                 }
+
                 let after_ms = u64::try_from(archive_after.as_millis()).unwrap_or(u64::MAX);
                 let off_sale_cutoff = UnixMillis(now.0.saturating_sub(after_ms));
                 let has_finished_sales = replica
@@ -125,6 +127,7 @@ impl Archiver<'_> {
         let scanned_generation = state.archive_manifest().generation();
         let mut files = blocking::run(move || state.into_archive_files(off_sale_cutoff)).await?;
         sleep(RESTORED_ORDER_GRACE_PERIOD).await;
+
         let mut order_count = 0;
         while log_time_if_leader(replica).is_some() {
             let started_at = Instant::now();
@@ -135,11 +138,13 @@ impl Archiver<'_> {
             let (file, remaining) = encode_next_file.await?;
             files = remaining;
             let Some((bytes, orders)) = file else { break };
+
             if self.add_file(replica, scanned_generation, &bytes, &orders).await? {
                 order_count += orders.len();
             }
             sleep((started_at.elapsed() * PAUSE_TO_WRITE_TIME_RATIO).min(POLL_INTERVAL)).await;
         }
+
         if order_count > 0 {
             info!(shard = %replica.shard, orders = order_count, "moved orders to the archive");
         }

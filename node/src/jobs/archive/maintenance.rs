@@ -191,6 +191,7 @@ async fn fetch_missing_files(
     let members = replica.membership.get();
     let mut source_nodes: Vec<NodeId> =
         context.peers.connected_nodes().into_iter().filter(|&node| members.contains(node)).collect();
+
     let mut fetched_count = 0;
     let mut lost_file_id = None;
     for file in manifest.files().filter(|file| !shard_archive.files.has_intact_file(file.id)) {
@@ -204,6 +205,7 @@ async fn fetch_missing_files(
         }
     }
     let Some(lost_file_id) = lost_file_id else { return Ok(true) };
+
     // A replica that is behind can list a file that the other replicas have already replaced. In that case,
     // retry later instead of reporting the file as lost.
     let metrics = replica.raft.metrics().borrow_watched().clone();
@@ -217,6 +219,7 @@ async fn fetch_missing_files(
         sleep(POLL_INTERVAL / 10).await;
         return Ok(false);
     }
+
     Err(io::Error::other(format!(
         "no reachable node has a good copy of {}; start the other nodes, or copy the file from a backup",
         format::file_name(lost_file_id)
@@ -240,6 +243,7 @@ async fn recover_or_fetch_file(
     {
         return Ok(true);
     }
+
     for node in source_nodes.clone() {
         match archive_calls::fetch_file(&context.peers, node, shard, file.id).await {
             Ok(bytes) => {

@@ -37,6 +37,7 @@ pub(super) async fn read_next_batch(
     let mut batch = PendingEvents::default();
     let mut batch_bytes = 0;
     let wanted_max = destination.batch_events_max().max(1);
+
     loop {
         let limit = match batch.events.len() {
             0 => wanted_max.min(FIRST_READ_EVENTS_MAX),
@@ -48,6 +49,7 @@ pub(super) async fn read_next_batch(
                 (wanted_max - batch.wanted_count).max(read_count).min(fitting_count).min(READ_EVENTS_MAX)
             }
         };
+
         let after_sequence = batch.events.last().map_or(cursor + batch.missed_count, |event| event.sequence);
         let events = match reader.read_events(shard, after_sequence, limit).await {
             Ok(events) => events,
@@ -59,6 +61,7 @@ pub(super) async fn read_next_batch(
             }
             Err(JournalReadError::Missed { .. } | JournalReadError::Unavailable) => return batch,
         };
+
         let is_last_read = events.len() < limit;
         for event in events {
             batch_bytes += codec::encoded_len(&event);

@@ -121,6 +121,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         // its id.
         let mut retry_last_sequence = u64::MAX;
         let mut last_missed_sequence = 0;
+
         loop {
             delivered_cursor.send_replace(cursor);
             self.progress.set_cursor(self.shard, cursor);
@@ -142,6 +143,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
                 // and retries.
                 Ok(false) | Err(_) => return,
             }
+
             match self
                 .deliver_next_batch(ConsumerPosition { cursor, ..start_position }, retry_last_sequence)
                 .await
@@ -208,6 +210,7 @@ impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
         if missed_count > 0 {
             self.record_missed_events(start_position, missed_count).await;
         }
+
         let last_sequence =
             events.last().map_or(start_position.cursor + missed_count, |event| event.sequence);
         let result = match (events.is_empty(), missed_count) {

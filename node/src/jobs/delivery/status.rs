@@ -74,6 +74,7 @@ impl Delivery {
         let (replica_sequence, positions) = replica_state.unwrap_or_default();
         let newest_sequence = leader_sequence.unwrap_or(replica_sequence);
         let leader = self.replicas.slot(shard).and_then(|slot| *slot.leader.borrow());
+
         let mut statuses = Vec::new();
         for consumer in consumers {
             let name = consumer.cursor_name();
@@ -83,6 +84,7 @@ impl Delivery {
             } else {
                 None
             };
+
             let (consecutive_failures, error) = leader_delivery_failures(&name, leader, &reports);
             let error = error.or_else(|| (!has_replica_state).then(|| NO_REPLICA_ERROR.to_owned()));
             let consumer_reports = reports.values().filter_map(|report| report.get(&name));

@@ -89,6 +89,7 @@ impl LaneCoordinator {
         let mut backoff = None;
         let mut next_round_at = Instant::now();
         let mut should_skip_interval = false;
+
         loop {
             if self.pending_requests.is_empty() {
                 let job = match backoff {
@@ -101,12 +102,14 @@ impl LaneCoordinator {
                     self.accept_job(job);
                 }
             }
+
             if !should_skip_interval && Instant::now() < next_round_at {
                 sleep_until(next_round_at).await;
             }
             if jobs.is_closed() {
                 return;
             }
+
             // Accept requests only between rounds. A round computes an upper bound on the available stock,
             // which is valid only for requests that arrived before the round.
             while self.pending_requests.len() < QUEUED_JOBS_MAX
@@ -115,6 +118,7 @@ impl LaneCoordinator {
                 self.accept_job(job);
             }
             self.pending_requests.retain(|pending| !pending.reply_to.is_closed());
+
             next_round_at = Instant::now() + ROUND_INTERVAL_MIN;
             let are_lanes_settled = self.run_round().await;
             // Proving that the product is sold out takes two rounds, and fails if a lane gains units between

@@ -126,12 +126,14 @@ impl LaneDispatcher {
                 }
                 start_count += 1;
             }
+
             let lanes = self.product_cache.lane_views(&product);
             let stock_version = Some(lanes.iter().flatten().map(|lane| lane.stock.version).sum::<u64>());
             let handle = self.get_or_start_coordinator(&product);
             if handle.reported_stock_version == stock_version {
                 continue;
             }
+
             // Send a job after any change, not only if a lane needs attention. The job reads all lanes, so it
             // also finds and finishes any stock transfer that an earlier leader started.
             if now >= handle.next_report_at && handle.jobs.try_send(CoordinatorJob::ReportHeldAndSold).is_ok()

@@ -51,6 +51,7 @@ pub async fn record_event(
     if event.kind == ProviderEventKind::Other {
         return Ok(EventOutcome::Ignored);
     }
+
     let is_about_intent = event.kind == ProviderEventKind::Intent;
     let reservation = match (event.reservation, &event.intent) {
         // Disputes, and refunds made in the provider's dashboard, carry no reservation id. Read the id from
@@ -65,6 +66,7 @@ pub async fn record_event(
         debug!(event = %event.id, "provider event does not reference a reservation of this cluster");
         return Ok(EventOutcome::UnknownPayment);
     };
+
     let submit_command = async |command| match orders
         .request_with_archive(reservation.shard(), ShardOp::Command(command, None), None, deadline)
         .await
@@ -80,11 +82,13 @@ pub async fn record_event(
             refund,
         })
     };
+
     if event.operator_refund.is_some()
         && submit_command(provider_event_command(event.operator_refund)).await?
     {
         return Ok(EventOutcome::Recorded);
     }
+
     // Record a refund or dispute on its order. Skip this step while the shard still runs version 1 of its
     // state machine, which has no `PaymentChanged` command. `EventPoller` finds the event after the upgrade.
     if let Some(intent) = event
@@ -97,6 +101,7 @@ pub async fn record_event(
             return Ok(EventOutcome::Recorded);
         }
     }
+
     if event.kind == ProviderEventKind::Dispute {
         warn!(%reservation, intent = ?event.intent, "a dispute could not be recorded on an order; review it at the provider");
     }

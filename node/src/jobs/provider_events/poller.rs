@@ -149,6 +149,7 @@ impl AccountPollState {
         };
         let since_secs = since_ms / 1_000;
         self.recorded_events.retain(|_, created| *created >= since_secs);
+
         let mut after_event_id = None;
         let mut has_new_events = false;
         let mut result = Ok(());
@@ -162,6 +163,7 @@ impl AccountPollState {
                     Err(cause) => result = Err(cause),
                 }
             }
+
             let last_event_id = page.data.last().map(|event| event.id.clone());
             if !page.has_more || last_event_id.is_none() || last_event_id == after_event_id {
                 break;
@@ -169,6 +171,7 @@ impl AccountPollState {
             after_event_id = last_event_id;
         }
         result?;
+
         self.cursor = Some(started_at);
         if has_new_events {
             let advance_cursor = Command::AdvanceProviderCursor(self.account.clone(), started_at);

@@ -48,6 +48,7 @@ impl WebhookEndpoint {
             .header("webhook-timestamp", timestamp)
             .header("webhook-signature", signatures.join(" "))
             .body(body);
+
         let reason = match tokio::time::timeout(timeout, request.send()).await {
             Ok(Ok(response)) => match response.status() {
                 status if status.is_success() => return Ok(()),

@@ -81,6 +81,7 @@ async fn poll_changes(
     let change_tracker = remote_cache.product_cache.changes();
     let summary_before = cache.summary(shard);
     let since_index = summary_before.applied_index;
+
     let changes_request = ChangesRequest {
         since_index,
         after_product: None,
@@ -90,6 +91,7 @@ async fn poll_changes(
         fetch_page(remote_cache, shard, ChangesPollRequest { changes_request, should_wait }).await?;
     let mut oldest_summary = page.summary;
     let changed_reservations = page.changed_reservations.take();
+
     while let Some(last_product) = page.next_cursor.take() {
         cache.apply_changes(shard, page, None);
         let changes_request =
@@ -100,6 +102,7 @@ async fn poll_changes(
             oldest_summary = page.summary;
         }
     }
+
     cache.apply_changes(shard, page, Some(oldest_summary));
     if oldest_summary.event_sequence > summary_before.event_sequence {
         match changed_reservations {

@@ -374,6 +374,7 @@ impl InventoryActor {
         {
             return;
         }
+
         let changed_reservations = if self.should_share_changed_reservations && !is_snapshot {
             self.changed_reservations()
         } else {
@@ -387,6 +388,7 @@ impl InventoryActor {
             restore_id: engine::OmittedIfDefault(engine.restore_id()),
             hash_key: engine.hash_key().copied().filter(|_| engine.is_initialized()),
         };
+
         let product_views = engine.take_changed_products();
         let sales_stats = engine.take_changed_stats();
         let update = ReplicaUpdate {
@@ -396,6 +398,7 @@ impl InventoryActor {
             changed_reservations,
             is_snapshot,
         };
+
         let result = self.deps.product_cache.update(self.deps.shard, update);
         self.should_share_changed_reservations = result.wants_reservations;
         if !is_snapshot {

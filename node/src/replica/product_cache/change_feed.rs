@@ -192,6 +192,7 @@ impl ProductCache {
             next_cursor: None,
             changed_reservations: None,
         };
+
         let state = self.read();
         let Some(feed) = state.change_feeds.get(&shard) else { return page };
         let since = request.since_index;
@@ -200,6 +201,7 @@ impl ProductCache {
         if request.wants_reservations {
             page.changed_reservations = feed.reservations_after(since);
         }
+
         let candidates: Box<dyn Iterator<Item = _>> = match &feed.recent_products {
             Some(recent) if recent.since_index <= since => Box::new(
                 range_after(&recent.change_index_by_product, after)
@@ -208,6 +210,7 @@ impl ProductCache {
             ),
             _ => Box::new(range_after(&state.products, after)),
         };
+
         for (scanned_count, (id, entry)) in (1..).zip(candidates) {
             let changed =
                 entry.shard_parts.iter().find(|part| part.shard == shard && part.as_of_log_index > since);

@@ -236,6 +236,7 @@ impl CacheState {
         let changed_at = part.as_of_log_index;
         let view = Arc::clone(&part.view);
         let id = &view.id;
+
         let entry = self.products.entry(id.clone()).or_default();
         let mut was_frozen = false;
         match entry.shard_parts.iter_mut().find(|stored| stored.shard == shard) {
@@ -249,6 +250,7 @@ impl CacheState {
             }
             None => entry.shard_parts.push(part),
         }
+
         let previous = entry.merge();
         let old_sku = sku(previous.as_deref());
         let new_sku = sku(entry.merged.as_deref());
@@ -259,6 +261,7 @@ impl CacheState {
             }
             self.by_sku.extend(new_sku.map(key));
         }
+
         if view.terms.lane_count > 1 && !self.multi_lane_products.contains(id) {
             self.multi_lane_products.insert(id.clone());
         }

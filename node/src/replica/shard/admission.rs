@@ -46,6 +46,7 @@ impl<R> LeaderState<R> {
         // deposed without knowing it. Also, that batch may still commit, although this node no longer tracks
         // its idempotency keys.
         self.is_leadership_confirmed = is_leadership_confirmed && !self.is_backing_off;
+
         let now = self.now(ctx.clock_reading);
         let mut check = AttemptCheck::new(engine);
         let mut remaining_requests = requests.into_iter();
@@ -67,6 +68,7 @@ impl<R> LeaderState<R> {
             }
         }
         self.is_leadership_confirmed = false;
+
         // A request that was neither queued nor parked has been decided, or will get the result of an
         // in-flight duplicate.
         let decided_count = request_count - (self.backlog_len() - backlog_before);
@@ -105,6 +107,7 @@ impl<R> LeaderState<R> {
                 Proposal { command, key_fingerprint, not_after: waiter.deadline }
             }
         };
+
         let command = &proposal.command;
         let key = proposal.key_fingerprint.as_ref();
         if !engine.is_initialized() {
@@ -113,6 +116,7 @@ impl<R> LeaderState<R> {
         if command.required_state_machine_version() > engine.state_machine_version() {
             return self.refuse(ctx, key, smallvec![waiter], &Refusal::NotReady);
         }
+
         // A command on a queue, waitlist or draw may change nothing, for example if the buyer has already joined.
         // Such a command is answered like a query.
         if let (Command::Access(access_command), None) = (command.unrecorded(), key)
@@ -120,6 +124,7 @@ impl<R> LeaderState<R> {
         {
             return self.reply_when_confirmed(ctx, waiter, query_reply(result));
         }
+
         if let Some((waiter, has_payment_slot)) =
             self.check_duplicates_and_load(engine, ctx, command, key, (now, request.sent_at), waiter)
         {
@@ -150,6 +155,7 @@ impl<R> LeaderState<R> {
             }
             None => waiter,
         };
+
         // During a memory shortage, shed only the reservation requests that would succeed. A refused request
         // uses no memory, so it gets its usual refusal.
         let would_succeed = |attempt| engine.check_reservation_attempt(attempt, key.is_some()).is_ok();
@@ -204,10 +210,12 @@ impl<R> LeaderState<R> {
             {
                 return self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
             }
+
             let claim = outgoing_claim(engine, &proposal.command);
             let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
             return self.enqueue(proposal, ProposalMeta { claim, ..meta });
         };
+
         let product = &reservation_attempt.reserve.product;
         match check.check(reservation_attempt, proposal.key_fingerprint.is_some(), buyer_hash) {
             // Another lane serves this buyer and will decide the request, so do not record the idempotency
@@ -255,6 +263,7 @@ impl<R> LeaderState<R> {
             }
             None => {}
         }
+
         if !self.inflight_keys.contains(&key.scope_hash) {
             return Some(waiter);
         }

@@ -33,6 +33,7 @@ impl<R> LeaderState<R> {
         for meta in &inflight.metas {
             self.release_claim(meta);
         }
+
         let mut cursor = 0;
         for (index, ((proposal, meta), outcome)) in
             proposals.iter().zip(inflight.metas).zip(outcomes).enumerate()
@@ -45,6 +46,7 @@ impl<R> LeaderState<R> {
                     black_box(self.inflight_keys.contains(&key.scope_hash));
                 }
             }
+
             if !matches!(outcome, ApplyOutcome::Done(_)) {
                 if let ApplyOutcome::Refused(refusal) = outcome
                     && let Some(product) = product_with_short_lane(engine, &proposal.command, refusal)
@@ -54,6 +56,7 @@ impl<R> LeaderState<R> {
                 }
                 self.release_payment_slot(proposal, &meta);
             }
+
             let waiters = self.take_waiters(proposal, meta);
             let (success, replayed) = match outcome {
                 ApplyOutcome::Done(success) => (success, false),
@@ -80,6 +83,7 @@ impl<R> LeaderState<R> {
                     continue;
                 }
             };
+
             for (position, waiter) in waiters.into_iter().enumerate() {
                 let response = if waiter.is_minimal {
                     engine.minimal_response(success, &mut cursor)

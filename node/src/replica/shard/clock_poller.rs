@@ -57,6 +57,7 @@ impl ClockPoller {
         let membership = self.membership.get();
         let mut other_voters = membership.all_voters();
         other_voters.remove(&self.local_id);
+
         let mut responded_nodes = BTreeSet::from([self.local_id]);
         let mut samples = vec![(own_time, read_at)];
         let mut deadline = Instant::now() + QUORUM_TIMEOUT;
@@ -75,6 +76,7 @@ impl ClockPoller {
                 deadline = deadline.min(Instant::now() + STRAGGLER_TIMEOUT);
             }
         }
+
         // Advance each sample by the time since it was received.
         let now_ms = ClockReading::now().since_boot_ms;
         let advance = |(time, received_at): (NodeClockReport, ClockReading)| {

@@ -216,6 +216,7 @@ impl<R> ShardCore<R> {
         if self.leader_state.as_ref().map(|leader| leader.leader_term) == leader_term {
             return;
         }
+
         if let Some(leader) = self.leader_state.take() {
             self.seeds.first_batch_nonce = leader.inflight_batches.next_nonce();
             self.next_parked_sequence = leader.parked_requests.next_sequence();
@@ -228,6 +229,7 @@ impl<R> ShardCore<R> {
             }
             leader.step_down(ctx);
         }
+
         let Some(leader_term) = leader_term else { return };
         let is_ready =
             self.last_applied.is_some_and(|applied| LeaderTerm::from(applied.leader_id) == leader_term);
@@ -242,6 +244,7 @@ impl<R> ShardCore<R> {
             self.batch_weight_max,
             SharedPaymentAdmission::clone(&self.payment_admission),
         ));
+
         self.clock_polled_at_ms = ctx.clock_reading.since_boot_ms;
         ctx.actions.push(ShardAction::PollNodeTimes);
         self.maybe_init_shard(ctx.clock_reading);
@@ -272,6 +275,7 @@ impl<R> ShardCore<R> {
         let mut outcomes = Vec::new();
         let mut events = self.should_collect_events.then(Vec::new);
         let sequence_before = self.engine.event_sequence();
+
         for entry in entries {
             self.last_applied = Some(entry.log_id);
             let proposer = LeaderTerm::from(entry.log_id.leader_id);
@@ -293,6 +297,7 @@ impl<R> ShardCore<R> {
             }
             self.hash_history.record(entry.log_id.index, self.engine.state_hash());
         }
+
         if self.engine.event_sequence() != sequence_before {
             ctx.actions.push(ShardAction::PublishEvents(events));
         }
@@ -300,6 +305,7 @@ impl<R> ShardCore<R> {
             leader.try_anchor_clock(ctx.clock_reading, self.engine.now());
             leader.refused_products.on_applied(&self.engine, ctx.clock_reading);
         }
+
         self.maybe_init_shard(ctx.clock_reading);
         if let Some(leader) = &mut self.leader_state {
             leader.unpark(&self.engine, ctx);

@@ -144,6 +144,7 @@ async fn collect_quorum<F: Future<Output = bool>>(
     let mut agreeing_or_pending_nodes = agreeing_nodes.clone();
     let mut pending_queries = FuturesUnordered::new();
     let mut wake_at = deadline.min(Instant::now() + hedge_delay);
+
     while !members::is_quorum(voter_sets, &agreeing_nodes) {
         let should_hedge = Instant::now() >= wake_at;
         while should_hedge || !members::is_quorum(voter_sets, &agreeing_or_pending_nodes) {
@@ -157,6 +158,7 @@ async fn collect_quorum<F: Future<Output = bool>>(
         if !members::is_quorum(voter_sets, &agreeing_or_pending_nodes) {
             return None;
         }
+
         match timeout_at(wake_at, pending_queries.next()).await {
             Ok(Some((node, true))) => {
                 agreeing_nodes.insert(node);

@@ -26,6 +26,7 @@ impl<R> LeaderState<R> {
         if self.parked_requests.len() == 0 {
             return;
         }
+
         let mut decided_arrival_times = Vec::new();
         let mut parked = std::mem::replace(&mut self.parked_requests, ParkedRequests::new(0));
         parked.update_queues(|product, queue| {
@@ -58,6 +59,7 @@ impl<R> LeaderState<R> {
                 }
             }
         });
+
         self.parked_requests = parked;
         ctx.record_queue_latency(&decided_arrival_times);
     }
@@ -98,6 +100,7 @@ impl<R> LeaderState<R> {
             }
             Err(refusal) => LeaderReply::Refused(refusal),
         };
+
         // If the request's idempotency key is already stored, propose the request anyway, because applying it
         // returns the stored response. This happens if an earlier copy of the request committed in a batch
         // that the leader had given up as lost.

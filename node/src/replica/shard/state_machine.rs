@@ -415,6 +415,7 @@ pub(crate) fn decode_snapshot(
             format!("cannot load the snapshot of shard {shard}: {error}"),
         )
     };
+
     let mut loader = SnapshotLoader::new(shard).with_max_state_machine_version(max_state_machine_version);
     let mut offset = 0;
     let mut buffer = Vec::new();
@@ -422,6 +423,7 @@ pub(crate) fn decode_snapshot(
         let bytes = snapshot.read_at(offset, SNAPSHOT_READ_BYTES).map_err(io::Error::other)?;
         offset += bytes.len() as u64;
         buffer.extend_from_slice(&bytes);
+
         let mut rest = buffer.as_slice();
         while let Some((chunk, tail)) = split_length_prefixed_chunk(rest) {
             feed(&mut loader, chunk).map_err(|error| invalid_data(&error))?;
@@ -433,6 +435,7 @@ pub(crate) fn decode_snapshot(
             break;
         }
     }
+
     if !buffer.is_empty() {
         return Err(invalid_data(&format_args!("{} trailing bytes", buffer.len())));
     }

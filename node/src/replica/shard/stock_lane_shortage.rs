@@ -145,11 +145,13 @@ impl<R> LeaderState<R> {
         if !engine.has_lanes() || self.parked_requests.len() == 0 {
             return;
         }
+
         let request_number = self.parked_requests.take_sequence();
         self.parked_requests.update_queues(|product, queue| {
             if queue.unit_request.as_ref().is_some_and(|unit_request| !unit_request.is_answered) {
                 return;
             }
+
             let (Some(lane), Some((_, head))) = (engine.lane_view(product), queue.head()) else { return };
             let first_request_units = u64::from(requested_units(engine, &head.proposal.command));
             if first_request_units > lane.stock.available {
@@ -165,6 +167,7 @@ impl<R> LeaderState<R> {
                     request_number,
                     demand,
                 });
+
                 let duplicate_keys = BTreeSet::new();
                 queue.unit_request = Some(UnitRequest {
                     request_number,

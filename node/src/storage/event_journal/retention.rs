@@ -56,6 +56,7 @@ pub(crate) fn plan_retention(
     for (position, journal) in journals.iter().enumerate() {
         let index = journal.store.index();
         let expired_through = expired_through(&index, retention.max_age, now);
+
         // A journal must drop its segments in sequence order, but the candidates are sorted by time. To make
         // the two orders agree, never give a segment a later time than any segment that follows it.
         let mut newest_event_at = UnixMillis::NEVER;
@@ -76,10 +77,12 @@ pub(crate) fn plan_retention(
             });
         }
     }
+
     let mut kept_bytes: u64 = candidates.iter().map(|candidate| candidate.bytes).sum();
     if kept_bytes <= retention.max_bytes && freed_bytes >= shortage_bytes {
         return plan;
     }
+
     candidates.sort_unstable();
     for DropCandidate {
         is_unacknowledged, journal_position, last_sequence, bytes, is_among_newest, ..
@@ -99,6 +102,7 @@ pub(crate) fn plan_retention(
                  events.retention_bytes; run `flashsale sink status` and repair the consumer, or raise the limit",
             );
         }
+
         plan.drop_through.insert(journal_position, last_sequence);
         kept_bytes -= bytes;
         freed_bytes += bytes;

@@ -20,6 +20,7 @@ pub(crate) fn merge(state: &Shard, replayed: Vec<EventBlock>, dirs: &[&Path], ou
     let erasures = state.erased_buyers();
     let stored_through = replayed.first().map_or(state.event_sequence(), |block| block.first_sequence - 1);
     let in_file = |path: &Path, error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
+
     let mut files = Vec::new();
     for dir in dirs.iter().map(|dir| journal_dir(dir, shard)) {
         let names = none_if_data_lost(ReadOnlyDisk.list(&dir)).map_err(|error| in_file(&dir, error))?;
@@ -30,8 +31,10 @@ pub(crate) fn merge(state: &Shard, replayed: Vec<EventBlock>, dirs: &[&Path], ou
         }
     }
     files.sort_by_key(|&(first, _)| first);
+
     let store = JournalStore::open(Arc::new(RealDisk), out, shard, SEGMENT_BYTES_MAX)?;
     store.set_initial_floor(files.first().map_or(stored_through, |(first, _)| first - 1))?;
+
     let mut written = RangeSet::default();
     let mut write = |blocks: Vec<EventBlock>, through: u64| {
         for block in blocks.into_iter().filter(|block| block.first_sequence <= through) {
@@ -47,12 +50,14 @@ pub(crate) fn merge(state: &Shard, replayed: Vec<EventBlock>, dirs: &[&Path], ou
         }
         store.flush()
     };
+
     for (_, path) in files {
         let blocks =
             ReadOnlyDisk.open(&path).and_then(|file| SegmentReader::new(shard, file)?.intact_blocks());
         write(blocks.map_err(|error| in_file(&path, error))?, stored_through)?;
     }
     write(replayed, state.event_sequence())?;
+
     let undelivered = acknowledged_sequence(state) + 1..=state.event_sequence();
     Ok(written.gaps(undelivered).map(|gap| gap.end() - gap.start() + 1).sum())
 }

@@ -93,6 +93,7 @@ impl JournalStore {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             names => names?,
         };
+
         let mut files = lock(&self.file_state);
         // Names are sorted, so the highest floor comes last.
         for name in &names {
@@ -104,6 +105,7 @@ impl JournalStore {
                     .map_or(Ok(()), |older| self.disk.remove(&older))?;
             }
         }
+
         for name in &names {
             let path = self.dir.join(name);
             if let Some(segment) = Segment::from_sealed_name(name) {
@@ -115,6 +117,7 @@ impl JournalStore {
                 files.damaged_paths.push(path);
             }
         }
+
         for path in &files.damaged_paths {
             for block in self.intact_blocks(path)? {
                 self.index().enqueue(block);

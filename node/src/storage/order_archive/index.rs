@@ -400,6 +400,7 @@ fn update_index(
     let entries_of = |file: &ArchiveFile| {
         Some(entry_builder.entries(file.id.number, &shard_archive.files.read_orders(file).ok()?))
     };
+
     for (old, &indexed_version) in
         obsolete_files.iter().filter_map(|old| Some((old, indexed_versions.get(&old.number)?)))
     {
@@ -416,6 +417,7 @@ fn update_index(
             .file_versions
             .insert(old.number, current.map(|current| current.id.version.max(indexed_version)));
     }
+
     let is_new = |file: &&Arc<ArchiveFile>| {
         !indexed_versions.contains_key(&file.id.number) && shard_archive.files.has_intact_file(file.id)
     };
@@ -429,6 +431,7 @@ fn update_index(
         update.added.extend(entries);
         update.file_versions.insert(file.id.number, Some(file.id.version));
     }
+
     if !update.file_versions.is_empty() {
         index.update(shard_archive.id, &update)?;
     }

@@ -243,10 +243,12 @@ impl ShardArchive {
         };
         files.retain(|(file, _)| query.may_match(file));
         files.sort_by_key(|(file, _)| Reverse(file.newest_at));
+
         for (file, positions) in files {
             if page.get(query.limit - 1).is_some_and(|last| file.newest_at < last.created_at) {
                 break;
             }
+
             let reader = self.files.open_reader(file)?;
             let mut positions = positions.unwrap_or_else(|| (0..file.position_count).collect());
             positions.retain(|&position| is_archived(file, &reader, position));

@@ -23,6 +23,7 @@ pub(crate) fn copy(state: &mut Shard, dirs: &[&Path], out: &Path) -> io::Result<
     let shard = state.id();
     let erasures = state.erased_buyers();
     let store = ArchiveFileStore::new(Arc::new(RealDisk), out, shard);
+
     for file in Vec::from_iter(state.archive_manifest().files().cloned()) {
         let mut id = file.id;
         let mut bytes = read(shard, &file, dirs)?;
@@ -31,6 +32,7 @@ pub(crate) fn copy(state: &mut Shard, dirs: &[&Path], out: &Path) -> io::Result<
         for (position, order) in format::unrestored_orders(&file, &stored) {
             erasures.redact_order(id.number, orders[usize::from(position)].insert(order.clone()));
         }
+
         if orders != stored {
             bytes = format::encode(orders.iter().map(Option::as_ref));
             let version = state.archive_manifest().generation();
@@ -49,6 +51,7 @@ pub(crate) fn copy(state: &mut Shard, dirs: &[&Path], out: &Path) -> io::Result<
                 )));
             }
         }
+
         store.write(id, &bytes)?;
     }
     Ok(())
