@@ -1,6 +1,6 @@
 //! Builds the HTTP services of a node from its configuration and backend.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -68,7 +68,7 @@ impl Gateway {
             group_status_cache: GroupStatusCache::default(),
             sale_page: config.sale_page,
             waiting_page: config.waiting_page,
-            storefront: Mutex::default(),
+            storefront: RwLock::default(),
             backend,
             assets: config.assets,
             is_tls: config.connection_config.tls.is_some(),

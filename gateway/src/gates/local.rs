@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ const OUTAGE_MIN: Duration = Duration::from_secs(10);
 const TRACKED_PASSES_MAX: usize = 4 * PASSES_MAX as usize;
 /// A pass can spend the requests of this period at once.
 const RATE_PERIOD: Duration = Duration::from_secs(60);
+const USAGE_PART_COUNT: usize = 32;
 
 #[derive(Default)]
 pub(crate) struct LocalGates {
@@ -48,9 +49,14 @@ pub(super) struct LocalGate {
 
 #[derive(Default)]
 pub(super) struct Usage {
-    passes: Mutex<HashMap<VisitorId, PassUsage>>,
+    /// Each part has its own lock. A visitor is always in the same one, so a pass's limit is exact.
+    parts: [Mutex<UsedPasses>; USAGE_PART_COUNT],
+    /// The entries in all parts.
+    tracked_count: AtomicUsize,
     pub(super) unreported_failed_open: AtomicU64,
 }
+
+type UsedPasses = HashMap<VisitorId, PassUsage>;
 
 struct PassUsage {
     pass: Pass,
@@ -127,6 +133,52 @@ impl LocalGates {
     }
 }
 
+impl Usage {
+    /// Ids are random, so any byte spreads them evenly.
+    fn lock_part(&self, id: VisitorId) -> MutexGuard<'_, UsedPasses> {
+        self.parts[usize::from(id.0[0]) % USAGE_PART_COUNT].lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lock_each_part(&self) -> impl Iterator<Item = MutexGuard<'_, UsedPasses>> {
+        self.parts.iter().map(|part| part.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Counts a request with a valid pass. Returns whether it is within the rate limit.
+    fn count(&self, id: VisitorId, pass: Pass, is_exit: bool, requests_per_minute: u32) -> bool {
+        if matches!(pass, Pass::FailedOpen { .. })
+            && self.tracked_count.load(Ordering::Relaxed) >= TRACKED_PASSES_MAX
+        {
+            return true;
+        }
+
+        // Reading the clock under the lock keeps a pass's times in order.
+        let mut passes = self.lock_part(id);
+        let now = Instant::now();
+        let usage = passes.entry(id).or_insert_with(|| {
+            self.tracked_count.fetch_add(1, Ordering::Relaxed);
+            PassUsage { pass, used_at: now, is_unreported: true, has_exited: false, refilled_at: now }
+        });
+        usage.has_exited = is_exit || (usage.has_exited && usage.pass == pass);
+        usage.pass = pass;
+        usage.used_at = now;
+        usage.is_unreported = true;
+
+        let refilled_at = usage.refilled_at.max(now) + RATE_PERIOD / requests_per_minute.max(1);
+        let is_allowed = refilled_at <= now + RATE_PERIOD;
+        if is_allowed {
+            usage.refilled_at = refilled_at;
+        }
+        is_allowed
+    }
+
+    fn retain(&self, is_valid: impl Fn(Pass) -> bool) {
+        for mut passes in self.lock_each_part() {
+            let removed_count = passes.extract_if(|_, usage| !is_valid(usage.pass)).count();
+            self.tracked_count.fetch_sub(removed_count, Ordering::Relaxed);
+        }
+    }
+}
+
 impl LocalGate {
     pub(super) fn is_off(&self) -> bool {
         self.view.is_deleted || self.view.settings.protected_paths.is_empty()
@@ -177,32 +229,10 @@ impl LocalGate {
         }
     }
 
-    fn used_passes(&self) -> MutexGuard<'_, HashMap<VisitorId, PassUsage>> {
-        self.usage.passes.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts a request. Returns whether it is within the rate limit, or `None` without a valid pass.
     pub(super) fn use_pass(&self, visitor: Visitor, is_exit: bool) -> Option<bool> {
         let pass = visitor.pass.filter(|&pass| self.is_valid(pass))?;
-        let now = Instant::now();
-        let mut passes = self.used_passes();
-        if matches!(pass, Pass::FailedOpen { .. }) && passes.len() >= TRACKED_PASSES_MAX {
-            return Some(true);
-        }
-        let unused =
-            PassUsage { pass, used_at: now, is_unreported: true, has_exited: false, refilled_at: now };
-        let usage = passes.entry(visitor.id).or_insert(unused);
-        usage.has_exited = is_exit || (usage.has_exited && usage.pass == pass);
-        usage.pass = pass;
-        usage.used_at = now;
-        usage.is_unreported = true;
-        let refilled_at =
-            usage.refilled_at.max(now) + RATE_PERIOD / self.view.settings.requests_per_minute.max(1);
-        let is_allowed = refilled_at <= now + RATE_PERIOD;
-        if is_allowed {
-            usage.refilled_at = refilled_at;
-        }
-        Some(is_allowed)
+        Some(self.usage.count(visitor.id, pass, is_exit, self.view.settings.requests_per_minute))
     }
 
     /// Returns all unreported uses, once one of them is an exit or its pass is halfway to being idle. Waiting that long
@@ -210,8 +240,8 @@ impl LocalGate {
     pub(super) fn take_visits(&self) -> Vec<(VisitorId, Visit)> {
         let idle = self.view.queue.settings.admission_duration;
         let soon = time::now().after(DurationMillis(idle.0 / 2));
-        let mut passes = self.used_passes();
-        passes.retain(|_, usage| self.is_valid(usage.pass));
+        self.usage.retain(|pass| self.is_valid(pass));
+
         let is_due = |usage: &PassUsage| match usage.pass {
             Pass::Admitted { number, .. } if usage.is_unreported => {
                 usage.has_exited || self.deadline(number).is_some_and(|deadline| deadline <= soon)
@@ -219,13 +249,15 @@ impl LocalGate {
             Pass::FailedOpen { expires_at } if usage.is_unreported => usage.has_exited || expires_at <= soon,
             _ => false,
         };
-        if !passes.values().any(is_due) {
+        if !self.usage.lock_each_part().any(|passes| passes.values().any(is_due)) {
             return Vec::new();
         }
+
         let now = Instant::now();
         let mut visits = Vec::new();
-        for (&id, usage) in passes.iter_mut() {
-            if take(&mut usage.is_unreported) {
+        for mut passes in self.usage.lock_each_part() {
+            for (&id, usage) in passes.iter_mut().filter(|(_, usage)| usage.is_unreported) {
+                usage.is_unreported = false;
                 let number = usage.pass.number();
                 let age = DurationMillis((now - usage.used_at).as_millis().try_into().unwrap_or(u64::MAX));
                 visits.push((
@@ -239,14 +271,42 @@ impl LocalGate {
 
     /// Keeps visits whose report failed for the next one.
     pub(super) fn put_back(&self, visits: &[(VisitorId, Visit)]) {
-        let mut passes = self.used_passes();
         for (id, visit) in visits {
-            if let Some(usage) = passes.get_mut(id)
+            if let Some(usage) = self.usage.lock_part(*id).get_mut(id)
                 && usage.pass.number() == visit.number
             {
                 usage.is_unreported = true;
                 usage.has_exited |= visit.is_exit;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn rate_limit_and_count_of_passes_are_exact_across_threads() {
+        let usage = Usage::default();
+        let pass = |visitor: u8| Pass::FailedOpen { expires_at: UnixMillis(visitor.into()) };
+        let runtime = tokio::runtime::Handle::current();
+        let visit = || {
+            let _paused_clock = runtime.enter();
+            let visitors = (0..100).cycle().take(2_000);
+            visitors
+                .filter(|&visitor| usage.count(VisitorId([visitor; 16]), pass(visitor), false, 30))
+                .count()
+        };
+
+        let allowed = std::thread::scope(|scope| {
+            [visit; 4].map(|work| scope.spawn(work)).map(|thread| thread.join().expect("no panic"))
+        });
+        assert_eq!(allowed.iter().sum::<usize>(), 100 * 30);
+        assert_eq!(usage.tracked_count.load(Ordering::Relaxed), 100);
+
+        usage.retain(|used| used == pass(7));
+        assert_eq!(usage.tracked_count.load(Ordering::Relaxed), 1);
+        assert_eq!(visit(), 99 * 20, "only the remaining pass has spent its allowance");
     }
 }

@@ -1,7 +1,7 @@
 //! The HTML of the waiting page, which all gates share.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{PoisonError, RwLock};
 
 use engine::storefront::Brand;
 use serde_json::json;
@@ -14,12 +14,18 @@ const MESSAGE_PREFIXES: [&str; 7] = ["gate.", "captcha.", "code.", "legal.", "pa
 
 /// The page after a link and after a form.
 #[derive(Default)]
-pub(super) struct WaitingPages(Mutex<Option<(Brand, [HtmlPage; 2])>>);
+pub(super) struct WaitingPages(RwLock<Option<(Brand, [HtmlPage; 2])>>);
 
 impl WaitingPages {
     pub(super) fn get(&self, context: &HandlerContext, has_unsent_form: bool) -> HtmlPage {
         let brand = context.storefront().brand;
-        let mut rendered = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((rendered_brand, pages)) = &*self.0.read().unwrap_or_else(PoisonError::into_inner)
+            && *rendered_brand == brand
+        {
+            return pages[usize::from(has_unsent_form)].clone();
+        }
+
+        let mut rendered = self.0.write().unwrap_or_else(PoisonError::into_inner);
         rendered.take_if(|(old, _)| *old != brand);
         let (_, pages) = rendered.get_or_insert_with(|| (brand, render(context, brand)));
         pages[usize::from(has_unsent_form)].clone()

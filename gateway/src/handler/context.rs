@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, RwLock};
 use std::time::{Duration, Instant};
 
 use axum::http::HeaderMap;
@@ -70,7 +70,7 @@ pub(crate) struct HandlerState {
     pub(crate) sale_page: Option<SalePageConfig>,
     /// Its profile is the default brand, because it is set even if the sale page is off.
     pub(crate) waiting_page: SalePageConfig,
-    pub(crate) storefront: Mutex<LocalStorefront>,
+    pub(crate) storefront: RwLock<LocalStorefront>,
     /// Each shard's key for signing the access tickets in the URLs of server-sent event streams.
     pub(crate) stream_ticket_keys: StreamTicketKeys,
     pub(crate) request_timeout: Duration,

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use api_model::DrawJson;
@@ -61,13 +61,13 @@ pub(crate) struct GroupStatusCache {
 #[derive(Default)]
 struct CachedGroup {
     /// The time and result of the latest read.
-    last_read: Mutex<Option<(tokio::time::Instant, ReadResult)>>,
+    last_read: RwLock<Option<(tokio::time::Instant, ReadResult)>>,
     /// Held by the one request that is refreshing `last_read`.
     refresh_lock: tokio::sync::Mutex<()>,
     /// The time until which other requests wait for `refresh_lock`.
     wait_until: Mutex<Option<tokio::time::Instant>>,
     /// The time and result of the latest [`HandlerContext::unsold_units`].
-    unsold_units: Mutex<Option<(tokio::time::Instant, u64)>>,
+    unsold_units: RwLock<Option<(tokio::time::Instant, u64)>>,
     /// A cancellation is final, so this does not expire.
     is_cancelled: AtomicBool,
 }
@@ -95,10 +95,6 @@ impl GroupStatusCache {
 }
 
 impl CachedGroup {
-    fn lock_last_read(&self) -> MutexGuard<'_, Option<(tokio::time::Instant, ReadResult)>> {
-        self.last_read.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Takes `refresh_lock`. If another request holds the lock, returns the time at which to stop waiting.
     fn try_start_refresh(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, tokio::time::Instant> {
         let now = tokio::time::Instant::now();
@@ -109,7 +105,7 @@ impl CachedGroup {
     }
 
     fn result_if_younger_than(&self, age: Duration) -> Option<ReadResult> {
-        let last = self.lock_last_read();
+        let last = self.last_read.read().unwrap_or_else(PoisonError::into_inner);
         last.as_ref().filter(|(read_at, _)| read_at.elapsed() < age).map(|(_, result)| result.clone())
     }
 }
@@ -158,7 +154,8 @@ impl HandlerContext {
         // Boxed, so that the future of a cache hit stays small.
         let previous = cached.result_if_younger_than(Duration::MAX).and_then(Result::ok);
         let result = Box::pin(self.read_status(group, previous, deadline)).await;
-        *cached.lock_last_read() = Some((tokio::time::Instant::now(), result.clone()));
+        *cached.last_read.write().unwrap_or_else(PoisonError::into_inner) =
+            Some((tokio::time::Instant::now(), result.clone()));
         result
     }
 
@@ -192,10 +189,18 @@ impl HandlerContext {
     pub(crate) fn unsold_units(&self, group: &GroupId) -> u64 {
         let cached =
             self.group_status_cache.find(group).unwrap_or_else(|| self.group_status_cache.insert(group));
-        let mut last = cached.unsold_units.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, units)) = last.filter(|(counted_at, _)| counted_at.elapsed() < FRESH_AGE_MAX) {
+        let is_fresh = |(counted_at, _): &(tokio::time::Instant, u64)| counted_at.elapsed() < FRESH_AGE_MAX;
+        let last = *cached.unsold_units.read().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, units)) = last.filter(is_fresh) {
             return units;
         }
+
+        // Another thread may have counted meanwhile.
+        let mut last = cached.unsold_units.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, units)) = last.filter(is_fresh) {
+            return units;
+        }
+
         let filter = ProductFilter { sku: None, group: Some(group.clone()) };
         let products = self.backend.shard_client.cached_products(&filter, None, COUNTED_PRODUCTS_MAX);
         let on_sale = products.iter().filter(|it| {

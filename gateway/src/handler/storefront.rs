@@ -2,7 +2,7 @@
 //! replica, the copy shares the images' memory with it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard, Weak};
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
@@ -48,8 +48,12 @@ impl LocalStorefront {
 }
 
 impl HandlerContext {
-    fn local_storefront(&self) -> MutexGuard<'_, LocalStorefront> {
-        self.storefront.lock().unwrap_or_else(PoisonError::into_inner)
+    fn local_storefront(&self) -> RwLockReadGuard<'_, LocalStorefront> {
+        self.storefront.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn local_storefront_mut(&self) -> RwLockWriteGuard<'_, LocalStorefront> {
+        self.storefront.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The result can be about a second out of date.
@@ -72,7 +76,7 @@ impl HandlerContext {
     }
 
     fn adopt_storefront(&self, response: ShardResponse) {
-        let mut local = self.local_storefront();
+        let mut local = self.local_storefront_mut();
         if let ShardResponse::Storefront(view) = response
             && view.revision > local.view.revision
         {
@@ -102,7 +106,7 @@ impl HandlerContext {
         if self.local_storefront().probed_at.is_some_and(|time| time.elapsed() < SHARING_PROBE_INTERVAL) {
             return Vec::new();
         }
-        self.local_storefront().probed_at = Some(Instant::now());
+        self.local_storefront_mut().probed_at = Some(Instant::now());
         let unshared = self.local_storefront().unshared_images();
         if let Some(&id) = unshared.first()
             && let Some(ShardResponse::ImagePart(part)) =
@@ -126,7 +130,7 @@ impl HandlerContext {
                 other => return Err(Problem::unexpected_response(&other)),
             }
         }
-        let mut local = self.local_storefront();
+        let mut local = self.local_storefront_mut();
         if local.view.images.contains_key(&id) {
             local.images.insert(id, copy.clone());
         }

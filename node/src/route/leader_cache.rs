@@ -1,9 +1,10 @@
 //! Caches what a node needs to build requests for a shard's leader: the leader's term, the secret for hashing
 //! idempotency keys, and the log time.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
+use crossbeam_utils::sync::ShardedLock;
 use engine::{DurationMillis, ShardId, UnixMillis};
 use raft::peer::PeerPool;
 use raft::types::NodeId;
@@ -67,7 +68,8 @@ impl CachedLeader {
 pub struct LeaderCache {
     shard: ShardId,
     local_leader_info: watch::Receiver<Option<LeaderInfo>>,
-    remote_leader: Mutex<Option<CachedLeader>>,
+    /// Read for each attempt on any thread, and written once for each call to the leader.
+    remote_leader: ShardedLock<Option<CachedLeader>>,
     /// The node and time of the last failed fetch. The lock is held during a fetch, so that concurrent
     /// callers wait for that fetch instead of starting their own.
     last_fetch_failure: tokio::sync::Mutex<Option<(NodeId, Instant)>>,
@@ -84,7 +86,7 @@ impl LeaderCache {
         LeaderCache {
             shard,
             local_leader_info,
-            remote_leader: Mutex::default(),
+            remote_leader: ShardedLock::default(),
             last_fetch_failure: tokio::sync::Mutex::default(),
             peers,
         }
@@ -124,7 +126,7 @@ impl LeaderCache {
 
     /// Returns the cached info of `leader`, unless it has expired.
     pub fn get(&self, leader: NodeId, local_time: ClockReading) -> Option<CachedLeader> {
-        let remote = *self.remote_leader.lock().unwrap_or_else(PoisonError::into_inner);
+        let remote = *self.remote_leader.read().unwrap_or_else(PoisonError::into_inner);
         let is_fresh = |cached: &CachedLeader| {
             local_time.since_boot_ms.saturating_sub(cached.received_at_ms) < CACHED_LEADER_TTL_MS
         };
@@ -135,12 +137,12 @@ impl LeaderCache {
     /// leader's clock advanced while the message was in transit.
     pub fn update(&self, update: LeaderInfoResponse) {
         let cached = CachedLeader::new(update, ClockReading::now());
-        *self.remote_leader.lock().unwrap_or_else(PoisonError::into_inner) = Some(cached);
+        *self.remote_leader.write().unwrap_or_else(PoisonError::into_inner) = Some(cached);
     }
 
     /// Removes the cached entry if it is for `leader_term`.
     pub fn invalidate(&self, leader_term: LeaderTerm) {
-        let mut remote = self.remote_leader.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut remote = self.remote_leader.write().unwrap_or_else(PoisonError::into_inner);
         if remote.is_some_and(|cached| cached.leader_term == leader_term) {
             *remote = None;
         }

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crossbeam_utils::CachePadded;
 use engine::{Command, CommandResult, ProductId, Refusal, ShardId, SubmitError};
 use futures_util::future::join_all;
+use thread_local::ThreadLocal;
 use tokio::time::Instant;
 
 use crate::replica::shard::request::ShardOp;
@@ -15,8 +17,11 @@ const PRODUCTS_PER_COMMAND: usize = 1_000;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Only a product that exists can be sold out, which bounds the entries.
+type Counts = BTreeMap<ProductId, u64>;
+
+/// Each thread counts by itself, because a crowd wants the same product. Only `take` locks another thread's counts.
 #[derive(Default)]
-pub(super) struct RefusalCounts(Mutex<BTreeMap<ProductId, u64>>);
+pub(super) struct RefusalCounts(ThreadLocal<CachePadded<Mutex<Counts>>>);
 
 impl RefusalCounts {
     /// Counts the commands that were refused as sold out. It locks once for each run of one product.
@@ -33,16 +38,28 @@ impl RefusalCounts {
     }
 
     fn add(&self, product: &ProductId, count: u64) {
-        let mut counts = self.lock();
+        let mut counts = lock(self.0.get_or_default());
         match counts.get_mut(product) {
             Some(total) => *total += count,
             None => _ = counts.insert(product.clone(), count),
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ProductId, u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Removes and returns the sums over all threads, including those that have ended.
+    fn take(&self) -> Counts {
+        let mut totals = Counts::new();
+        for counts in &self.0 {
+            let counts = std::mem::take(&mut *lock(counts));
+            for (product, count) in counts {
+                *totals.entry(product).or_default() += count;
+            }
+        }
+        totals
     }
+}
+
+fn lock(counts: &Mutex<Counts>) -> MutexGuard<'_, Counts> {
+    counts.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the command of `op` and its refusal, if it was refused.
@@ -69,7 +86,7 @@ impl ShardRouter {
     pub async fn submit_refusal_counts(&self) {
         let pending = &self.refusal_counts;
         let mut by_shard = BTreeMap::<ShardId, Vec<_>>::new();
-        for (product, count) in std::mem::take(&mut *pending.lock()) {
+        for (product, count) in pending.take() {
             by_shard.entry(product.shard(self.shard_count)).or_default().push((product, count));
         }
         let chunks = by_shard
@@ -86,5 +103,37 @@ impl ShardRouter {
             }
         }))
         .await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+
+    use super::*;
+
+    #[test]
+    fn every_refusal_of_every_thread_is_taken_once() {
+        let counts = RefusalCounts::default();
+        let product: ProductId = "shoe".parse().expect("a product id");
+        let all_started = Barrier::new(5);
+        let take = || counts.take().remove(&product).unwrap_or(0);
+
+        let taken_meanwhile: u64 = std::thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| {
+                    counts.add(&product, 5);
+                    all_started.wait();
+                    for _ in 0..10_000 {
+                        counts.add(&product, 1);
+                    }
+                });
+            }
+            all_started.wait();
+            (0..1_000).map(|_| take()).sum()
+        });
+
+        assert_eq!(taken_meanwhile + take(), 40_020);
+        assert_eq!(take(), 0);
     }
 }

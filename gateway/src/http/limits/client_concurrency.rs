@@ -1,8 +1,12 @@
 //! Per-client concurrency limit for connections, streams or inbound webhooks.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// Each part of the counts has its own lock, so that threads seldom wait for each other.
+const PART_COUNT: usize = 64;
 
 /// Mask of an IPv6 /64 prefix.
 const IPV6_PREFIX_MASK: u128 = !(u64::MAX as u128);
@@ -31,11 +35,12 @@ pub(super) fn networks(client: IpAddr) -> impl Iterator<Item = IpAddr> {
     std::iter::once(client).chain(wider)
 }
 
-/// Limits the number of permits that each client holds. Clients without permits have no entry in `counts`, so
-/// the map's size is bounded by the number of permits.
+/// Limits the number of permits that each client holds. Clients without permits have no entry in `parts`, so
+/// their size is bounded by the number of permits.
 pub(super) struct PerClientLimit {
     permits_max: usize,
-    counts: PermitCounts,
+    parts: Box<[PermitCounts]>,
+    hasher: RandomState,
 }
 
 type PermitCounts = Arc<Mutex<HashMap<IpAddr, usize>>>;
@@ -50,20 +55,24 @@ pub(crate) struct ClientPermit {
 
 impl PerClientLimit {
     pub(super) fn new(permits_max: usize) -> PerClientLimit {
-        PerClientLimit { permits_max, counts: Arc::default() }
+        let parts = (0..PART_COUNT).map(|_| Arc::default()).collect();
+        PerClientLimit { permits_max, parts, hasher: RandomState::new() }
     }
 
     /// Acquires a permit, or returns `None` if the client is at its limit.
     pub(super) fn try_acquire(&self, address: IpAddr) -> Option<ClientPermit> {
         let client = client_network(address);
-        let mut counts = lock(&self.counts);
+        let [random_byte, ..] = self.hasher.hash_one(client).to_le_bytes();
+        let part = &self.parts[usize::from(random_byte) % PART_COUNT];
+
+        let mut counts = lock(part);
         let count = counts.get(&client).copied().unwrap_or(0);
         if count >= self.permits_max {
             return None;
         }
         counts.insert(client, count + 1);
         Some(ClientPermit {
-            counts_and_client: Some((Arc::clone(&self.counts), client)),
+            counts_and_client: Some((Arc::clone(part), client)),
             is_over_half_limit: count > self.permits_max / 2,
         })
     }
@@ -108,7 +117,25 @@ mod tests {
         assert!(try_acquire("2001:db8::3").is_none());
         let other = try_acquire("1.1.1.1").expect("another client has its own limit");
         drop((first, other));
-        assert_eq!(lock(&limit.counts).len(), 1, "clients without permits are removed");
+        let client_count: usize = limit.parts.iter().map(|part| lock(part).len()).sum();
+        assert_eq!(client_count, 1, "clients without permits are removed");
         assert!(try_acquire("2001:db8::3").is_some());
+    }
+
+    #[test]
+    fn limit_is_exact_across_threads() {
+        let limit = PerClientLimit::new(30);
+        let acquire = || {
+            let clients = (0..100).cycle().take(2_000);
+            Vec::from_iter(clients.filter_map(|client| limit.try_acquire([10, 0, 0, client].into())))
+        };
+
+        let permits = std::thread::scope(|scope| {
+            [acquire; 4].map(|work| scope.spawn(work)).map(|thread| thread.join().expect("no panic"))
+        });
+        assert_eq!(permits.iter().flatten().count(), 100 * 30);
+
+        drop(permits);
+        assert!(limit.parts.iter().all(|part| lock(part).is_empty()));
     }
 }

@@ -210,7 +210,7 @@ impl Limiter {
         if let Some(global) = self.global_bucket.as_ref().filter(|_| role != Some(Role::Admin)) {
             // Add a jittered backoff to `Retry-After`. If clients waited only until the token bucket refills,
             // they would all retry at the same moment.
-            global.take_token(&()).map_err(|problem| {
+            global.take_shared_token().map_err(|problem| {
                 problem.with_retry_after_at_least(self.global_backoff.record_rejection())
             })?;
             self.global_backoff.record_served();

@@ -9,7 +9,7 @@ use governor::RateLimiter;
 use governor::clock::Clock;
 use governor::middleware::StateInformationMiddleware;
 use governor::nanos::Nanos;
-use governor::state::StateStore;
+use governor::state::{InMemoryState, NotKeyed, StateStore};
 use prometheus_client::metrics::counter::Counter;
 
 use super::rate::Rate;
@@ -20,7 +20,7 @@ use crate::http::problem::{ErrorCode, Problem, ProblemExtension};
 /// One token bucket per key, all with the same rate. Taking a token costs a hash, a clock read and one table
 /// lookup.
 pub(super) struct TokenBuckets<C: Clock<Instant = Nanos> = UptimeClock> {
-    limiter: RateLimiter<HashedKey, BucketStore<C>, C, StateInformationMiddleware>,
+    limiter: RateLimiter<Option<HashedKey>, BucketStore<C>, C, StateInformationMiddleware>,
     full_at: Arc<ExpiryTable>,
     refill_period: Duration,
     hasher: KeyHasher,
@@ -32,17 +32,22 @@ pub(super) struct TokenBuckets<C: Clock<Instant = Nanos> = UptimeClock> {
 /// The time at which each bucket is full again, counted from `started_at` like all times in governor.
 struct BucketStore<C> {
     full_at: Arc<ExpiryTable>,
+    /// The bucket without a key. It is an atomic, because all threads would wait for the same part of the table.
+    shared_full_at: InMemoryState,
     clock: C,
     started_at: Nanos,
 }
 
 impl<C: Clock<Instant = Nanos>> StateStore for BucketStore<C> {
-    type Key = HashedKey;
+    type Key = Option<HashedKey>;
 
-    fn measure_and_replace<T, F, E>(&self, key: &HashedKey, measure: F) -> Result<T, E>
+    fn measure_and_replace<T, F, E>(&self, key: &Self::Key, measure: F) -> Result<T, E>
     where
         F: Fn(Option<Nanos>) -> Result<(T, Nanos), E>,
     {
+        let Some(key) = key else {
+            return self.shared_full_at.measure_and_replace(&NotKeyed::NonKey, measure);
+        };
         self.full_at.try_update(*key, || self.clock.now().saturating_sub(self.started_at), measure)
     }
 }
@@ -81,8 +86,12 @@ impl<C: Clock<Instant = Nanos> + Clone> TokenBuckets<C> {
     ) -> TokenBuckets<C> {
         let full_at = Arc::default();
         let refill_period = rate.token_refill_period();
-        let store =
-            BucketStore { full_at: Arc::clone(&full_at), clock: clock.clone(), started_at: clock.now() };
+        let store = BucketStore {
+            full_at: Arc::clone(&full_at),
+            shared_full_at: InMemoryState::default(),
+            clock: clock.clone(),
+            started_at: clock.now(),
+        };
         let limiter = RateLimiter::new(rate.quota(), store, clock);
         let policy = Arc::new(RateLimitPolicy::new(name, rate));
         TokenBuckets {
@@ -97,7 +106,17 @@ impl<C: Clock<Instant = Nanos> + Clone> TokenBuckets<C> {
     }
 
     pub(super) fn take_token(&self, key: &impl Hash) -> Result<RemainingQuota<'_>, Problem> {
-        match self.limiter.check_key(&self.hasher.hash_key(key)) {
+        self.take_from(Some(self.hasher.hash_key(key)))
+    }
+
+    /// Takes a token from the one bucket that all callers share.
+    pub(super) fn take_shared_token(&self) -> Result<RemainingQuota<'_>, Problem> {
+        self.take_from(None)
+    }
+
+    #[inline]
+    fn take_from(&self, key: Option<HashedKey>) -> Result<RemainingQuota<'_>, Problem> {
+        match self.limiter.check_key(&key) {
             Ok(state) => Ok(RemainingQuota {
                 policy: &self.policy,
                 remaining_tokens: state.remaining_burst_capacity(),
@@ -185,5 +204,19 @@ mod tests {
         assert_eq!(response.headers()["ratelimit"], "\"ip\";a=0;w=22");
         clock.advance(Duration::from_secs(retry_after));
         assert!(buckets.take_token(&1).is_ok());
+    }
+
+    #[test]
+    fn shared_bucket_is_exact_across_threads() {
+        let (buckets, clock) = buckets_with_fake_clock("1000/s burst 20000");
+        let take = || (0..10_000).filter(|_| buckets.take_shared_token().is_ok()).count();
+
+        for expected in [20_000, 1_000] {
+            let taken = std::thread::scope(|scope| {
+                [take; 4].map(|work| scope.spawn(work)).map(|thread| thread.join().expect("no panic"))
+            });
+            assert_eq!(taken.iter().sum::<usize>(), expected);
+            clock.advance(Duration::from_secs(1));
+        }
     }
 }

@@ -12,8 +12,9 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, PoisonError};
 
+use crossbeam_utils::sync::{ShardedLock, ShardedLockReadGuard, ShardedLockWriteGuard};
 use engine::view::{AlarmCounts, ProductView};
 use engine::{ProductFilter, ProductId, ProductStatus, ReservationId, SalesStats, ShardId, Sku};
 use hmac::{Hmac, Mac};
@@ -28,7 +29,8 @@ use crate::replica::change_notifications::ChangeTracker;
 /// one per shard. The cache merges the lanes into one view.
 #[derive(Default)]
 pub struct ProductCache {
-    state: RwLock<CacheState>,
+    /// Sharded by thread, because each attempt reads it. A writer locks all parts, once for a batch of changes.
+    state: ShardedLock<CacheState>,
     /// Whether any product has more than one lane. While this is false, `lane_count` skips the lock.
     has_multi_lane_products: AtomicBool,
     changes: ChangeTracker,
@@ -203,7 +205,7 @@ impl ProductCache {
         UpdateResult { newly_frozen, wants_reservations }
     }
 
-    fn finish_write(&self, state: RwLockWriteGuard<'_, CacheState>, has_changed_products: bool) {
+    fn finish_write(&self, state: ShardedLockWriteGuard<'_, CacheState>, has_changed_products: bool) {
         // Write `has_multi_lane_products` only once. Every reservation and purchase request reads it, so
         // repeated writes would cause cache line contention.
         if !state.multi_lane_products.is_empty() && !self.has_multi_lane_products.load(Ordering::Relaxed) {
@@ -215,11 +217,11 @@ impl ProductCache {
         }
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, CacheState> {
+    fn read(&self) -> ShardedLockReadGuard<'_, CacheState> {
         self.state.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write(&self) -> RwLockWriteGuard<'_, CacheState> {
+    fn write(&self) -> ShardedLockWriteGuard<'_, CacheState> {
         self.state.write().unwrap_or_else(PoisonError::into_inner)
     }
 }
