@@ -3,6 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use tempfile::TempDir;
 
 use crate::cli::cli_runner::{CliOutput, assert_usage_error, path_str, run_flashsale};
@@ -108,6 +109,29 @@ fn issues_ca_and_node_certificates() {
     assert_eq!(run.status, 0, "{}", run.stderr);
     assert!(run.stdout.contains("node 2 presents to nodes and clients"), "{}", run.stdout);
     assert!(!run.stdout.contains("warning"), "{}", run.stdout);
+}
+
+#[test]
+fn rsa_certificate_for_clients_gets_one_warning() {
+    let fixture = CertsFixture::new();
+    fixture.issue_certs(&[]);
+    let certificate = include_str!("../../gateway/src/http/identity/jwt/tests/keys/rsa.crt");
+    let key =
+        BASE64_STANDARD.encode(include_bytes!("../../gateway/src/http/identity/jwt/tests/keys/rsa.pk8"));
+    let key = format!("-----BEGIN PRIVATE KEY-----\n{key}\n-----END PRIVATE KEY-----\n");
+    let config = CLUSTER_CONFIG_TOML
+        .replace("[tls]", "[tls]\nhttp_certificate = \"shop.crt\"\nhttp_key = \"shop.key\"");
+    std::fs::write(fixture.tls_file_path("shop.crt"), certificate).expect("write file");
+    std::fs::write(fixture.tls_file_path("shop.key"), key).expect("write file");
+    std::fs::set_permissions(fixture.tls_file_path("shop.key"), PermissionsExt::from_mode(0o600))
+        .expect("set mode");
+    std::fs::write(&fixture.config_path, config).expect("write file");
+
+    let run = fixture.run_config_check(&[]);
+    assert_eq!(run.status, 0, "{}", run.stderr);
+    for expected in ["shop.crt has an RSA key", "--key-type ecdsa"] {
+        assert_eq!(run.stdout.matches(expected).count(), 1, "{}", run.stdout);
+    }
 }
 
 #[test]

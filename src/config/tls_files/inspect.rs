@@ -42,6 +42,12 @@ pub fn summarize_certificates(
         let separate_http_cert_paths = paths.http.as_ref().filter(|&http| Some(http) != peer_cert_paths);
         let mut add_summary = |shown_to, path: &Path, certificate: CertificateInfo| {
             warnings.extend(expiry_warning(&certificate, path));
+            if shown_to != "nodes" {
+                // Nodes often share the certificate for clients.
+                let warning = slow_key_warning(&certificate, path).filter(|it| !warnings.contains(it));
+                warnings.extend(warning);
+            }
+
             let file = path.display().to_string();
             let expires = certificate.expiry_date();
             summaries.push(CertificateSummary {
@@ -81,6 +87,16 @@ fn expiry_warning(certificate: &CertificateInfo, path: &Path) -> Option<String> 
         Some(days) if days < EXPIRY_WARNING_DAYS => Some(format!("{path} expires in {days} days; renew it")),
         Some(_) => None,
     }
+}
+
+fn slow_key_warning(certificate: &CertificateInfo, path: &Path) -> Option<String> {
+    let path = path.display();
+    certificate.has_rsa_key.then(|| {
+        format!(
+            "{path} has an RSA key, so each new client's TLS handshake takes several times as much CPU time; get a \
+             certificate with an ECDSA P-256 key, for example with certbot's `--key-type ecdsa`"
+        )
+    })
 }
 
 impl fmt::Display for CertificateSummary {

@@ -6,6 +6,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
+use x509_parser::oid_registry::OID_PKCS1_RSAENCRYPTION;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::Error;
@@ -20,6 +21,7 @@ pub struct CertificateInfo {
     pub subject_alt_names: Vec<String>,
     /// Expiry, as time since the Unix epoch.
     pub not_after: Duration,
+    pub(super) has_rsa_key: bool,
     subject_key_id: Option<Vec<u8>>,
     authority_key_id: Option<Vec<u8>>,
 }
@@ -48,6 +50,7 @@ impl CertificateInfo {
         Ok(CertificateInfo {
             subject_alt_names,
             not_after: Duration::from_secs(not_after),
+            has_rsa_key: parsed.public_key().algorithm.algorithm == OID_PKCS1_RSAENCRYPTION,
             subject_key_id,
             authority_key_id,
         })
