@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cluster::{
-    Cluster, ClusterSettings, Product, ReservationRequest, SERVICE_TOKEN, let_time_pass, raw_request,
+    Cluster, ClusterSettings, Product, ReservationRequest, SERVICE_TOKEN, THREADS_VARIABLE, let_time_pass,
+    raw_request,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -25,7 +26,11 @@ impl SoldOut {
     async fn start() -> SoldOut {
         let settings =
             ClusterSettings { storage_node_count: 1, gateway_count: 1, ..ClusterSettings::light_load() };
-        let cluster = Cluster::start(settings).await;
+        let mut cluster = Cluster::prepare(settings);
+        // A request must keep its date when it crosses threads, which the simulation cannot show.
+        cluster.set_env(THREADS_VARIABLE, "3");
+        cluster.start_all().await;
+
         cluster.api.put_product(&Product::new("shoe", 1)).await;
         let request = ReservationRequest::new("shoe", "first", "first").to_api_request();
         let hold = cluster.api.call(LEADER, &request).await.str_field("id").to_owned();

@@ -53,6 +53,7 @@ pub use load::{BuyerLoad, LoadProfile, run_one_buyer};
 pub use local_cluster::Cluster;
 pub use machine_share::MachineShare;
 pub use network::LinkState;
+pub use node::THREADS_VARIABLE;
 pub use order::{Order, list_orders, timestamp_field};
 pub use payment_provider::PaymentProviderSimulator;
 pub use payment_provider_api::{ProviderApi, ProviderApiResponse, provider_event_body, stripe_signature};

@@ -21,6 +21,9 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(60);
 /// Length of the clock tick in which Linux reports CPU time.
 const MILLIS_PER_TICK: u64 = 10;
 
+/// The environment variable for `limits.threads`.
+pub const THREADS_VARIABLE: &str = "FLASHSALE__LIMITS__THREADS";
+
 /// A node running as a child process, killed on drop.
 ///
 /// The node also exits when its stdin closes (the `--leashed` flag), so it never outlives the test process.
@@ -47,6 +50,12 @@ impl Node {
         directory: &Path,
         extra_log_filter: Option<&'static str>,
     ) -> Node {
+        // On any machine, three nodes cover each layout: several HTTP threads, one, and only the main thread.
+        let thread_count = match id % 3 {
+            1 => 3,
+            2 => 2,
+            _ => 1,
+        };
         Node {
             id,
             http_address,
@@ -54,7 +63,7 @@ impl Node {
             binary: flashsale_binary(),
             extra_log_filter,
             wrapper_command: Vec::new(),
-            environment: Vec::new(),
+            environment: vec![(THREADS_VARIABLE.to_owned(), thread_count.to_string())],
             child: None,
         }
     }
@@ -83,6 +92,11 @@ impl Node {
     /// Adds one environment variable for later starts.
     pub fn set_env(&mut self, name: &str, value: impl ToString) {
         self.environment.push((name.to_owned(), value.to_string()));
+    }
+
+    /// Removes an environment variable for later starts.
+    pub fn remove_env(&mut self, name: &str) {
+        self.environment.retain(|(other, _)| other != name);
     }
 
     /// Returns the exit status if the process has exited, without blocking.
