@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use cluster::{Cluster, ClusterSettings};
+use cluster::{Cluster, ClusterSettings, THREADS_VARIABLE};
 use engine::ProductId;
 use rustix::process::Signal;
 use tokio::runtime::{Builder, Runtime};
@@ -37,6 +37,7 @@ pub(crate) fn prepare_cluster(binary: &Path, settings: ClusterSettings) -> Clust
     let mut cluster = Cluster::prepare(settings);
     for node in &mut cluster.nodes {
         node.binary = binary.to_owned();
+        node.remove_env(THREADS_VARIABLE);
         node.add_env(std::env::vars().collect());
     }
     cluster
@@ -59,7 +60,8 @@ pub(crate) struct Topology {
     pub(crate) storage_node_count: u16,
     pub(crate) gateway_count: u16,
     pub(crate) shard_count: u16,
-    pub(crate) threads_per_node: u16,
+    /// `None` leaves `limits.threads` to the environment, or else to the server.
+    pub(crate) threads_per_node: Option<u16>,
     /// The Raft heartbeat interval. Election timeouts are set to 3 to 6 heartbeats, the server's default
     /// ratio.
     pub(crate) heartbeat_ms: u64,
@@ -71,7 +73,7 @@ impl Default for Topology {
             storage_node_count: DEFAULT_NODE_COUNT,
             gateway_count: 0,
             shard_count: DEFAULT_NODE_COUNT,
-            threads_per_node: 1,
+            threads_per_node: None,
             heartbeat_ms: 100,
         }
     }
@@ -100,18 +102,21 @@ impl Nodes {
             ..settings
         };
         let mut launcher = prepare_cluster(binary, settings);
+        if let Some(count) = topology.threads_per_node {
+            launcher.set_env(THREADS_VARIABLE, &count.to_string());
+        }
+
         let heartbeats = |count: u64| format!("{}ms", count * topology.heartbeat_ms);
-        let mut settings = vec![("FLASHSALE__LIMITS__THREADS", topology.threads_per_node.to_string())];
         // A configured election timeout turns off the failover after a silence.
         if topology.heartbeat_ms != Topology::default().heartbeat_ms {
-            settings.extend([
+            let settings = [
                 ("FLASHSALE__CLUSTER__HEARTBEAT", heartbeats(1)),
                 ("FLASHSALE__CLUSTER__ELECTION_TIMEOUT_MIN", heartbeats(3)),
                 ("FLASHSALE__CLUSTER__ELECTION_TIMEOUT_MAX", heartbeats(6)),
-            ]);
-        }
-        for (name, value) in settings {
-            launcher.set_env(name, &std::env::var(name).unwrap_or(value));
+            ];
+            for (name, value) in settings {
+                launcher.set_env(name, &std::env::var(name).unwrap_or(value));
+            }
         }
         Nodes { launcher, topology }
     }

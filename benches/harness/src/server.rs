@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::baselines::BaselineProcess;
 use crate::measure::cpu_time;
-use crate::nodes::{DEFAULT_NODE_COUNT, Nodes, RUNTIME, Topology};
+use crate::nodes::{Nodes, RUNTIME, Topology};
 
 pub(crate) struct Server {
     pub(crate) addresses: Vec<SocketAddr>,
@@ -24,16 +24,14 @@ enum Processes {
 }
 
 impl Server {
-    /// Starts three nodes that divide the cores and have a payment provider, like those of `flashsale up`.
+    /// Starts three nodes that have a payment provider.
     pub(crate) fn start_cluster(
         binary: &Path,
         settings: ClusterSettings,
         environment: &[(&str, &str)],
         uses_default_scheduler: bool,
     ) -> Server {
-        let core_count = u16::try_from(std::thread::available_parallelism().unwrap().get()).unwrap();
-        let topology =
-            Topology { threads_per_node: (core_count / DEFAULT_NODE_COUNT).max(1), ..Topology::default() };
+        let topology = Topology::default();
         let mut nodes =
             Nodes::create(binary, topology, ClusterSettings { has_payment_provider: true, ..settings });
         environment.iter().for_each(|(name, value)| nodes.launcher.set_env(name, value));

@@ -96,7 +96,15 @@ pub(crate) fn serve(options: &ServeOptions) {
     rustix::thread::disable_transparent_huge_pages(true).unwrap();
     let (database_dir, response_bytes) =
         (options.database_dir.as_deref().unwrap_or(Path::new("")), options.response_bytes);
-    tokio::runtime::Runtime::new().unwrap().block_on(async {
+
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    // Redis needs a CPU of its own. On two CPUs, a second HTTP thread makes this baseline slower.
+    if matches!(options.baseline, Baseline::Redis) && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        let cpu_count = std::thread::available_parallelism().unwrap().get();
+        runtime.worker_threads((cpu_count - 1).max(1));
+    }
+
+    runtime.enable_all().build().unwrap().block_on(async {
         let mut terminate = signal(SignalKind::terminate()).unwrap();
         let app = match options.baseline {
             Baseline::Bare => bare_axum::router(response_bytes),

@@ -3,12 +3,14 @@
 
 mod buyers;
 mod closed_loop;
+mod http2;
 mod jwt_issuer;
 mod tls;
 mod workload;
 
 pub(crate) use buyers::{BuyerRequest, Connection, distribute_requests, run_on_each_connection};
 pub(crate) use closed_loop::{HttpClients, sample_response};
+pub(crate) use http2::Http2Clients;
 pub(crate) use jwt_issuer::{JWT_AUDIENCE, JWT_ISSUER, TokenIssuer};
 pub(crate) use tls::tls_connector;
 use tokio::runtime::{Builder, Runtime};

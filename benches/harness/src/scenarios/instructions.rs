@@ -12,15 +12,15 @@ use serde_json::json;
 use super::batch_reservations::DEFAULT_BATCH_SIZE;
 use super::gate;
 use crate::load::{
-    Credentials, HttpClients, RESERVATION_GRANTED_STATUS, RESERVATION_REFUSED_STATUS, Workload,
+    Credentials, Http2Clients, HttpClients, RESERVATION_GRANTED_STATUS, RESERVATION_REFUSED_STATUS, Workload,
 };
-use crate::measure::{min_median_max, ratio_min_median_max};
+use crate::measure::{LoadResult, min_median_max, ratio_min_median_max};
 use crate::nodes::{AMPLE_STOCK, Nodes, RUNTIME, Topology, production_settings};
 use crate::options::RunOptions;
 use crate::report::{RatioRow, ScenarioReport, format_thousands};
 
-const SINGLE_CONNECTION_COUNT: usize = 64;
-const BATCH_CONNECTION_COUNT: usize = 4;
+const SINGLE_CLIENT_COUNT: usize = 64;
+const BATCH_CLIENT_COUNT: usize = 4;
 const SOLD_OUT_PRODUCT: &str = "none";
 const STOCKED_PRODUCT: &str = "many";
 
@@ -52,6 +52,8 @@ enum Case {
     BatchedRefusal,
     Hold,
     BatchedHold,
+    /// Single refusals on a few multiplexed connections.
+    Http2Refusal,
     /// A gate's check of a valid pass. Count it last, because the node goes on copying the gate.
     Pass,
 }
@@ -61,35 +63,37 @@ impl Case {
         self.to_possible_value().unwrap().get_name().to_owned()
     }
 
-    /// Connects the case's clients, and returns them with the status that their attempts must get.
-    fn connect(self, nodes: &Nodes) -> (HttpClients, u16) {
-        let (product, status) = match self {
+    /// Connects the case's clients, and returns a function that sends a round of `count` attempts.
+    fn connect(self, nodes: &Nodes, count: u64) -> Box<dyn FnMut() -> LoadResult> {
+        let address = nodes.http_address(0);
+        let single = |product: &str| Workload { products: vec![product.to_owned()], ..Workload::default() };
+        let batched = |product| Workload {
+            credentials: Credentials::ServiceToken,
+            batch_size: Some(DEFAULT_BATCH_SIZE.into()),
+            prefers_minimal: true,
+            ..single(product)
+        };
+
+        let (workload, status) = match self {
+            Case::Refusal => (single(SOLD_OUT_PRODUCT), RESERVATION_REFUSED_STATUS),
+            Case::BatchedRefusal => (batched(SOLD_OUT_PRODUCT), RESERVATION_REFUSED_STATUS),
+            Case::Hold => (single(STOCKED_PRODUCT), RESERVATION_GRANTED_STATUS),
+            Case::BatchedHold => (batched(STOCKED_PRODUCT), RESERVATION_GRANTED_STATUS),
+            Case::Http2Refusal => {
+                let mut clients = Http2Clients::connect(address, SINGLE_CLIENT_COUNT, SOLD_OUT_PRODUCT);
+                return Box::new(move || clients.run_attempts(count, RESERVATION_REFUSED_STATUS));
+            }
             Case::Pass => {
                 let visitors = RUNTIME.block_on(gate::admit_visitors(nodes, 3_600));
                 let fixed_requests = visitors.iter().map(|it| it.request("GET", gate::PAGE)).collect();
-                let workload = Workload { fixed_requests, ..Workload::default() };
-                return (
-                    HttpClients::with_workload(&[nodes.http_address(0)], SINGLE_CONNECTION_COUNT, &workload),
-                    204,
-                );
-            }
-            Case::Refusal | Case::BatchedRefusal => (SOLD_OUT_PRODUCT, RESERVATION_REFUSED_STATUS),
-            Case::Hold | Case::BatchedHold => (STOCKED_PRODUCT, RESERVATION_GRANTED_STATUS),
-        };
-        let single = Workload { products: vec![product.to_owned()], ..Workload::default() };
-        let (workload, connection_count) = match self {
-            Case::Refusal | Case::Hold | Case::Pass => (single, SINGLE_CONNECTION_COUNT),
-            Case::BatchedRefusal | Case::BatchedHold => {
-                let batched = Workload {
-                    credentials: Credentials::ServiceToken,
-                    batch_size: Some(DEFAULT_BATCH_SIZE.into()),
-                    prefers_minimal: true,
-                    ..single
-                };
-                (batched, BATCH_CONNECTION_COUNT)
+                (Workload { fixed_requests, ..Workload::default() }, 204)
             }
         };
-        (HttpClients::with_workload(&[nodes.http_address(0)], connection_count, &workload), status)
+
+        let client_count =
+            if workload.batch_size.is_some() { BATCH_CLIENT_COUNT } else { SINGLE_CLIENT_COUNT };
+        let mut clients = HttpClients::with_workload(&[address], client_count, &workload);
+        Box::new(move || clients.run_attempts(count, status))
     }
 }
 
@@ -135,15 +139,15 @@ fn count_cases(options: &Options, name: &str, binary: &Path) -> Vec<Vec<f64>> {
     let mut node = CountedNode::start(binary);
     let mut counts = Vec::new();
     for case in &options.cases {
-        let (mut clients, status) = case.connect(&node.nodes);
+        let mut run_round = case.connect(&node.nodes, options.attempts);
         // Valgrind translates the code in this round.
-        clients.run_attempts(options.attempts, status);
+        run_round();
         let mut rounds = Vec::new();
         for _ in 0..options.run.round_count() {
             node.command("zero");
-            let result = clients.run_attempts(options.attempts, status);
+            let result = run_round();
             let instructions = node.dump();
-            assert_eq!(result.unexpected_count, 0, "{}: some attempts did not get {status}", case.name());
+            assert_eq!(result.unexpected_count, 0, "{}: some attempts got the wrong status", case.name());
             rounds.push(instructions as f64 / result.expected_count as f64);
         }
         counts.push(rounds);
@@ -169,7 +173,12 @@ impl CountedNode {
         let version = Command::new(binary).arg("--version").output().unwrap().stdout;
         eprint!("{}: {}", binary.display(), String::from_utf8_lossy(&version));
 
-        let topology = Topology { storage_node_count: 1, shard_count: 1, ..Topology::default() };
+        let topology = Topology {
+            storage_node_count: 1,
+            shard_count: 1,
+            threads_per_node: Some(1),
+            ..Topology::default()
+        };
         let mut nodes = Nodes::create(binary, topology, production_settings());
         let output = format!("--callgrind-out-file={}", nodes.launcher.file_path("profile").display());
         let callgrind = ["valgrind", "--tool=callgrind", "--instr-atstart=no", &output];

@@ -38,7 +38,6 @@ pub(crate) async fn run(options: &Options, binary: &Path) {
     setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit }).unwrap();
     let settings = ClusterSettings { storage_node_count: 1, has_tls: true, ..production_settings() };
     let mut cluster = prepare_cluster(binary, settings);
-    cluster.set_env("FLASHSALE__LIMITS__THREADS", "1");
     // A round can take longer than a page's interval.
     cluster.set_env("FLASHSALE__LIMITS__IDLE_TIMEOUT", "1h");
     cluster.start_all().await;

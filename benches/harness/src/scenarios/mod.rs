@@ -15,6 +15,7 @@ mod refusal_cpu_time;
 mod restart;
 mod scale_out;
 mod summary_table;
+mod wakeups;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -46,6 +47,8 @@ pub(crate) enum Scenario {
     Builds(builds::Options),
     /// Counts one node's instructions per refusal and per hold, singly and in batches. Needs valgrind.
     Instructions(instructions::Options),
+    /// Counts how often a node's main thread wakes its HTTP thread, per refusal.
+    Wakeups(wakeups::Options),
     /// Measures the CPU time to join and to poll a queue, and the memory per waiting buyer.
     Queue(fair_access::cpu::Options),
     /// Measures the memory of idle HTTP/2 connections, and the CPU time of a poll on one.
@@ -81,6 +84,7 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
         Scenario::Builds(options) => builds::run(options, binary).print(&options.common.http.run),
         Scenario::Instructions(options) => return instructions::run(options, binary),
+        Scenario::Wakeups(options) => return wakeups::run(options, binary),
         Scenario::Queue(options) => current_thread_runtime().block_on(fair_access::cpu::run(options, binary)),
         Scenario::Kept(options) => current_thread_runtime().block_on(kept_connections::run(options, binary)),
         Scenario::Stall(options) => {

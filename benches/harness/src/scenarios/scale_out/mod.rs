@@ -46,9 +46,9 @@ pub(crate) struct LoadOptions {
     /// Number of clients that send batches.
     #[arg(long, default_value_t = 24, value_parser = value_parser!(u16).range(1..))]
     batch_connections: u16,
-    /// Each node's `limits.threads` setting. With 2 threads, the main thread serves no HTTP requests.
-    #[arg(long, default_value_t = 1, value_parser = value_parser!(u16).range(1..))]
-    threads: u16,
+    /// Each node's `limits.threads` setting [default: the server's].
+    #[arg(long, value_parser = value_parser!(u16).range(1..))]
+    threads: Option<u16>,
     /// The `cluster.heartbeat` setting in milliseconds. The election timeout is 3 to 6 times as long
     /// [default: 100].
     #[arg(long, value_parser = value_parser!(u64).range(10..=10_000))]
