@@ -1,5 +1,5 @@
-//! Tests `flashsale demo` on small sales: with a waiting queue, with a draw, and with `--watch` and
-//! `--batch`. The script `.ci/run` covers the demo's default options.
+//! Tests `flashsale demo` on small sales: with a waiting queue, with a draw, and with `--watch`, `--http2`
+//! and `--batch`. The script `.ci/run` covers the demo's default options.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -58,6 +58,22 @@ fn demo_with_fixed_rate_batches_sells_out_despite_a_leader_kill() {
 }
 
 #[test]
+fn demo_over_http2_survives_a_leader_kill_and_reports_the_latency_of_all_attempts() {
+    let args = ["demo", "--http2", "--rate", "1000", "--stock", "20", "--buyers", "400", "--json"];
+    let run = run_flashsale(&args, &[]);
+    run.assert_success();
+
+    let report = run.json();
+    assert_eq!(
+        json!([report["http2"], report["sold"], report["leader_kills"], report["unknown"]]),
+        json!([true, 20, 1, 0])
+    );
+    assert!(report["excluded"].as_u64() > Some(0), "{report}");
+    assert_eq!(report["measured_all"], report["attempts"]);
+    assert!(report["latency_all_ms"]["max"].as_f64() >= report["latency_ms"]["max"].as_f64(), "{report}");
+}
+
+#[test]
 fn demo_with_portable_platform_code_survives_a_leader_kill() {
     let args = ["demo", "--stock", "20", "--buyers", "200", "--json"];
     let run = run_flashsale(&args, &[("FLASHSALE_PLATFORM", "portable")]);
@@ -87,6 +103,10 @@ async fn watch_flag_sells_gradually_and_web_console_survives_a_leader_kill() {
             break link.to_owned();
         }
     };
+    let cluster_dir = directory.path().read_dir().expect("a directory").flatten().next().expect("a cluster");
+    let config = std::fs::read_to_string(cluster_dir.path().join("cluster.toml")).expect("a configuration");
+    assert!(config.contains("segment_bytes = 3276800"), "a small sale has small log segments: {config}");
+
     let (url, token) = link.split_once("/console#token=").expect("a link that signs in");
     let http = cluster::http_client_builder().build().expect("a client");
     let pause = http.post(format!("{url}/v1/products/demo-sneaker/pause")).header("Idempotency-Key", "k");

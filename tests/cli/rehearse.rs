@@ -101,6 +101,19 @@ async fn rehearsal_without_payments_cancels_all_holds() {
     rehearse(&cluster, "--product boot").await.assert_fails(1, "boot");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rehearsal_negotiates_http2_over_tls() {
+    let settings = ClusterSettings { storage_node_count: 1, has_tls: true, ..ClusterSettings::light_load() };
+    let cluster = Cluster::start(settings).await;
+    cluster.api.put_product(&Product::new("shoe", STOCK)).await;
+
+    let report =
+        parse_report(&rehearse(&cluster, "--product shoe --http2 --rate 100 --duration 1 --json").await);
+    let results = json!([report["http2"], report["granted"], report["refused"], report["unknown"]]);
+    assert_eq!(results, json!([true, STOCK, {"sold_out": 100 - STOCK}, 0]), "{report}");
+    assert_eq!(report["latency_all_ms"], report["latency_ms"]);
+}
+
 /// Starts a proxy that serves the routes of `router` and forwards all other requests to node 1. Returns its
 /// URL.
 async fn start_proxy(cluster: &Cluster, router: Router) -> String {

@@ -47,6 +47,10 @@ impl fmt::Display for DemoReport<'_> {
 pub async fn run(args: &Args) -> Result<(), Error> {
     let plan = DemoPlan::from_args(args)?;
     let mut signals = ShutdownSignals::install()?;
+    if let Err(error) = platform::current().raise_open_file_limit() {
+        tracing::warn!(%error, "buyers may fail to connect; raise the open file limit with `ulimit -n`");
+    }
+
     let temp_dir = tempfile::Builder::new().prefix("flashsale-demo-").tempdir();
     let temp_dir = temp_dir.map_err(|source| Error::TemporaryDirectory { source })?;
     output::print_note(format_args!(
@@ -55,7 +59,8 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     ));
     let ports = ClusterPorts::pick_free(DEFAULT_NODE_COUNT)?;
     let cluster_dir = ClusterDir::open(temp_dir.path(), false)?;
-    let options = LocalClusterOptions::default();
+    let options =
+        LocalClusterOptions { segment_bytes: plan.segment_bytes(), ..LocalClusterOptions::default() };
     let mut cluster =
         LocalCluster::start(cluster_dir, ports, plan.payment_simulator_options()?, &options).await?;
     let mut prompts = plan.watch_pace.map(WatchPrompts::new);

@@ -8,7 +8,9 @@ use simulator::FaultScript;
 
 use super::Error;
 use super::watch_pace::WatchPace;
-use crate::loadgen::{BatchArgs, BuyerBehavior, DEFAULT_THINK_TIME_MAX, Workload, parse_rate};
+use crate::loadgen::{
+    BatchArgs, BuyerBehavior, DEFAULT_THINK_TIME_MAX, HTTP2_REQUESTS_MAX, Workload, parse_rate,
+};
 
 /// Selling out takes several buyers per unit, because some buyers reserve a unit and never pay.
 const BUYERS_PER_UNIT_MIN: u32 = 5;
@@ -21,6 +23,10 @@ const ARRIVAL_SECS_MAX: u32 = 3_600;
 /// Maximum requests per second for each endpoint of the payment simulator. The demo copies the simulator's
 /// rate limits into the nodes' configuration, which rejects limits that are too high.
 const ENDPOINT_RATE_MAX: u32 = 25_000;
+/// Room in the log for selling one unit, in whole disk blocks.
+const LOG_BYTES_PER_UNIT: u32 = 32 << 10;
+/// The stock that needs about a segment of the default size.
+const SMALL_LOG_STOCK_MAX: u32 = 2_000;
 
 /// The faults that the payment provider simulator injects.
 const PROVIDER_FAULT_SCRIPT: &str = r#"
@@ -94,6 +100,9 @@ pub struct Args {
     rate: Option<u32>,
     #[command(flatten)]
     batch: BatchArgs,
+    /// Send single attempts over a few multiplexed HTTP/2 connections, as a load balancer does.
+    #[arg(long, conflicts_with = "batch")]
+    http2: bool,
     /// Sell through a queue or a draw, with up to 500 units and 10000 buyers.
     #[arg(long, value_name = "MODE", value_enum, ignore_case = true, conflicts_with = "batch")]
     access: Option<AccessMode>,
@@ -128,6 +137,7 @@ pub(super) struct DemoPlan {
     /// otherwise the rate that the cluster can serve.
     pub(super) arrivals_per_sec: Option<u32>,
     pub(super) batch_size: Option<usize>,
+    pub(super) uses_http2: bool,
     pub(super) stock: u32,
     pub(super) buyer_count: u32,
     pub(super) kills_leader: bool,
@@ -145,6 +155,9 @@ impl DemoPlan {
     const PAYMENT_WINDOW_SECS: u32 = 60;
     /// Maximum reservation requests in flight across all nodes.
     const CONCURRENT_REQUESTS_MAX: usize = 192;
+    /// The same with `--rate`. Whenever a unit is free, every attempt waits for a commit, and a low limit would
+    /// stop the arrivals meanwhile.
+    const SCHEDULED_REQUESTS_MAX: usize = 768;
     /// Timeout for a whole sale at full speed.
     const SALE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -189,6 +202,7 @@ impl DemoPlan {
             watch_pace,
             arrivals_per_sec,
             batch_size: batch.size(),
+            uses_http2: args.http2,
             stock,
             buyer_count,
             kills_leader: !args.no_kill_leader,
@@ -223,6 +237,22 @@ impl DemoPlan {
         DemoPlan::HOLD_DURATION + Duration::from_secs(u64::from(extra_seconds) + think_seconds)
     }
 
+    /// Returns a size of log segments that fits the sale, or `None` if it needs the default.
+    ///
+    /// A new node zero-fills its second segment in the background. At the default size, three nodes on one disk
+    /// would slow every commit in the sale's first seconds, when the whole crowd waits for those commits.
+    pub(super) fn segment_bytes(&self) -> Option<u32> {
+        (self.stock <= SMALL_LOG_STOCK_MAX).then(|| self.stock.max(100) * LOG_BYTES_PER_UNIT)
+    }
+
+    fn requests_in_flight_max(&self) -> usize {
+        match self.arrivals_per_sec {
+            Some(_) if self.uses_http2 => HTTP2_REQUESTS_MAX,
+            Some(_) => DemoPlan::SCHEDULED_REQUESTS_MAX,
+            None => DemoPlan::CONCURRENT_REQUESTS_MAX,
+        }
+    }
+
     pub(super) fn workload(&self) -> Workload {
         Workload {
             product: DemoPlan::PRODUCT_ID.to_owned(),
@@ -234,8 +264,9 @@ impl DemoPlan {
             buyer_prefix: "buyer".to_owned(),
             bearer_token: None,
             seed: self.seed,
-            requests_in_flight_max: DemoPlan::CONCURRENT_REQUESTS_MAX,
+            requests_in_flight_max: self.requests_in_flight_max(),
             batch_size_max: self.batch_size,
+            uses_http2: self.uses_http2,
         }
     }
 

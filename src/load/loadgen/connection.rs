@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::http_request::RawRequest;
 
 /// Timeout for connecting and for each request. It is slightly longer than the server's own request timeout.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(6);
 const HEADERS_MAX: usize = 32;
 /// Buffer space reserved for each read. It fits any expected response except a batch response, for which the
 /// buffer grows.

@@ -24,6 +24,10 @@ pub enum Error {
          buyers, or omit --batch"
     )]
     BatchRefused { node: String, status: u16, detail: String },
+    #[error(
+        "--http2: {node} serves only HTTP/1.1; upgrade every node and enable HTTP/2 in any proxy, or omit --http2"
+    )]
+    NoHttp2 { node: String },
     #[error(transparent)]
     Client(#[from] admin_client::Error),
 }
@@ -32,7 +36,10 @@ impl Error {
     pub fn is_usage_error(&self) -> bool {
         matches!(
             self,
-            Error::RateNeedsBatch { .. } | Error::NoBatchRoute { .. } | Error::BatchTooLarge { .. }
+            Error::RateNeedsBatch { .. }
+                | Error::NoBatchRoute { .. }
+                | Error::BatchTooLarge { .. }
+                | Error::NoHttp2 { .. }
         )
     }
 }

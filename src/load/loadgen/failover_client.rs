@@ -8,6 +8,7 @@ use cli::admin_client::NodeEndpoint;
 
 use super::connection::{Connection, NoResponse, RawResponse};
 use super::http_request::RawRequest;
+use super::http2::Http2Pool;
 
 /// How long a request is retried.
 pub(super) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -24,13 +25,15 @@ pub(super) struct TargetNodes(Vec<TargetNode>);
 struct TargetNode {
     endpoint: NodeEndpoint,
     backoff_until: Cell<Option<Instant>>,
+    /// If set, clients use these connections instead of their own.
+    http2_pool: Option<Http2Pool>,
 }
 
-/// A client with one lazily opened connection per node.
+/// A client with one lazily opened HTTP/1.1 connection per node, or with shared HTTP/2 connections.
 #[derive(Debug)]
 pub(super) struct FailoverClient {
     nodes: Rc<TargetNodes>,
-    connections: Vec<Option<Connection>>,
+    connections: Vec<Option<Box<Connection>>>,
     /// Index of the node that each request is sent to first.
     preferred_node: usize,
 }
@@ -55,17 +58,30 @@ pub(super) enum RetriesExhausted {
 }
 
 impl TargetNodes {
-    pub(super) fn new(endpoints: Vec<NodeEndpoint>) -> TargetNodes {
-        let target = |endpoint| TargetNode { endpoint, backoff_until: Cell::new(None) };
+    pub(super) fn new(endpoints: Vec<NodeEndpoint>, uses_http2: bool) -> TargetNodes {
+        let target = |endpoint| TargetNode {
+            endpoint,
+            backoff_until: Cell::new(None),
+            http2_pool: uses_http2.then(Http2Pool::default),
+        };
         TargetNodes(endpoints.into_iter().map(target).collect())
     }
 
+    /// Returns the nodes for one browser, which shares no TLS session or connection.
     pub(super) fn with_own_sessions(&self) -> TargetNodes {
-        TargetNodes::new(self.0.iter().map(|node| node.endpoint.with_own_sessions()).collect())
+        TargetNodes::new(self.0.iter().map(|node| node.endpoint.with_own_sessions()).collect(), false)
     }
 
     fn is_in_backoff(&self, node: usize) -> bool {
         self.0[node].backoff_until.get().is_some_and(|until| Instant::now() < until)
+    }
+}
+
+impl TargetNode {
+    /// Starts or ends the backoff.
+    fn record_connect<C>(&self, result: Result<C, NoResponse>) -> Option<C> {
+        self.backoff_until.set(result.is_err().then(|| Instant::now() + CONNECT_BACKOFF));
+        result.ok()
     }
 }
 
@@ -88,12 +104,11 @@ impl FailoverClient {
             while self.nodes.is_in_backoff(node) && !self.nodes.is_in_backoff(self.next_node(node)) {
                 node = self.next_node(node);
             }
-            // A failed connect means that nothing was sent.
-            if let Ok(connection) = self.get_or_connect(node).await {
+            if let Some(result) = self.send_once(node, request).await {
                 // If an earlier send may have taken effect, keep retrying after a 429 or 503. Those responses
                 // say nothing about the earlier send.
                 let retry_rejected = retry_rejected || failure == RetriesExhausted::OutcomeUnknown;
-                match connection.send(request).await {
+                match result {
                     Ok(response) if !should_retry(response.status, retry_rejected) => break Ok(response),
                     Ok(response) if response.status != 504 => {}
                     Ok(_) | Err(NoResponse) => failure = RetriesExhausted::OutcomeUnknown,
@@ -116,18 +131,29 @@ impl FailoverClient {
         }
     }
 
-    async fn get_or_connect(&mut self, node: usize) -> Result<&mut Connection, NoResponse> {
-        if self.connections[node].is_none() {
-            self.connections[node] = Some(self.connect(node).await?);
+    /// Returns `None` if connecting failed, so that nothing was sent.
+    async fn send_once(
+        &mut self,
+        node: usize,
+        request: &RawRequest,
+    ) -> Option<Result<RawResponse, NoResponse>> {
+        let target = &self.nodes.0[node];
+        if let Some(pool) = &target.http2_pool {
+            let connection = target.record_connect(pool.get_or_connect(&target.endpoint).await)?;
+            return Some(connection.send(request).await);
         }
-        self.connections[node].as_mut().ok_or(NoResponse)
+
+        Some(self.get_or_connect(node).await?.send(request).await)
     }
 
-    async fn connect(&self, node: usize) -> Result<Connection, NoResponse> {
-        let target = &self.nodes.0[node];
-        let connect_result = Connection::open(&target.endpoint).await;
-        target.backoff_until.set(connect_result.is_err().then(|| Instant::now() + CONNECT_BACKOFF));
-        connect_result
+    async fn get_or_connect(&mut self, node: usize) -> Option<&mut Connection> {
+        if self.connections[node].is_none() {
+            let target = &self.nodes.0[node];
+            // Unboxed, the state of a TLS handshake would add kilobytes to every request's task.
+            let opened = Box::pin(Connection::open(&target.endpoint)).await;
+            self.connections[node] = target.record_connect(opened).map(Box::new);
+        }
+        self.connections[node].as_deref_mut()
     }
 
     fn next_node(&self, node: usize) -> usize {

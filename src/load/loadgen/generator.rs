@@ -26,8 +26,10 @@ use super::workload::Workload;
 const CHECKOUT_CONCURRENCY: usize = 48;
 /// New buyers stop arriving while more than this many checkout requests are waiting.
 const CHECKOUT_QUEUE_MAX: usize = 200;
-/// Maximum reservation requests waiting for a connection. At this limit, they use about 100 MB of memory.
+/// Maximum reservation requests waiting for a connection.
 const WAITING_REQUESTS_MAX: usize = 100_000;
+/// Fits the common limit of 1,024 open files.
+const HIGHEST_DESCRIPTOR: i32 = 1_023;
 
 /// State shared by all simulated buyers.
 pub(crate) struct LoadGenerator {
@@ -35,6 +37,10 @@ pub(crate) struct LoadGenerator {
     pub(super) nodes: Rc<TargetNodes>,
     pub(super) request_factory: RequestFactory,
     pub(crate) reservation_pool: ClientPool,
+    /// Attempts that wait for one of the `sender_count` tasks, oldest first. A task for each would slow the
+    /// generator with page faults just when it is behind.
+    pub(super) backlog: RefCell<VecDeque<BuyerAttempt>>,
+    pub(super) sender_count: Cell<usize>,
     /// Reservation requests waiting to be sent in batches. If set, it is used instead of `reservation_pool`.
     pub(super) batch_queue: Option<Rc<BatchQueue>>,
     /// Clients for paying, polling and cancelling reservations.
@@ -73,6 +79,10 @@ pub(crate) fn spawn_load_generator<F>(
 where
     F: AsyncFnOnce(&Rc<LoadGenerator>) + Send + 'static,
 {
+    // Linux pauses a threaded process for milliseconds whenever its descriptor table doubles, so grow the table
+    // before the first connection. A failure only leaves those pauses.
+    drop(rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), HIGHEST_DESCRIPTOR));
+
     let (sender, receiver) = oneshot::channel();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|source| Error::Runtime { source })?;
@@ -92,13 +102,15 @@ async fn run(
     run_buyers: impl AsyncFnOnce(&Rc<LoadGenerator>),
 ) -> Result<ClientStats, Error> {
     let LoadConfig { workload, nodes, progress, outage_tracker } = config;
-    let nodes = Rc::new(TargetNodes::new(nodes));
+    let nodes = Rc::new(TargetNodes::new(nodes, workload.uses_http2));
     let auth_client = config::outbound_http::external_client([], None);
     let card_auth_client = auth_client.map_err(|error| Error::Thread { reason: error.to_string() })?;
     let generator = Rc::new(LoadGenerator {
         nodes: Rc::clone(&nodes),
         request_factory: RequestFactory::new(&workload),
         reservation_pool: ClientPool::new(Rc::clone(&nodes), workload.requests_in_flight_max),
+        backlog: RefCell::default(),
+        sender_count: Cell::new(0),
         batch_queue: workload.batch_size_max.map(|size| Rc::new(BatchQueue::new(size))),
         checkout_pool: ClientPool::new(Rc::clone(&nodes), CHECKOUT_CONCURRENCY),
         workload,
@@ -144,7 +156,10 @@ impl LoadGenerator {
 
     /// Returns the number of reservation requests that are waiting for a connection.
     pub(crate) fn waiting_request_count(&self) -> usize {
-        self.batch_queue.as_ref().map_or(self.reservation_pool.waiter_count(), |queue| queue.ready_count())
+        match &self.batch_queue {
+            Some(queue) => queue.ready_count(),
+            None => self.backlog.borrow().len() + self.reservation_pool.waiter_count(),
+        }
     }
 
     /// Returns whether the waiting reservation requests have reached the limit that bounds their memory use.

@@ -2,8 +2,14 @@
 
 use std::fmt::Write;
 
+use bytes::Bytes;
+use http::uri::{Authority, Scheme};
+use http::{HeaderValue, Request, Uri};
+
 use super::buyer::{BuyerAttempt, TestCard};
 use super::workload::Workload;
+
+const HEADERS_MAX: usize = 16;
 
 /// A serialized HTTP/1.1 request without its `Host` header.
 #[derive(Clone, Debug)]
@@ -27,6 +33,30 @@ impl RawRequest {
                 "{BROWSER_HEADERS}{headers}{content_type}content-length: {length}\r\n\r\n{body}"
             ),
         }
+    }
+
+    /// Returns the request's head and body, or `None` if it has a character that HTTP does not allow.
+    pub(super) fn to_http2(&self, scheme: Scheme, authority: Authority) -> Option<(Request<()>, Bytes)> {
+        let mut words = self.request_line.split(' ');
+        let method = words.next()?;
+        let uri = Uri::builder().scheme(scheme).authority(authority).path_and_query(words.next()?);
+        let mut head = Request::builder().method(method).uri(uri.build().ok()?);
+
+        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+        let text = self.headers_and_body.as_bytes();
+        let httparse::Status::Complete((body_start, headers)) =
+            httparse::parse_headers(text, &mut headers).ok()?
+        else {
+            return None;
+        };
+        for header in headers {
+            let mut value = HeaderValue::from_bytes(header.value).ok()?;
+            // These differ in every request, so they would only evict the others from the HPACK table.
+            value.set_sensitive(matches!(header.name, "buyer-id" | "idempotency-key"));
+            head = head.header(header.name, value);
+        }
+
+        Some((head.body(()).ok()?, Bytes::copy_from_slice(&text[body_start..])))
     }
 
     /// Appends the request to `buffer`, with the given `Host` header.

@@ -59,6 +59,10 @@ pub(crate) struct LoadReport {
     /// Reservation requests excluded from the latencies because they overlapped the outage. The outage is
     /// counted from the kill until one second after the new leader's first response.
     excluded: u64,
+    /// The latencies of every attempt that was sent: `measured` and `excluded` together.
+    latency_all_ms: LatencyPercentiles,
+    measured_all: u64,
+    http2: bool,
     audit: VerificationReport,
 }
 
@@ -116,6 +120,13 @@ impl LatencyPercentiles {
     }
 }
 
+impl fmt::Display for LatencyPercentiles {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let LatencyPercentiles { p50, p90, p99, p999, max } = self;
+        write!(f, "p50 {p50} ms, p90 {p90} ms, p99 {p99} ms, p99.9 {p999} ms, max {max} ms")
+    }
+}
+
 impl LoadReport {
     pub(crate) fn new(
         workload: &Workload,
@@ -126,6 +137,7 @@ impl LoadReport {
         verification: VerificationReport,
     ) -> LoadReport {
         let (arrival_attempts, arrival_time) = stats.arrival_phase_totals();
+        let all_latencies = stats.latency_histogram.clone() + &stats.outage_latency_histogram;
         let whole_millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         LoadReport {
             stock: workload.initial_stock,
@@ -152,7 +164,10 @@ impl LoadReport {
             browsers: stats.browsers.clone(),
             latency_ms: LatencyPercentiles::from_histogram(&stats.latency_histogram),
             measured: stats.latency_histogram.len(),
-            excluded: stats.excluded_latency_count,
+            excluded: stats.outage_latency_histogram.len(),
+            latency_all_ms: LatencyPercentiles::from_histogram(&all_latencies),
+            measured_all: all_latencies.len(),
+            http2: workload.uses_http2,
             audit: verification,
         }
     }
@@ -178,20 +193,12 @@ impl LoadReport {
         let failover = self.failover_ms.map_or("no new leader responded".to_owned(), |millis| {
             format!("{millis} ms from the kill to the new leader's first response")
         });
-        writeln!(
-            f,
-            "failover   {failover}; {excluded} overlapping attempts are excluded from the latencies"
-        )?;
-        if *excluded > self.measured {
-            writeln!(f, "           add --no-kill-leader to measure the latency of all attempts")?;
-        }
-        Ok(())
+        writeln!(f, "failover   {failover}; {excluded} overlapping attempts are excluded from the latencies")
     }
 }
 
 impl fmt::Display for LoadReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let LatencyPercentiles { p50, p90, p99, p999, max } = &self.latency_ms;
         let SalesTotals { sold, oversold, captured, refunded } = self.totals;
         self.browsers.iter().try_for_each(|browsers| write!(f, "{browsers}"))?;
         writeln!(f, "attempts   {} by {} buyers in {:.1} s", self.attempts, self.buyers, self.seconds)?;
@@ -233,10 +240,10 @@ impl fmt::Display for LoadReport {
         }
         match self.measured {
             0 => writeln!(f, "latency    not measured")?,
-            measured => writeln!(
-                f,
-                "latency    p50 {p50} ms, p90 {p90} ms, p99 {p99} ms, p99.9 {p999} ms, max {max} ms, of {measured} attempts"
-            )?,
+            measured => writeln!(f, "latency    {}, of {measured} attempts", self.latency_ms)?,
+        }
+        if self.excluded > 0 {
+            writeln!(f, "overall    {}, of all {} attempts sent", self.latency_all_ms, self.measured_all)?;
         }
         let VerificationReport { nodes, holds, orders, .. } = &self.audit;
         let result = if self.audit.ok { "passed" } else { "FAILED" };

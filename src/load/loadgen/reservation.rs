@@ -55,16 +55,26 @@ pub(super) struct AttemptTiming {
 }
 
 /// Starts an attempt without waiting for it. If batching is enabled, the attempt joins the next batch
-/// request. Otherwise it runs in a task of its own.
+/// request. Otherwise it gets a task, or joins the backlog if no more requests may be in flight.
 pub(crate) fn start_reservation(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) {
     generator.increment_in_flight();
     if let Some(queue) = &generator.batch_queue {
         return queue.push(attempt);
     }
+    if generator.sender_count.get() == generator.workload.requests_in_flight_max {
+        return generator.backlog.borrow_mut().push_back(attempt);
+    }
+
+    generator.sender_count.set(generator.sender_count.get() + 1);
     let generator = Rc::clone(generator);
     tokio::task::spawn_local(async move {
-        reserve(&generator, attempt).await;
-        generator.decrement_in_flight();
+        let mut next = Some(attempt);
+        while let Some(attempt) = next {
+            reserve(&generator, attempt).await;
+            generator.decrement_in_flight();
+            next = generator.backlog.borrow_mut().pop_front();
+        }
+        generator.sender_count.set(generator.sender_count.get() - 1);
     });
 }
 

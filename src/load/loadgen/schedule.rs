@@ -168,6 +168,7 @@ mod tests {
             seed: 1,
             requests_in_flight_max: 1,
             batch_size_max: None,
+            uses_http2: false,
         };
         let config = LoadConfig {
             workload: workload.clone(),

@@ -36,9 +36,9 @@ pub(crate) struct ClientStats {
     pub(super) rate_report: Option<RateReport>,
     /// Latencies of reservation requests in microseconds.
     pub(super) latency_histogram: Histogram<u64>,
-    /// Number of reservation requests left out of `latency_histogram` because they overlapped the outage that
+    /// Latencies that are left out of `latency_histogram` because they overlapped the outage that
     /// follows when the demo kills the shard leader.
-    pub(super) excluded_latency_count: u64,
+    pub(super) outage_latency_histogram: Histogram<u64>,
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_card_count: u64,
     /// Results of the buyers who go through a queue, a waitlist or a draw.
@@ -52,6 +52,8 @@ pub(crate) struct ClientStats {
 
 impl ClientStats {
     pub(super) fn new() -> ClientStats {
+        let histogram = Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3)
+            .expect("the histogram bounds and precision are valid");
         ClientStats {
             attempt_count: 0,
             grants_before_leader_kill: 0,
@@ -62,9 +64,8 @@ impl ClientStats {
             unserved_attempt_count: 0,
             batch_count: 0,
             rate_report: None,
-            latency_histogram: Histogram::new_with_bounds(1, LATENCY_MAX_MICROS, 3)
-                .expect("the histogram bounds and precision are valid"),
-            excluded_latency_count: 0,
+            latency_histogram: histogram.clone(),
+            outage_latency_histogram: histogram,
             holds: Vec::new(),
             declined_card_count: 0,
             queue_or_draw_stats: QueueOrDrawStats::default(),
@@ -75,8 +76,7 @@ impl ClientStats {
         }
     }
 
-    /// Counts a completed reservation request, and records its latency unless the request overlapped
-    /// `outage_tracker`.
+    /// Counts a completed reservation request, and records its latency.
     pub(super) fn record_attempt(
         &mut self,
         sent_at: Instant,
@@ -85,10 +85,11 @@ impl ClientStats {
     ) {
         self.attempt_count += 1;
         self.count_by_second(done_at);
+
+        let micros = u64::try_from((done_at - sent_at).as_micros()).unwrap_or(u64::MAX);
         if outage_tracker.overlaps(sent_at, done_at) {
-            self.excluded_latency_count += 1;
+            self.outage_latency_histogram.saturating_record(micros);
         } else {
-            let micros = u64::try_from((done_at - sent_at).as_micros()).unwrap_or(u64::MAX);
             self.latency_histogram.saturating_record(micros);
         }
     }

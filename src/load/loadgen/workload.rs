@@ -29,6 +29,8 @@ pub(crate) struct Workload {
     /// Maximum number of reservation attempts in a batch request. `None` sends each attempt in its own
     /// request.
     pub(crate) batch_size_max: Option<usize>,
+    /// Whether requests share HTTP/2 connections. Otherwise each request in flight has an HTTP/1.1 connection.
+    pub(crate) uses_http2: bool,
 }
 
 impl Workload {

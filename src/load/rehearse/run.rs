@@ -65,6 +65,9 @@ pub struct Args {
     duration: u64,
     #[command(flatten)]
     batch: BatchArgs,
+    /// Send single attempts over a few multiplexed HTTP/2 connections, as a load balancer does.
+    #[arg(long, conflicts_with_all = ["batch", "browsers"])]
+    http2: bool,
     #[command(flatten)]
     page: BrowserArgs,
     /// Pay for granted holds.
@@ -289,6 +292,9 @@ async fn prepare_workload(
     if workload.batch_size_max.is_some() {
         loadgen::check_batch_route(&workload, &buyer_api.endpoints().await?).await?;
     }
+    if workload.uses_http2 {
+        loadgen::check_http2(&buyer_api.endpoints().await?).await?;
+    }
     Ok(workload)
 }
 
@@ -334,8 +340,13 @@ fn build_workload(args: &Args, product: &ProductJson) -> Result<Workload, Error>
         buyer_prefix: format!("rehearsal-{seed}"),
         bearer_token: ConnectionArgs::token_from_env()?,
         seed,
-        requests_in_flight_max: CONCURRENT_REQUESTS_MAX,
+        requests_in_flight_max: if args.http2 {
+            loadgen::HTTP2_REQUESTS_MAX
+        } else {
+            CONCURRENT_REQUESTS_MAX
+        },
         batch_size_max: args.batch.size(),
+        uses_http2: args.http2,
     })
 }
 
