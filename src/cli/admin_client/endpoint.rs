@@ -52,6 +52,15 @@ impl NodeEndpoint {
         copy
     }
 
+    /// Returns a copy whose TLS handshakes ask for HTTP/2.
+    pub fn with_http2(&self) -> NodeEndpoint {
+        let mut copy = self.clone();
+        if let Some((config, _)) = &mut copy.tls {
+            Arc::make_mut(config).alpn_protocols = vec![b"h2".to_vec()];
+        }
+        copy
+    }
+
     /// Returns the `Host` header value.
     pub fn host_header(&self) -> &str {
         &self.host_header
