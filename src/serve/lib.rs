@@ -74,9 +74,13 @@ const NODE_RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 pub fn run(config: Config, id: u64) -> Result<(), Error> {
     threads::install_abort_hook();
     log_platform();
-    let http_workers = HttpWorkerThreads::start(config.limits.threads - 1).map_err(Error::RuntimeStart)?;
+    open_file_limit::grow_descriptor_table(config.limits.connections);
+
     let mut runtime = runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build_local(LocalOptions::default()).map_err(Error::RuntimeStart)?;
+    let http_workers =
+        HttpWorkerThreads::start(config.limits.threads - 1, runtime.handle()).map_err(Error::RuntimeStart)?;
+
     let result = runtime.block_on(serve(&config, id, http_workers.runtime_handles()));
     drop((runtime, http_workers));
     if matches!(result, Ok(()) | Err(Error::RejectedByPeer { .. })) {

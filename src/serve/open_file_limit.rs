@@ -6,6 +6,15 @@ use rustix::process::{Resource, getrlimit};
 /// to peers and the payment provider.
 const RESERVED_FDS: u64 = 1_024;
 
+/// Makes room for `connections` in the kernel's table of descriptors, at 8 bytes each. Once a process has threads, Linux
+/// blocks the caller for milliseconds whenever that table doubles, which would happen just as a crowd connects.
+pub(super) fn grow_descriptor_table(connections: usize) {
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    if let Ok(count) = i32::try_from(limit.min(connections as u64 + RESERVED_FDS)) {
+        drop(rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), count - 1));
+    }
+}
+
 /// Caps `requested` client connections so that the node can still open its own files. Warns if that leaves
 /// fewer than `expected`.
 pub(super) fn connection_limit(requested: usize, expected: usize) -> usize {

@@ -4,6 +4,7 @@
 use std::io;
 use std::thread::{Builder, JoinHandle};
 
+use node::base::handover;
 use tokio::runtime::{self, Handle};
 use tokio_util::sync::CancellationToken;
 
@@ -17,13 +18,17 @@ pub(super) struct HttpWorkerThreads {
 
 impl HttpWorkerThreads {
     /// Starts `count` threads, which may be zero.
-    pub(super) fn start(count: usize) -> io::Result<HttpWorkerThreads> {
+    pub(super) fn start(count: usize, main: &Handle) -> io::Result<HttpWorkerThreads> {
         let mut workers = HttpWorkerThreads::default();
         for number in 1..=count {
             let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
             workers.runtime_handles.push(runtime.handle().clone());
             let stop = workers.stop_token.clone();
-            let run = move || runtime.block_on(stop.cancelled());
+            let main = main.clone();
+            let run = move || {
+                handover::start(runtime.handle(), &main);
+                runtime.block_on(stop.cancelled());
+            };
             workers.threads.push(Builder::new().name(format!("http-{number}")).spawn(run)?);
         }
         Ok(workers)

@@ -2,6 +2,7 @@
 
 pub(crate) mod config;
 pub(crate) mod error;
+pub mod handover;
 pub mod log_entry;
 pub mod peer_call;
 pub(crate) mod placement;

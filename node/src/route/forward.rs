@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::leader_cache::LeaderCache;
 use super::parkable::{ParkableCalls, QueueKey};
 use super::refuser::Refuser;
+use crate::base::handover::Destination;
 use crate::base::log_entry;
 use crate::base::peer_call::{Call, call};
 use crate::replica::replicas::ReplicaSlot;
@@ -99,13 +100,16 @@ impl AsRef<LeaderRequest> for QueuedRequest {
 }
 
 impl QueuedRequest {
+    pub(super) fn new(request: LeaderRequest, reply_to: ReplyTo, deadline: Instant) -> QueuedRequest {
+        QueuedRequest { request, trace_parent: TraceParent::current(), deadline, reply_to }
+    }
+
     fn shed(self) {
         self.reply_to.send(LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
     }
 }
 
 /// Handle for forwarding requests to one shard's remote leader.
-#[derive(Clone)]
 pub struct Forwarder {
     /// `queued_count` bounds it.
     queue: mpsc::UnboundedSender<Vec<QueuedRequest>>,
@@ -116,7 +120,7 @@ pub struct Forwarder {
 }
 
 impl Forwarder {
-    /// Creates a forwarder and its task, which the caller must run. The task ends when every clone of the
+    /// Creates a forwarder and its task, which the caller must run. The task ends when the
     /// forwarder is dropped. When the shard's leader changes, calls to the previous one end with an unknown outcome.
     pub(super) fn new(
         slot: &ReplicaSlot,
@@ -160,9 +164,19 @@ impl Forwarder {
     /// Queues `requests` for the leader that they are addressed to, or replies `Overloaded` if the queue is full.
     pub fn send(&self, requests: impl ExactSizeIterator<Item = (LeaderRequest, ReplyTo)>, deadline: Instant) {
         let trace_parent = TraceParent::current();
+        self.accept(requests.map(|(request, reply_to)| QueuedRequest {
+            request,
+            trace_parent,
+            deadline,
+            reply_to,
+        }));
+    }
+}
+
+impl Destination<QueuedRequest> for Forwarder {
+    fn accept(&self, requests: impl ExactSizeIterator<Item = QueuedRequest>) {
         let mut batch = Vec::with_capacity(requests.len());
-        for (request, reply_to) in requests {
-            let queued = QueuedRequest { request, trace_parent, deadline, reply_to };
+        for queued in requests {
             match self.parkable_calls.queue_key(&queued.request) {
                 None => batch.push(queued),
                 Some(key) => {

@@ -85,7 +85,7 @@ impl ShardRouter {
                     inbox: Arc::clone(&slot.inbox),
                     leader: slot.leader.subscribe(),
                     leader_cache: Arc::clone(&leader_cache),
-                    forwarder,
+                    forwarder: Arc::new(forwarder),
                     stats: Arc::clone(&slot.stats),
                 }
             };

@@ -1,6 +1,5 @@
 //! Sends operations once to their shard's leader, which may be local or remote.
 
-use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,11 +8,12 @@ use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::forward::{Forwarder, RESPONSE_GRACE};
+use super::forward::{Forwarder, QueuedRequest, RESPONSE_GRACE};
 use super::leader_cache::{CachedLeader, LeaderCache};
+use crate::base::handover;
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::idempotency_key_fence::request_ttl;
-use crate::replica::shard::inbox::{Origin, ShardInbox};
+use crate::replica::shard::inbox::ShardInbox;
 use crate::replica::shard::reply::ReplyTo;
 use crate::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 use crate::replica::shard::stats::ShardStats;
@@ -28,7 +28,7 @@ pub struct ShardRoute {
     /// The leader's term and clock, and the shard's secret for fingerprinting idempotency keys.
     pub leader_cache: Arc<LeaderCache>,
     /// Forwards requests when the leader is another node.
-    pub forwarder: Forwarder,
+    pub forwarder: Arc<Forwarder>,
     /// This node's statistics of the shard.
     pub stats: Arc<ShardStats>,
 }
@@ -89,14 +89,13 @@ impl ShardRoute {
         };
         let (reply_to, reply) = ReplyTo::local();
         let build_request = request_builder(target.leader, (arrived_at, send_time), timeout, false);
-        let request = iter::once((build_request(op), reply_to));
         if target.is_local {
-            self.inbox.push_requests(request, Origin::ThisNode);
+            handover::send(&self.inbox, (build_request(op), reply_to));
         } else {
-            self.forwarder.send(request, deadline);
+            handover::send(&self.forwarder, QueuedRequest::new(build_request(op), reply_to, deadline));
         }
         // This cannot hang, because a dropped handle replies too.
-        reply.await.map_or(SendOutcome::Unknown, classify_reply)
+        handover::receive(reply).await.map_or(SendOutcome::Unknown, classify_reply)
     }
 
     /// Sends each of `ops` once, all together.

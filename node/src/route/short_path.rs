@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use engine::{KeyedAttempt, ProductId, ProductStatus};
+use smallvec::SmallVec;
+use tokio::sync::oneshot::error::RecvError;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -13,6 +15,7 @@ use tokio::time::Instant;
 use super::forward::{CONCURRENT_CALLS_MAX, QUEUE_CAPACITY, REQUESTS_PER_CALL_MAX, wait_for_new_leader};
 use super::refuser::{can_draft, is_worth_a_round};
 use super::send::{SendTarget, ShardRoute};
+use crate::base::handover::{self, Destination};
 use crate::replica::product_cache::ProductCache;
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::inbox::InternalWork;
@@ -23,9 +26,34 @@ use crate::replica::shard::short_path::{Candidates, HashedAttempts, RequestRefus
 pub(super) struct ShortPath {
     route: ShardRoute,
     product_cache: Arc<ProductCache>,
+    queue: Arc<Queue>,
+}
+
+/// The requests that a thread hands over together. The main thread sends each by itself.
+type Requests = SmallVec<[Candidates; 1]>;
+
+struct Queue {
     /// `queued_count` bounds it.
-    queue: mpsc::UnboundedSender<Candidates>,
+    sender: mpsc::UnboundedSender<Requests>,
     queued_count: Arc<AtomicUsize>,
+}
+
+impl Destination<Candidates> for Queue {
+    #[inline]
+    fn accept(&self, mut requests: impl ExactSizeIterator<Item = Candidates>) {
+        if self.queued_count.load(Ordering::Relaxed) >= QUEUE_CAPACITY {
+            return;
+        }
+
+        let requests = match requests.len() {
+            1 => SmallVec::from_buf([requests.next().expect("there is one")]),
+            _ => SmallVec::from_vec(requests.collect()),
+        };
+        let attempt_count = requests.iter().map(|request| request.attempts.len()).sum();
+        self.queued_count.fetch_add(attempt_count, Ordering::Relaxed);
+        // The task outlives the sender.
+        drop(self.sender.send(requests));
+    }
 }
 
 impl ShortPath {
@@ -34,10 +62,10 @@ impl ShortPath {
         route: ShardRoute,
         product_cache: Arc<ProductCache>,
     ) -> (ShortPath, impl Future<Output = ()>) {
-        let (queue, requests) = mpsc::unbounded_channel();
+        let (sender, requests) = mpsc::unbounded_channel();
         let queued_count = Arc::<AtomicUsize>::default();
         let task = decide_queued(route.clone(), requests, Arc::clone(&queued_count));
-        (ShortPath { route, product_cache, queue, queued_count }, task)
+        (ShortPath { route, product_cache, queue: Arc::new(Queue { sender, queued_count }) }, task)
     }
 
     /// Returns the secret for hashing keys, if this node's replica will probably refuse the attempts for `product`.
@@ -51,20 +79,19 @@ impl ShortPath {
         can_refuse.then_some(leader.idempotency_hash_secret)
     }
 
-    /// Queues `attempts`, and returns a channel for their confirmed refusals. It closes if there are none.
+    /// Queues `attempts`, and waits for their confirmed refusals. Fails if there are none.
     pub(super) fn refuse(
         &self,
         attempts: HashedAttempts,
         now: ClockReading,
         deadline: Instant,
-    ) -> oneshot::Receiver<RequestRefusals> {
+    ) -> impl Future<Output = Result<RequestRefusals, RecvError>> + use<> {
         let (reply, refusals) = oneshot::channel();
-        if self.queued_count.load(Ordering::Relaxed) < QUEUE_CAPACITY {
-            self.queued_count.fetch_add(attempts.len(), Ordering::Relaxed);
-            // The task outlives the sender.
-            drop(self.queue.send(Candidates { attempts, queued_at_us: now.since_boot_us, deadline, reply }));
-        }
-        refusals
+        handover::send(
+            &self.queue,
+            Candidates { attempts, queued_at_us: now.since_boot_us, deadline, reply },
+        );
+        handover::receive(refusals)
     }
 }
 
@@ -76,20 +103,29 @@ pub(super) fn only_product(attempt: &KeyedAttempt) -> Option<&ProductId> {
 
 async fn decide_queued(
     route: ShardRoute,
-    mut queue: mpsc::UnboundedReceiver<Candidates>,
+    mut queue: mpsc::UnboundedReceiver<Requests>,
     queued_count: Arc<AtomicUsize>,
 ) {
     let route = Arc::new(route);
     let mut rounds = JoinSet::new();
-    while let Some(first) = queue.recv().await {
-        let mut attempt_count = first.attempts.len();
-        let mut requests = Vec::with_capacity(REQUESTS_PER_CALL_MAX.min(1 + queue.len()));
-        requests.push(first);
-        while attempt_count < REQUESTS_PER_CALL_MAX
-            && let Ok(request) = queue.try_recv()
-        {
-            attempt_count += request.attempts.len();
-            requests.push(request);
+    let mut received = Requests::new().into_iter();
+    loop {
+        if received.len() == 0 {
+            let Some(next) = queue.recv().await else { break };
+            received = next.into_iter();
+        }
+
+        let mut attempt_count = 0;
+        let mut requests = Vec::with_capacity(REQUESTS_PER_CALL_MAX.min(received.len() + queue.len()));
+        while attempt_count < REQUESTS_PER_CALL_MAX {
+            if let Some(request) = received.next() {
+                attempt_count += request.attempts.len();
+                requests.push(request);
+            } else if let Ok(next) = queue.try_recv() {
+                received = next.into_iter();
+            } else {
+                break;
+            }
         }
         queued_count.fetch_sub(attempt_count, Ordering::Relaxed);
 

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine::Shard;
 use raft::types::LogId;
@@ -16,6 +16,7 @@ use super::refusal_round::RefusalRound;
 use super::reply::ReplyTo;
 use super::request::{LeaderReply, LeaderRequest, NotExecutedReason};
 use super::short_path::Candidates;
+use crate::base::handover::{self, Destination};
 
 /// Queue length beyond which requests are shed. Draining a full queue takes tens of milliseconds.
 const QUEUED_REQUESTS_MAX: usize = 100_000;
@@ -122,13 +123,13 @@ impl ShardInbox {
     /// Runs `read` on the actor's [`ShardCore`] and returns its result, or `None` if the actor has stopped.
     /// `read` must be fast, because it blocks the shard.
     pub async fn inspect<T: Send + 'static>(
-        &self,
+        self: &Arc<Self>,
         read: impl FnOnce(&ShardCore<ReplyTo>) -> T + Send + 'static,
     ) -> Option<T> {
         let (sender, receiver) = oneshot::channel();
         // The caller may have stopped waiting.
-        self.push_work(InternalWork::Inspect(Box::new(move |core| drop(sender.send(read(core))))));
-        receiver.await.ok()
+        handover::send(self, InternalWork::Inspect(Box::new(move |core| drop(sender.send(read(core))))));
+        handover::receive(receiver).await.ok()
     }
 
     /// Returns for each draft of `round` whether it is confirmed. The result is empty if this node does not lead.
@@ -168,13 +169,7 @@ impl ShardInbox {
     /// until its work is done, or sends only one item per command batch, leadership check, snapshot, leader
     /// change or poll for expired reservations.
     pub fn push_work(&self, work: InternalWork) {
-        let mut queue = lock_ignoring_poison(&self.work);
-        if self.is_closed.load(Ordering::Relaxed) {
-            return;
-        }
-        queue.push_back(work);
-        drop(queue);
-        self.wake();
+        self.accept(std::iter::once(work));
     }
 
     /// Queues `requests`, and replies `Overloaded` to those that do not fit.
@@ -245,6 +240,25 @@ impl ShardInbox {
     }
 }
 
+impl Destination<InternalWork> for ShardInbox {
+    fn accept(&self, work: impl ExactSizeIterator<Item = InternalWork>) {
+        let mut queue = lock_ignoring_poison(&self.work);
+        if self.is_closed.load(Ordering::Relaxed) {
+            return;
+        }
+        queue.extend(work);
+        drop(queue);
+        self.wake();
+    }
+}
+
+impl Destination<(LeaderRequest, ReplyTo)> for ShardInbox {
+    #[inline]
+    fn accept(&self, requests: impl ExactSizeIterator<Item = (LeaderRequest, ReplyTo)>) {
+        self.push_requests(requests, Origin::ThisNode);
+    }
+}
+
 #[cold]
 fn reply_not_leader(requests: impl Iterator<Item = (LeaderRequest, ReplyTo)>) {
     for (_, reply_to) in requests {
@@ -310,7 +324,7 @@ mod tests {
 
     #[tokio::test]
     async fn closed_inbox_keeps_nothing_for_the_next_actor() {
-        let inbox = ShardInbox::default();
+        let inbox = Arc::<ShardInbox>::default();
         let push_request_and_work = || {
             let (reply_to, reply) = ReplyTo::local();
             inbox.push_requests(once((numbered_request(0).0, reply_to)), Origin::ThisNode);
