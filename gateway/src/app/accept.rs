@@ -12,6 +12,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::{App, connection};
 use crate::backend_api::SubmitError;
@@ -54,7 +55,19 @@ fn serve_boxed(
     app: App,
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, DrainReport> {
-    Box::pin(serve_until_drained(listener, app, shutdown))
+    Box::pin(async move {
+        let Some(runtime) = app.connection_config().worker_runtimes.first().cloned() else {
+            return serve_until_drained(listener, app, shutdown).await;
+        };
+
+        // The first worker accepts, so that a crowd's connections do not compete with the caller's thread.
+        let listener = listener.into_std();
+        let serving = runtime.spawn(async move {
+            let listener = listener.and_then(TcpListener::from_std).expect("a runtime can watch a listener");
+            serve_until_drained(listener, app, shutdown).await
+        });
+        AbortOnDropHandle::new(serving).await.expect("the accept loop does not panic")
+    })
 }
 
 async fn serve_until_drained(
@@ -67,7 +80,7 @@ async fn serve_until_drained(
     let mut publisher_task = JoinSet::new();
     spawn_on_worker(
         &mut publisher_task,
-        app.connection_config().worker_runtimes.first(),
+        app.connection_config().worker_runtimes.last(),
         supervise_publisher(app.clone()),
     );
     let mut watermark_tasks = JoinSet::new();
@@ -98,12 +111,15 @@ struct Worker<'r> {
     /// `None` for the current runtime.
     runtime: Option<&'r Handle>,
     watermark: Watermark,
+    /// Each open connection holds a reference.
+    connections: Arc<()>,
 }
 
-/// Returns a worker for each of `runtimes`, or for the current runtime if there are none.
+/// Returns a worker for each of `runtimes`, of which the first is the current one. There is at least one worker.
 fn start_workers<'r>(runtimes: &'r [Handle], watermark_tasks: &mut JoinSet<()>) -> Vec<Worker<'r>> {
     let start = |index: usize| {
-        let worker = Worker { runtime: runtimes.get(index), watermark: Watermark::default() };
+        let runtime = runtimes.get(index).filter(|_| index > 0);
+        let worker = Worker { runtime, watermark: Watermark::default(), connections: Arc::default() };
         spawn_on_worker(watermark_tasks, worker.runtime, worker.watermark.clone().run());
         worker
     };
@@ -135,7 +151,7 @@ async fn accept_loop(
 ) {
     let config = app.connection_config();
     let mut listener = socket::ConfiguredListener::new(listener, config.stalled_response_timeout);
-    let mut workers = workers.iter().cycle();
+    let mut worker = 0;
     let mut slots = ConnectionSlots::new(config.connections_max);
     let retry_after_backoff = AdaptiveBackoff::new();
     // At the connection limit, a new client waits for a free slot. On each tick, waiting clients may evict
@@ -171,10 +187,17 @@ async fn accept_loop(
 
         while let Some((client, activity)) = slots.admit_next(connections.len()) {
             retry_after_backoff.record_served();
-            let worker = workers.next().expect("there is at least one worker");
-            spawn_connection(connections, worker, client, activity, app.clone(), stop.clone());
+            worker = next_worker(workers, worker);
+            spawn_connection(connections, &workers[worker], client, activity, app.clone(), stop.clone());
         }
     }
+}
+
+/// Returns the worker with the fewest connections, and among equals the next in turn. Turns alone could give a proxy's
+/// few lasting connections to one worker, if short ones come between them.
+fn next_worker(workers: &[Worker<'_>], previous: usize) -> usize {
+    let in_turn = (previous + 1..workers.len()).chain(0..=previous);
+    in_turn.min_by_key(|&index| Arc::strong_count(&workers[index].connections)).expect("there is a worker")
 }
 
 fn spawn_connection(
@@ -193,7 +216,9 @@ fn spawn_connection(
             Err(error) => return tracing::warn!(%error, "failed to move a connection to a worker thread"),
         };
     }
-    let task = connection::run(client, worker.watermark.clone(), activity, app, stop);
+    let reference = Arc::clone(&worker.connections);
+    let task =
+        connection::run(client, worker.watermark.clone(), activity, app, stop).map(|()| drop(reference));
     spawn_on_worker(connections, worker.runtime, task);
 }
 

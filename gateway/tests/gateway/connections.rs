@@ -1,8 +1,11 @@
 //! HTTP/1 connection handling over real sockets.
 
+use std::io::{Read, Write};
 use std::time::Duration;
 
 use gateway::{BuyerAuth, Config, ConnectionConfig};
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
 
 use crate::fake_backend::{Fault, LARGE_SNAPSHOT, RequestGate};
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, test_config};
@@ -228,5 +231,65 @@ async fn large_response_is_not_copied_for_a_slow_reader() {
         "the connection dropped the shared buffer, so it copied the whole response"
     );
     drop(conn);
+    server.stop().await;
+}
+
+/// Starts a thread with a runtime, which ends when the sender is dropped.
+fn start_worker() -> (Handle, oneshot::Sender<()>) {
+    let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let handle = runtime.handle().clone();
+    let (stop, stopped) = oneshot::channel();
+    std::thread::spawn(move || runtime.block_on(stopped));
+    (handle, stop)
+}
+
+#[tokio::test]
+async fn workers_accept_while_the_main_thread_is_blocked() {
+    let (worker, _stop) = start_worker();
+    let (_fixture, server) =
+        start_server(ConnectionConfig { worker_runtimes: vec![worker], ..Default::default() }).await;
+    assert_eq!(server.connect().await.request(HEALTHZ_REQUEST).await, 200);
+
+    let mut blocking = std::net::TcpStream::connect(server.address).expect("connection succeeds");
+    blocking.set_read_timeout(Some(Duration::from_secs(20))).expect("a socket");
+    blocking.write_all(HEALTHZ_REQUEST.as_bytes()).expect("write succeeds");
+    let mut status = [0; 12];
+    blocking.read_exact(&mut status).expect("the server responds");
+    assert_eq!(&status, b"HTTP/1.1 200");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn six_lasting_connections_spread_evenly_over_the_workers_of_four_threads() {
+    let (workers, _stops): (Vec<_>, Vec<_>) = (0..3).map(|_| start_worker()).unzip();
+    let (_fixture, server) =
+        start_server(ConnectionConfig { worker_runtimes: workers.clone(), ..Default::default() }).await;
+    let task_counts = || workers.iter().map(|worker| worker.metrics().num_alive_tasks());
+    let connect = async || {
+        let mut connection = server.connect().await;
+        assert_eq!(connection.request(HEALTHZ_REQUEST).await, 200);
+        connection
+    };
+    let check_health = async || {
+        let connection = connect().await;
+        let total: usize = task_counts().sum();
+        drop(connection);
+        while task_counts().sum::<usize>() == total {
+            tokio::task::yield_now().await;
+        }
+    };
+    check_health().await;
+    let idle_counts = Vec::from_iter(task_counts());
+
+    // In plain turns, every lasting connection would go to the same worker.
+    let mut lasting = Vec::new();
+    for _ in 0..6 {
+        lasting.push(connect().await);
+        check_health().await;
+        check_health().await;
+    }
+
+    let counts = Vec::from_iter(task_counts().zip(idle_counts).map(|(count, idle)| count - idle));
+    assert_eq!(counts, [2, 2, 2]);
     server.stop().await;
 }

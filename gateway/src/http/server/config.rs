@@ -11,7 +11,7 @@ use crate::http::identity::jwt::JwtVerifier;
 pub struct ConnectionConfig {
     /// TLS settings, or `None` for plain HTTP.
     pub tls: Option<HttpsAcceptor>,
-    /// Runtimes to distribute connections across. If empty, connections run on the accepting runtime.
+    /// Runtimes that serve the connections. The first also accepts them. If empty, the caller's runtime does both.
     pub worker_runtimes: Vec<Handle>,
     /// A [`platform::micros_since_boot`] value from before the listener was bound. Requests may have waited
     /// in its backlog since then.
