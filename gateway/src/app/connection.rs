@@ -2,19 +2,20 @@
 
 use std::convert::Infallible;
 use std::error::Error;
-use std::future::{pending, poll_fn};
+use std::future::pending;
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::Poll;
 use std::time::Duration;
 
 use axum::http::header::CONNECTION;
 use axum::http::{HeaderMap, HeaderValue};
-use futures_util::future::BoxFuture;
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, select};
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -22,7 +23,6 @@ use hyper_util::rt::TokioIo;
 use hyper_util::server::graceful::GracefulConnection;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use super::App;
@@ -31,11 +31,12 @@ use crate::handler::download::is_export_path;
 use crate::http::identity::unverified_bearer_token;
 use crate::http::limits::ClientPermit;
 use crate::http::self_wake_filter;
+use crate::http::self_wake_filter::when_woken;
 use crate::http::server::arrival::{DatedStream, REQUEST_DATE_US, RequestDates, Watermark};
 use crate::http::server::connection_slots::AcceptedClient;
 use crate::http::server::disconnect::{DisconnectDetector, StreamingFlag};
 use crate::http::server::eviction::ConnectionActivity;
-use crate::http::server::http2::{self, Http2ConnectionState, RequestExecutor};
+use crate::http::server::http2::{self, Http2ConnectionState};
 use crate::http::server::request_head_timer::RequestHeadTimer;
 use crate::http::server::split_body::SplitBody;
 use crate::http::server::tls::{HttpsAcceptor, is_http2};
@@ -62,7 +63,7 @@ pub(super) async fn run(
     activity.register_task().await;
     let AcceptedClient { stream, peer_ip, permit: connection_limit_permit, connected_at_us } = client;
     let dates = Arc::new(RequestDates::new(watermark, connected_at_us));
-    let stream = DatedStream { tcp: stream, dates: Arc::clone(&dates) };
+    let stream = DatedStream { tcp: stream, dates: Arc::clone(&dates), unread: Bytes::new() };
     let connection = Connection {
         peer: peer_ip,
         dates,
@@ -74,12 +75,7 @@ pub(super) async fn run(
     };
 
     match &connection.app.connection_config().tls {
-        None => {
-            let streaming = StreamingFlag::default();
-            let io = DisconnectDetector::new(stream, streaming.clone());
-            let serving = pin!(connection.serve_http1(io, AsFd::as_fd, &streaming));
-            connection.dates.input.track(serving).await;
-        }
+        None => connection.dates.input.track(pin!(connection.serve_plain(stream))).await,
         // Boxed, so that the future of a plaintext connection does not include the TLS state.
         Some(tls) => connection.dates.input.track(Box::pin(connection.serve_tls(stream, tls)).as_mut()).await,
     }
@@ -103,6 +99,16 @@ struct Connection {
 }
 
 impl Connection {
+    async fn serve_plain(&self, stream: DatedStream) {
+        let streaming = StreamingFlag::default();
+        let io = DisconnectDetector::new(stream, streaming.clone());
+        let Some((io, unread)) = self.serve_http1(io, AsFd::as_fd, &streaming).await else { return };
+
+        self.dates.record_http1_idle();
+        self.dates.record_handshake();
+        Box::pin(self.serve_http2(Box::new(DatedStream { unread, ..io.into_inner() }))).await;
+    }
+
     async fn serve_tls(&self, stream: DatedStream, tls: &HttpsAcceptor) {
         // Boxed, as are the stream and the connection, because a future keeps room for whatever it has ever held.
         let accepting = Box::pin(tls.accept(stream, self.app.connection_config().header_read_timeout));
@@ -116,7 +122,7 @@ impl Connection {
             Ok(stream) => {
                 let streaming = StreamingFlag::default();
                 let io = DisconnectDetector::new(stream, streaming.clone());
-                self.serve_http1(io, |io| io.get_ref().get_ref().0.as_fd(), &streaming).await
+                self.serve_http1(io, |io| io.get_ref().get_ref().0.as_fd(), &streaming).await;
             }
             Err(error) => {
                 self.app.metrics().record_handshake_failure(error.reason());
@@ -126,12 +132,14 @@ impl Connection {
     }
 
     /// Serves HTTP/1.1. Sets `streaming` while the response is an SSE stream.
+    ///
+    /// If the client starts with the preface of HTTP/2 instead, returns `io` and what was read from it.
     async fn serve_http1<S: AsyncRead + AsyncWrite + Unpin + 'static>(
         &self,
         io: S,
         socket_of: fn(&S) -> BorrowedFd<'_>,
         streaming: &StreamingFlag,
-    ) {
+    ) -> Option<(S, Bytes)> {
         let service = service_fn(|request: Request<Incoming>| {
             self.has_received_request.store(true, Ordering::Relaxed);
             self.activity.set_busy();
@@ -165,8 +173,14 @@ impl Connection {
         let config = self.app.connection_config();
         let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity), Arc::clone(&self.dates));
         let io = TokioIo::new(timer.wrap_stream(io, socket_of));
-        let connection = Box::pin(http1::connection_builder(config, timer).serve_connection(io, service));
-        self_wake_filter::wrap_connection(self.drive(connection, pending())).await;
+        let mut connection = Box::pin(http1::connection_builder(config, timer).serve_connection(io, service));
+        let error =
+            self_wake_filter::wrap_connection(self.drive(connection.as_mut(), pending())).await.err()?;
+
+        (error.is_parse_version_h2() && !self.has_received_request.load(Ordering::Relaxed)).then(|| {
+            let parts = Pin::into_inner(connection).into_parts();
+            (parts.io.into_inner().into_inner(), parts.read_buf)
+        })
     }
 
     /// Serves HTTP/2.
@@ -174,7 +188,7 @@ impl Connection {
     /// The connection shuts down gracefully in three cases: its first request does not arrive within the
     /// header read timeout, no request arrives during a whole idle timeout period, or it is evicted to make
     /// room for a new client. It closes immediately if the client stops reading responses.
-    async fn serve_http2(&self, stream: Box<TlsStream<DatedStream>>) {
+    async fn serve_http2(&self, stream: Box<dyn http2::Stream>) {
         let has_recent_request = AtomicBool::new(false);
         let connection_state = Http2ConnectionState::new(Arc::clone(&self.activity));
         let service = service_fn(|request: Request<Incoming>| {
@@ -189,23 +203,23 @@ impl Connection {
             let date_us = self.dates.date_request();
             let dates = Arc::clone(&self.dates);
 
-            async move {
-                if let Some(fetch) = fetch_missing_jwt_key(&app, request.headers()) {
+            let (head, body) = request.into_parts();
+
+            // Boxed, because hyper and tokio move the future several times before it runs.
+            Box::into_pin(Box::write(Box::new_uninit(), async move {
+                if let Some(fetch) = fetch_missing_jwt_key(&app, &head.headers) {
                     fetch.await;
                 }
-                let (head, body) = request.into_parts();
                 let responding = pin!(app.respond(Some(peer), false, head, body));
                 let response = REQUEST_DATE_US.scope(date_us, responding).await;
                 dates.record_response();
                 Ok::<_, Infallible>(request_connection_state.finish_request(response))
-            }
+            }))
         });
 
         let config = self.app.connection_config();
-        let (executor, _cancel_guard) = RequestExecutor::new();
-        let connection = Box::pin(
-            http2::connection_builder(config, executor).serve_connection(TokioIo::new(stream), service),
-        );
+        let mut connection =
+            Box::pin(http2::connection_builder(config).serve_connection(TokioIo::new(stream), service));
 
         let idle_timeout = async {
             tokio::time::sleep(config.header_read_timeout.min(config.idle_timeout)).await;
@@ -214,19 +228,22 @@ impl Connection {
             }
             self.record_request_timeout();
         };
-        let should_close = async {
+        let closing = pin!(async {
             tokio::select! {
                 () = idle_timeout => {}
                 () = connection_state.wait_for_close() => {}
             }
-        };
+        });
+        let should_close = select(when_woken(closing), connection_state.wait_for_eviction()).map(drop);
+        let stall = pin!(connection_state.unread_responses.wait_for_stall(config.stalled_response_timeout));
 
         tokio::select! {
-            () = self.drive(connection, should_close) => {}
-            () = connection_state.unread_responses.wait_for_stall(config.stalled_response_timeout) => {
+            biased;
+            () = when_woken(stall) => {
                 self.app.metrics().record_slow_client("answer");
                 tracing::debug!("client did not read its responses in time");
             }
+            _ = self.drive(connection.as_mut(), should_close) => {}
         }
     }
 
@@ -247,14 +264,19 @@ impl Connection {
 
     /// Drives the connection until it closes. Starts a graceful shutdown on `stop` or when `should_close`
     /// completes.
-    async fn drive<C>(&self, mut connection: Pin<Box<C>>, should_close: impl Future<Output = ()>)
+    async fn drive<C>(
+        &self,
+        mut connection: Pin<&mut C>,
+        should_close: impl Future<Output = ()>,
+    ) -> hyper::Result<()>
     where
         C: GracefulConnection<Error = hyper::Error>,
     {
+        let stopped = pin!(self.stop.cancelled());
         let result = tokio::select! {
             biased;
             result = connection.as_mut() => Some(result),
-            () = wait_cancelled(&self.stop) => None,
+            () = when_woken(stopped) => None,
             () = should_close => None,
         };
         let result = match result {
@@ -268,14 +290,17 @@ impl Connection {
                 }
             }
         };
-        if let Err(error) = result {
-            match timeout_phase(&error) {
+        if let Err(error) = &result
+            && !error.is_parse_version_h2()
+        {
+            match timeout_phase(error) {
                 Some(TimeoutPhase::Request) => self.record_request_timeout(),
                 Some(TimeoutPhase::Response) => self.app.metrics().record_slow_client("answer"),
                 None => {}
             }
             tracing::debug!(%error, "connection closed with an error");
         }
+        result
     }
 }
 
@@ -322,20 +347,4 @@ impl Drop for OpenConnectionGuard {
     fn drop(&mut self) {
         self.0.dec();
     }
-}
-
-/// Waits until `stop` is cancelled. Unlike `stop.cancelled()`, a repeated poll with the same waker only
-/// checks the flag and does not touch the token's waiter list.
-async fn wait_cancelled(stop: &CancellationToken) {
-    let mut cancelled = pin!(stop.cancelled());
-    let mut registered_waker = None;
-    poll_fn(|context| {
-        let is_registered = registered_waker.as_ref().is_some_and(|waker| context.waker().will_wake(waker));
-        if is_registered && !stop.is_cancelled() {
-            return Poll::Pending;
-        }
-        registered_waker = Some(context.waker().clone());
-        cancelled.as_mut().poll(context)
-    })
-    .await;
 }

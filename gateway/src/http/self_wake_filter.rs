@@ -1,4 +1,4 @@
-//! Suppresses redundant self-wakeups of HTTP/1.1 connection tasks.
+//! Saves a connection's task from needless polls.
 //!
 //! hyper wakes the connection task whenever a body frame is consumed, so that the task reads more of the
 //! body. Usually the whole body arrived with the headers and nothing is left to read, so every request with a
@@ -7,7 +7,10 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::task::{Context, Wake, Waker};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
+
+use futures_util::FutureExt;
 
 /// Whether this thread is inside [`read_frame_suppressing_wakeups`].
 #[derive(Default)]
@@ -77,11 +80,38 @@ pub(crate) fn read_frame_suppressing_wakeups<T>(read_frame: impl FnOnce() -> T) 
     (output, suppressed)
 }
 
+struct FlaggingWaker {
+    is_woken: AtomicBool,
+    task: Waker,
+}
+
+impl Wake for FlaggingWaker {
+    fn wake(self: Arc<FlaggingWaker>) {
+        self.is_woken.store(true, Ordering::Release);
+        self.task.wake_by_ref();
+    }
+}
+
+/// Polls `future` only when it has asked for that. A connection's timers and signals would otherwise be polled, and take
+/// their locks, several times for each request. The result must stay in one task.
+pub(crate) fn when_woken<F: Future + Unpin>(mut future: F) -> impl Future<Output = F::Output> + Unpin {
+    let mut waker = None;
+    poll_fn(move |context| {
+        let new_waker = || Arc::new(FlaggingWaker { is_woken: true.into(), task: context.waker().clone() });
+        let waker = waker.get_or_insert_with(new_waker);
+        if !waker.is_woken.load(Ordering::Relaxed) {
+            return Poll::Pending;
+        }
+
+        waker.is_woken.swap(false, Ordering::Acquire);
+        future.poll_unpin(&mut Context::from_waker(&Arc::clone(waker).into()))
+    })
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use std::panic::{AssertUnwindSafe, catch_unwind};
-    use std::sync::atomic::{AtomicU32, Ordering};
-    use std::task::Poll;
+    use std::sync::atomic::AtomicU32;
 
     use super::*;
 

@@ -23,7 +23,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::draw_proof::{PROOF_PATH, close_and_commit_draw, open_draw};
 use crate::fixture::{GatewayFixture, SERVICE_TOKEN, test_config};
-use crate::raw_http::{HEALTHZ_REQUEST, TestServer, raw_reservation_request};
+use crate::raw_http::{HEALTHZ_REQUEST, TestServer, raw_reservation_request, start_default_server};
 use crate::request_dates::{DELAY, assert_dated_by};
 
 type Http2Client = http2::SendRequest<Full<Bytes>>;
@@ -396,5 +396,63 @@ async fn date_of_http2_request_includes_the_handshake_but_not_idle_time() {
     }
     assert_eq!(client.send_request(request).await.expect("a response").status(), 201);
     assert!(gateway.fixture.backend.last_date_us() > idle_since_us + 200_000);
+    gateway.server.stop().await;
+}
+
+#[tokio::test]
+async fn cleartext_http2_is_served_and_dated_beside_http1() {
+    let (fixture, server) = start_default_server().await;
+    let stream = TcpStream::connect(server.address).await.expect("connection succeeds");
+    let connected_at_us = platform::micros_since_boot();
+    let handshake = http2::handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
+    let (mut client, connection) = handshake.expect("HTTP/2 handshake succeeds");
+    tokio::spawn(connection);
+    let request = Request::post("http://shop/v1/products/phone/reservations")
+        .header("buyer-id", "ann")
+        .header("idempotency-key", "k")
+        .header("content-type", "application/json")
+        .body(r#"{"quantity":1}"#.to_owned())
+        .expect("valid request");
+
+    // The server shares this thread, so it stalls with the preface unread.
+    std::thread::sleep(DELAY);
+    let response = client.send_request(request.clone()).await.expect("a response");
+    assert_eq!((response.status().as_u16(), response.version()), (201, Version::HTTP_2));
+    assert_dated_by(&fixture, connected_at_us);
+
+    let idle_since_us = platform::micros_since_boot();
+    for _ in 0..10 {
+        tokio::time::sleep(DELAY / 10).await;
+    }
+    assert_eq!(client.send_request(request).await.expect("a response").status(), 201);
+    assert!(fixture.backend.last_date_us() > idle_since_us + 200_000);
+
+    // A proxy that speaks HTTP/1.1 must not have its connection turned into a tunnel.
+    let mut http1 = server.connect().await;
+    assert_eq!(http1.request(HEALTHZ_REQUEST).await, 200);
+    http1.send("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await;
+    assert!(http1.is_closed().await);
+    assert_eq!(server.stop().await.aborted_connections, 0);
+}
+
+#[tokio::test]
+async fn requests_end_when_the_server_drops_their_http2_connection() {
+    let short_timeout = ConnectionConfig {
+        stalled_response_timeout: Duration::from_millis(50),
+        ..ConnectionConfig::default()
+    };
+    let gateway = HttpsGateway::start(short_timeout).await;
+    let stream = gateway.connect(&["h2"]).await.expect("connection succeeds");
+    let mut builder = http2::Builder::new(TokioExecutor::new());
+    let handshake = builder.initial_stream_window_size(0).handshake(TokioIo::new(stream)).await;
+    let (mut client, connection): (Http2Client, _) = handshake.expect("HTTP/2 handshake succeeds");
+    tokio::spawn(connection);
+    let get =
+        |path| Request::get(format!("https://shop{path}")).body(Full::default()).expect("valid request");
+    let _events = client.send_request(get("/v1/products/phone/stock/stream")).await.expect("a response");
+    gateway.fixture.assert_metric("flashsale_streams_open{stream=\"stock\"} 1").await;
+
+    let _unread = client.send_request(get("/v1/products/phone/stock")).await.expect("a response");
+    gateway.fixture.wait_for_metric("flashsale_streams_open{stream=\"stock\"} 0").await;
     gateway.server.stop().await;
 }

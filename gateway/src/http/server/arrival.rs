@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use bytes::Bytes;
 use platform::micros_since_boot;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
@@ -171,7 +172,7 @@ impl RequestDates {
         }
     }
 
-    /// Records the end of the TLS handshake. A request that follows at once has waited for it in the client.
+    /// Records the end of the TLS or HTTP/2 handshake. A request that follows at once has waited for it in the client.
     pub(crate) fn record_handshake(&self) {
         self.handshake_until_us.store(micros_since_boot() + IGNORED_WAIT_US, Relaxed);
     }
@@ -210,6 +211,8 @@ impl RequestDates {
 pub(crate) struct DatedStream {
     pub(crate) tcp: TcpStream,
     pub(crate) dates: Arc<RequestDates>,
+    /// Bytes that were read before the protocol was known. They keep the date of that read.
+    pub(crate) unread: Bytes,
 }
 
 impl AsFd for DatedStream {
@@ -225,6 +228,12 @@ impl AsyncRead for DatedStream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let capacity = buffer.remaining();
+        if !self.unread.is_empty() {
+            let len = self.unread.len().min(capacity);
+            buffer.put_slice(&self.unread.split_to(len));
+            return Poll::Ready(Ok(()));
+        }
+
         let result = Pin::new(&mut self.tcp).poll_read(cx, buffer);
         let input = &self.dates.input;
         if result.is_pending() {
@@ -253,7 +262,11 @@ impl AsyncWrite for DatedStream {
         cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.tcp).poll_write_vectored(cx, slices)
+        match slices {
+            // `send` is cheaper than `writev`, which passes through the file layer.
+            [bytes] => Pin::new(&mut self.tcp).poll_write(cx, bytes),
+            _ => Pin::new(&mut self.tcp).poll_write_vectored(cx, slices),
+        }
     }
 
     fn is_write_vectored(&self) -> bool {

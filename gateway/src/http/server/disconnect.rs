@@ -43,6 +43,10 @@ impl<S: AsyncRead + Unpin> DisconnectDetector<S> {
         &self.socket
     }
 
+    pub(crate) fn into_inner(self) -> S {
+        self.socket
+    }
+
     fn check_connected(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         if !self.streaming.0.load(Ordering::Relaxed) || self.read_ahead.is_some() {
             return Ok(());

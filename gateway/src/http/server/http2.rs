@@ -1,6 +1,6 @@
-//! HTTP/2 connections: their settings, the state that a connection shares with its requests, and the executor
-//! that runs those requests.
+//! HTTP/2 connections: their settings, and the state that a connection shares with its requests.
 
+use std::cell::RefCell;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -11,13 +11,12 @@ use axum::http::header::DATE;
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
 use http_body_util::BodyExt;
-use hyper::rt::Executor;
 use hyper::server::conn::http2;
-use hyper_util::rt::TokioTimer;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
 use jiff::fmt::rfc2822::DateTimePrinter;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::eviction::ConnectionActivity;
 use super::unread_responses::UnreadResponses;
@@ -35,14 +34,17 @@ const SEND_BUFFER_BYTES: usize = 64 * 1024;
 /// Longer than the time between two polls of a sale page.
 const PING_INTERVAL_MAX: Duration = Duration::from_secs(75);
 
-/// Returns a connection builder that runs requests on `executor`.
-pub(crate) fn connection_builder(
-    config: &ConnectionConfig,
-    executor: RequestExecutor,
-) -> http2::Builder<RequestExecutor> {
-    let mut builder = http2::Builder::new(executor);
+/// A socket with or without TLS. It is a trait object, so that HTTP/2 is compiled once.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+/// Each request gets a task. hyper ends that task when its stream is reset, or its connection is dropped.
+pub(crate) fn connection_builder(config: &ConnectionConfig) -> http2::Builder<TokioExecutor> {
+    let mut builder = http2::Builder::new(TokioExecutor::new());
     builder
         .timer(TokioTimer::new())
+        .auto_date_header(false)
         .max_concurrent_streams(CONCURRENT_STREAMS_MAX)
         .max_header_list_size(u32::try_from(config.header_bytes_max).unwrap_or(u32::MAX))
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
@@ -106,12 +108,15 @@ impl Http2ConnectionState {
         self.close_signal.notify_one();
     }
 
-    /// Waits until [`Http2ConnectionState::close`] is called, or until the connection is evicted while it has
-    /// no request or event stream in progress.
-    pub(crate) async fn wait_for_close(self: &Arc<Self>) {
+    pub(crate) async fn wait_for_close(&self) {
+        self.close_signal.notified().await;
+    }
+
+    /// Waits until the connection is evicted while it has no request or event stream in progress.
+    pub(crate) fn wait_for_eviction(self: &Arc<Self>) -> impl Future<Output = ()> + Unpin {
         // This poll needs no waker: the code that marks a connection for eviction wakes the connection's
         // task.
-        let evicted = poll_fn(|_| {
+        poll_fn(|_| {
             if self.activity.is_marked_for_eviction() {
                 if Arc::strong_count(self) == 1 {
                     return Poll::Ready(());
@@ -119,11 +124,7 @@ impl Http2ConnectionState {
                 self.activity.set_idle(Instant::now());
             }
             Poll::Pending
-        });
-        tokio::select! {
-            () = evicted => {}
-            () = self.close_signal.notified() => {}
-        }
+        })
     }
 }
 
@@ -131,10 +132,7 @@ impl Http2ConnectionState {
 /// takes memory until the connection closes.
 fn keep_out_of_header_table(headers: &mut HeaderMap) {
     // hyper would add an unmarked date.
-    let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&jiff::Timestamp::now());
-    if let Ok(Ok(date)) = date.map(HeaderValue::try_from) {
-        headers.entry(DATE).or_insert(date);
-    }
+    headers.entry(DATE).or_insert_with(current_date);
     for (name, value) in headers {
         if matches!(name.as_str(), "date" | "ratelimit" | "x-request-id") {
             value.set_sensitive(true);
@@ -142,27 +140,20 @@ fn keep_out_of_header_table(headers: &mut HeaderMap) {
     }
 }
 
-/// Executor for the request tasks of one connection. The tasks are cancelled when the connection closes.
-#[derive(Clone)]
-pub(crate) struct RequestExecutor(CancellationToken);
-
-impl RequestExecutor {
-    /// Creates an executor and a guard that cancels its tasks on drop.
-    pub(crate) fn new() -> (RequestExecutor, DropGuard) {
-        let cancel_token = CancellationToken::new();
-        (RequestExecutor(cancel_token.clone()), cancel_token.drop_guard())
+fn current_date() -> HeaderValue {
+    thread_local! {
+        static LATEST: RefCell<(i64, HeaderValue)> = const { RefCell::new((i64::MIN, HeaderValue::from_static(""))) };
     }
-}
 
-impl<F: Future<Output = ()> + Send + 'static> Executor<F> for RequestExecutor {
-    fn execute(&self, request_task: F) {
-        let cancel_token = self.0.clone();
-        tokio::spawn(async move {
-            tokio::select! {
-                biased;
-                () = cancel_token.cancelled() => {}
-                () = request_task => {}
-            }
-        });
-    }
+    let now = jiff::Timestamp::now();
+    LATEST.with_borrow_mut(|(second, date)| {
+        if *second != now.as_second()
+            && let Ok(Ok(new)) =
+                DateTimePrinter::new().timestamp_to_rfc9110_string(&now).map(HeaderValue::try_from)
+        {
+            *second = now.as_second();
+            *date = new;
+        }
+        date.clone()
+    })
 }

@@ -147,6 +147,12 @@ pub(crate) struct ObservedStream<S> {
     timer: RequestHeadTimer,
 }
 
+impl<S> ObservedStream<S> {
+    pub(crate) fn into_inner(self) -> S {
+        self.stream
+    }
+}
+
 impl<S: AsyncRead + Unpin> AsyncRead for ObservedStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
