@@ -103,10 +103,6 @@ async fn watch_flag_sells_gradually_and_web_console_survives_a_leader_kill() {
             break link.to_owned();
         }
     };
-    let cluster_dir = directory.path().read_dir().expect("a directory").flatten().next().expect("a cluster");
-    let config = std::fs::read_to_string(cluster_dir.path().join("cluster.toml")).expect("a configuration");
-    assert!(config.contains("segment_bytes = 3276800"), "a small sale has small log segments: {config}");
-
     let (url, token) = link.split_once("/console#token=").expect("a link that signs in");
     let http = cluster::http_client_builder().build().expect("a client");
     let pause = http.post(format!("{url}/v1/products/demo-sneaker/pause")).header("Idempotency-Key", "k");

@@ -38,8 +38,6 @@ pub struct LocalClusterOptions {
     pub replica_count: Option<u16>,
     /// The URL that receives webhook events.
     pub webhook_url: Option<Uri>,
-    /// The value of `storage.segment_bytes`, or `None` for the default.
-    pub segment_bytes: Option<u32>,
 }
 
 /// Returns the contents of `cluster.toml`.
@@ -65,12 +63,11 @@ pub(super) fn render_cluster_toml(
     };
     let webhook = options.webhook_url.as_ref().map(webhook_section).unwrap_or_default();
     let replicas = options.replica_count.map(|count| format!("replicas = {count}\n")).unwrap_or_default();
-    let segment = options.segment_bytes.map(|bytes| format!("segment_bytes = {bytes}\n")).unwrap_or_default();
     let nodes: String = (1..=ports.node_count).map(|node| node_section(ports, node)).collect();
     format!(
         "# Written by `flashsale up` each time it starts.\n\n\
          [cluster]\nname = \"local\"\n{replicas}\n\
-         [storage]\ndata = \".\"\n{segment}\n\
+         [storage]\ndata = \".\"\n\n\
          [auth]\nbuyers = \"{buyers}\"\n\n\
          [auth.tokens]\nviewer = [\"file:viewer.token\"]\nservice = [\"file:service.token\"]\n\
          admin = [\"file:admin.token\"]\n\n\

@@ -92,7 +92,6 @@ pub async fn run(args: &Args, build_warning: Option<&str>) -> Result<(), Error> 
         has_mail: args.mail,
         replica_count: (replica_count != default_replica_count(node_count)).then_some(replica_count),
         webhook_url: args.webhook.clone(),
-        segment_bytes: None,
     };
     let mut cluster =
         LocalCluster::start(cluster_dir, ports, PaymentSimulatorOptions::default(), &options).await?;

@@ -59,8 +59,7 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     ));
     let ports = ClusterPorts::pick_free(DEFAULT_NODE_COUNT)?;
     let cluster_dir = ClusterDir::open(temp_dir.path(), false)?;
-    let options =
-        LocalClusterOptions { segment_bytes: plan.segment_bytes(), ..LocalClusterOptions::default() };
+    let options = LocalClusterOptions::default();
     let mut cluster =
         LocalCluster::start(cluster_dir, ports, plan.payment_simulator_options()?, &options).await?;
     let mut prompts = plan.watch_pace.map(WatchPrompts::new);

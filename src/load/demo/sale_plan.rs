@@ -23,10 +23,6 @@ const ARRIVAL_SECS_MAX: u32 = 3_600;
 /// Maximum requests per second for each endpoint of the payment simulator. The demo copies the simulator's
 /// rate limits into the nodes' configuration, which rejects limits that are too high.
 const ENDPOINT_RATE_MAX: u32 = 25_000;
-/// Room in the log for selling one unit, in whole disk blocks.
-const LOG_BYTES_PER_UNIT: u32 = 32 << 10;
-/// The stock that needs about a segment of the default size.
-const SMALL_LOG_STOCK_MAX: u32 = 2_000;
 
 /// The faults that the payment provider simulator injects.
 const PROVIDER_FAULT_SCRIPT: &str = r#"
@@ -235,14 +231,6 @@ impl DemoPlan {
         };
         let think_seconds = (self.watch_delay(WatchPace::think_time_max) * 3 / 2).as_secs();
         DemoPlan::HOLD_DURATION + Duration::from_secs(u64::from(extra_seconds) + think_seconds)
-    }
-
-    /// Returns a size of log segments that fits the sale, or `None` if it needs the default.
-    ///
-    /// A new node zero-fills its second segment in the background. At the default size, three nodes on one disk
-    /// would slow every commit in the sale's first seconds, when the whole crowd waits for those commits.
-    pub(super) fn segment_bytes(&self) -> Option<u32> {
-        (self.stock <= SMALL_LOG_STOCK_MAX).then(|| self.stock.max(100) * LOG_BYTES_PER_UNIT)
     }
 
     fn requests_in_flight_max(&self) -> usize {
