@@ -1,6 +1,7 @@
 //! Types for the peer calls that are not part of the Raft protocol. A subsystem declares its own with
 //! [`call!`].
 
+use std::any::Any;
 use std::marker::PhantomData;
 
 use bincode::{Decode, Encode};
@@ -37,7 +38,7 @@ pub trait TakenNumber<const NUMBER: u8> {}
 pub trait Call {
     const KIND: CallKind;
     /// `()` is sent as an empty body, which the handler does not decode.
-    type Request: Encode + Decode<()>;
+    type Request: Encode + Decode<()> + 'static;
     type Response: Encode + Decode<()>;
 
     fn send<'a>(
@@ -64,7 +65,7 @@ pub trait Call {
     }
 
     fn body(request: &Self::Request) -> Bytes {
-        if size_of_val(request) == 0 { Bytes::new() } else { codec::encode(request).into() }
+        if <dyn Any>::is::<()>(request) { Bytes::new() } else { codec::encode(request).into() }
     }
 
     fn response(node: NodeId, response: Result<Bytes, Error>) -> Result<Self::Response, Error> {

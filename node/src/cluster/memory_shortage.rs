@@ -33,12 +33,13 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of checks after which an admitted command is assumed to show in the members' measurements.
 const UNMEASURED_CHECKS: usize = 3;
 const SLOWDOWN_NOTICE_INTERVAL: Duration = Duration::from_secs(60);
-// Checks whether the node is short of memory, and how much room it has.
-call!(pub(crate) MemoryShortageCall = 12: () => (bool, u64));
 
-/// The body of a [`MemoryShortageCall`] that also asks for the room. Release 0.2.0 sends an empty body, and
-/// responds to any body only with whether it is short of memory.
-const ROOM_REQUEST: &[u8] = &[1];
+// Checks whether the node is short of memory, and how much room it has.
+call!(pub(crate) MemoryShortageCall = 12: RoomRequest => (bool, u64));
+
+/// Release 0.2.0 sends an empty body instead, and responds to any body only with whether it is short of memory.
+#[derive(bincode::Encode, bincode::Decode)]
+pub(crate) struct RoomRequest;
 
 /// How many more bytes this node can store, as last measured. It is 0 during a shortage.
 #[derive(Clone)]
@@ -60,7 +61,7 @@ impl MemoryRoom {
     pub(crate) fn handle_call(&self, replicas: &Replicas, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let bytes = self.bytes_per_leader(replicas);
         let is_short = bytes == 0;
-        if body == ROOM_REQUEST {
+        if MemoryShortageCall::request(body).is_ok() {
             MemoryShortageCall::respond(&(is_short, bytes))
         } else {
             Ok(codec::encode(&is_short).into())
@@ -192,7 +193,8 @@ impl Notices {
 /// Returns the room that `node` has for this node's commands, if it is known to be limited.
 async fn poll_peer_room(peers: &PeerPool, node: NodeId) -> Option<u64> {
     let deadline = Instant::now() + POLL_INTERVAL;
-    let response = peers.call(node, 0, MemoryShortageCall::KIND, ROOM_REQUEST.into(), deadline).await;
+    let body = MemoryShortageCall::body(&RoomRequest);
+    let response = peers.call(node, 0, MemoryShortageCall::KIND, body, deadline).await;
     match MemoryShortageCall::response(node, response.clone()) {
         Ok((_, bytes)) => Some(bytes),
         Err(_) => codec::decode::<bool>(&response.ok()?).ok()?.then_some(0),

@@ -14,6 +14,7 @@ use raft::peer::FrameKind;
 use raft::sample_messages::FrameSample;
 
 use crate::base::peer_call::Call;
+use crate::cluster::memory_shortage::{MemoryShortageCall, RoomRequest};
 
 pub(crate) fn encoded_samples() -> Vec<Vec<u8>> {
     all_frame_samples().iter().map(FrameSample::encode).collect()
@@ -55,6 +56,11 @@ async fn messages_match_golden_samples() {
         golden_frames.keys().all(|name| names.contains(&**name)),
         "every golden frame must have a sample"
     );
+}
+
+#[test]
+fn request_for_room_is_not_empty() {
+    assert_eq!(*MemoryShortageCall::body(&RoomRequest), [1]);
 }
 
 #[test]
