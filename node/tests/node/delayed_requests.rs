@@ -27,7 +27,8 @@ fn adjust_stock_op(delta: i64) -> ShardOp {
 async fn delayed_request_is_rejected_if_its_key_was_refused_meanwhile() {
     let cluster = Cluster::start().await;
     put_products(&cluster.leader, 0..1).await;
-    let (date_us, router) = (ClockReading::now().since_boot_us, &cluster.leader.router);
+    let date_us = ClockReading::now().since_boot_us;
+    let router = &cluster.leader.router;
     let deadline = Instant::now() + TEST_TIMEOUT;
     wait_until("the key is refused", async || {
         let result = router.request(SHARD, adjust_stock_op(-8), deadline).await;

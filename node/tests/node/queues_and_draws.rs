@@ -117,7 +117,8 @@ async fn join_queue(node: &Node, group_number: usize, buyer_count: u16) -> Vec<S
 
 /// Opens a draw that closes soon, and enters `buyer_count` buyers, who ask for one or two units each.
 async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16) {
-    let (chain, closes_at) = (test_beacon().chain(), node.replicas.log_clock_time(SHARD).after(JOIN_PERIOD));
+    let chain = test_beacon().chain();
+    let closes_at = node.replicas.log_clock_time(SHARD).after(JOIN_PERIOD);
     let round = chain.round_at_or_after(closes_at.0 + 1_000);
     let beacon_round =
         BeaconRound { chain_hash: chain.hash, round, due_at: UnixMillis(chain.due_at_ms(round)) };
@@ -211,7 +212,8 @@ async fn draw_waits_for_a_valid_signature_without_delaying_other_groups() {
     let invalid_relay = TestBeaconRelay::new(LocalRandomnessBeacon::new([2; 32], 1_700_000_000, 1));
     let valid_relay = Arc::new(TestBeaconRelay::default());
     let cluster = start_cluster(vec![invalid_relay, valid_relay.clone()]).await;
-    let (node, fetch_stats) = (&cluster.leader, &cluster.leader.beacon_fetch_stats);
+    let node = &cluster.leader;
+    let fetch_stats = &node.beacon_fetch_stats;
     open_and_enter_draw(node, 0, 10).await;
     wait_until("both relays have failed twice", async || {
         fetch_stats.invalid.load(Ordering::Relaxed) >= 2 && fetch_stats.failed.load(Ordering::Relaxed) >= 2
