@@ -436,6 +436,32 @@ async fn cleartext_http2_is_served_and_dated_beside_http1() {
 }
 
 #[tokio::test]
+async fn cleartext_protocol_is_recognized_wherever_its_first_bytes_are_split() {
+    const SETTINGS: u8 = 4;
+    let (_fixture, server) = start_default_server().await;
+    let response_to = async |(first, rest): (&str, &str)| {
+        let mut stream = TcpStream::connect(server.address).await.expect("connection succeeds");
+        stream.set_nodelay(true).expect("an open socket");
+        stream.write_all(first.as_bytes()).await.expect("write succeeds");
+        // The server reads its sockets in order, so it has the first part when it responds to this.
+        assert_eq!(server.connect().await.request(HEALTHZ_REQUEST).await, 200);
+
+        stream.write_all(rest.as_bytes()).await.expect("write succeeds");
+        let mut response = [0; 12];
+        stream.read_exact(&mut response).await.expect("a response");
+        response
+    };
+
+    let preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+    for length in 1..preface.len() {
+        assert_eq!(response_to(preface.split_at(length)).await[3], SETTINGS, "split after {length} bytes");
+    }
+    // Without its first part, this request would have no method, and get 400.
+    assert_eq!(&response_to(("PRI", " /healthz HTTP/1.1\r\nhost: shop\r\n\r\n")).await, b"HTTP/1.1 405");
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn requests_end_when_the_server_drops_their_http2_connection() {
     let short_timeout = ConnectionConfig {
         stalled_response_timeout: Duration::from_millis(50),

@@ -22,6 +22,8 @@ use super::eviction::ConnectionActivity;
 use super::{ConnectionConfig, socket};
 use crate::http::lazy_timer::LazyTimer;
 
+const HTTP2_PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+
 /// The timer of one connection. Clones share it.
 #[derive(Clone)]
 pub(crate) struct RequestHeadTimer(Arc<TimerState>);
@@ -77,7 +79,7 @@ impl RequestHeadTimer {
         stream: S,
         get_socket: fn(&S) -> BorrowedFd<'_>,
     ) -> ObservedStream<S> {
-        ObservedStream { stream, get_socket, timer: self.clone() }
+        ObservedStream { stream, get_socket, timer: self.clone(), withheld_len: Some(0) }
     }
 
     /// Runs each time that hyper starts to wait for a request.
@@ -145,6 +147,8 @@ pub(crate) struct ObservedStream<S> {
     stream: S,
     get_socket: fn(&S) -> BorrowedFd<'_>,
     timer: RequestHeadTimer,
+    /// How much of the HTTP/2 preface has arrived, or `None` once the first bytes were passed on.
+    withheld_len: Option<usize>,
 }
 
 impl<S> ObservedStream<S> {
@@ -159,6 +163,41 @@ impl<S: AsyncRead + Unpin> AsyncRead for ObservedStream<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        match self.withheld_len {
+            None => self.poll_observed(cx, buffer),
+            Some(withheld_len) => self.poll_first_bytes(withheld_len, cx, buffer),
+        }
+    }
+}
+
+impl<S: AsyncRead + Unpin> ObservedStream<S> {
+    /// Withholds an incomplete HTTP/2 preface, to which hyper would respond with 400. hyper's first buffer has room for it.
+    fn poll_first_bytes(
+        &mut self,
+        mut withheld_len: usize,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let start = buffer.filled().len();
+        buffer.put_slice(&HTTP2_PREFACE[..withheld_len]);
+
+        while self.poll_observed(cx, buffer)?.is_ready() {
+            let received = &buffer.filled()[start..];
+            let has_ended = received.len() == withheld_len;
+            if has_ended || received == HTTP2_PREFACE || !HTTP2_PREFACE.starts_with(received) {
+                self.withheld_len = None;
+                return Poll::Ready(Ok(()));
+            }
+            withheld_len = received.len();
+        }
+
+        self.withheld_len = Some(withheld_len);
+        buffer.set_filled(start);
+        Poll::Pending
+    }
+
+    #[inline]
+    fn poll_observed(&mut self, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let result = Pin::new(&mut self.stream).poll_read(cx, buffer);
         // A read that completes without bytes (EOF or an error) ends the connection, so it does no harm to
         // set `has_received_bytes` for it too.
