@@ -88,16 +88,23 @@ impl RawResponse {
         Ok(body.map(|body| (RawResponse { status, body }, end)))
     }
 
-    /// Returns a string field of the JSON body. Uses text search, which is cheaper than parsing the JSON.
+    /// Returns a string field of the JSON body.
     pub(super) fn str_field(&self, field: &str) -> Option<&str> {
-        let text = std::str::from_utf8(&self.body).ok()?;
-        let value = text.split_once(&format!("\"{field}\":\""))?.1;
-        value.split('"').next()
+        let value = self.texts_after(field).find_map(|text| text.strip_prefix(b"\""))?;
+        std::str::from_utf8(value.split(|byte| *byte == b'"').next()?).ok()
     }
 
     pub(super) fn is_field_true(&self, field: &str) -> bool {
-        let text = std::str::from_utf8(&self.body).unwrap_or_default();
-        text.contains(&format!("\"{field}\":true"))
+        self.texts_after(field).any(|text| text.starts_with(b"true"))
+    }
+
+    /// Returns the rest of the body after each `"field":`. This search is cheaper than parsing the JSON.
+    fn texts_after<'a>(&'a self, field: &str) -> impl Iterator<Item = &'a [u8]> {
+        let key_bytes = field.len() + 3;
+        self.body.windows(key_bytes).enumerate().filter_map(move |(start, key)| match key {
+            [b'"', name @ .., b'"', b':'] if name == field.as_bytes() => self.body.get(start + key_bytes..),
+            _ => None,
+        })
     }
 }
 

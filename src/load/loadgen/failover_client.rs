@@ -139,7 +139,7 @@ impl FailoverClient {
     ) -> Option<Result<RawResponse, NoResponse>> {
         let target = &self.nodes.0[node];
         if let Some(pool) = &target.http2_pool {
-            let connection = target.record_connect(pool.get_or_connect(&target.endpoint).await)?;
+            let connection = target.record_connect(pool.get_or_connect(&target.endpoint, request).await)?;
             return Some(connection.send(request).await);
         }
 

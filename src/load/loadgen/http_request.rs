@@ -2,14 +2,8 @@
 
 use std::fmt::Write;
 
-use bytes::Bytes;
-use http::uri::{Authority, Scheme};
-use http::{HeaderValue, Request, Uri};
-
 use super::buyer::{BuyerAttempt, TestCard};
 use super::workload::Workload;
-
-const HEADERS_MAX: usize = 16;
 
 /// A serialized HTTP/1.1 request without its `Host` header.
 #[derive(Clone, Debug)]
@@ -17,6 +11,7 @@ pub(super) struct RawRequest {
     request_line: String,
     /// The remaining headers and the body.
     headers_and_body: String,
+    body_bytes: usize,
 }
 
 impl RawRequest {
@@ -28,6 +23,7 @@ impl RawRequest {
         let content_type = if body.is_empty() { "" } else { JSON_CONTENT_TYPE };
         let length = body.len();
         RawRequest {
+            body_bytes: length,
             request_line: format!("{method} {path} HTTP/1.1\r\n"),
             headers_and_body: format!(
                 "{BROWSER_HEADERS}{headers}{content_type}content-length: {length}\r\n\r\n{body}"
@@ -35,28 +31,15 @@ impl RawRequest {
         }
     }
 
-    /// Returns the request's head and body, or `None` if it has a character that HTTP does not allow.
-    pub(super) fn to_http2(&self, scheme: Scheme, authority: Authority) -> Option<(Request<()>, Bytes)> {
-        let mut words = self.request_line.split(' ');
-        let method = words.next()?;
-        let uri = Uri::builder().scheme(scheme).authority(authority).path_and_query(words.next()?);
-        let mut head = Request::builder().method(method).uri(uri.build().ok()?);
+    /// Returns the names and values of the method, the path and the headers.
+    pub(super) fn http2_fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        let headers = self.headers_and_body.lines().map_while(|line| line.split_once(':'));
+        let pseudo_headers = [":method", ":path"].into_iter().zip(self.request_line.split(' '));
+        pseudo_headers.chain(headers.map(|(name, value)| (name, value.trim_ascii_start())))
+    }
 
-        let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
-        let text = self.headers_and_body.as_bytes();
-        let httparse::Status::Complete((body_start, headers)) =
-            httparse::parse_headers(text, &mut headers).ok()?
-        else {
-            return None;
-        };
-        for header in headers {
-            let mut value = HeaderValue::from_bytes(header.value).ok()?;
-            // These differ in every request, so they would only evict the others from the HPACK table.
-            value.set_sensitive(matches!(header.name, "buyer-id" | "idempotency-key"));
-            head = head.header(header.name, value);
-        }
-
-        Some((head.body(()).ok()?, Bytes::copy_from_slice(&text[body_start..])))
+    pub(super) fn body(&self) -> &[u8] {
+        &self.headers_and_body.as_bytes()[self.headers_and_body.len() - self.body_bytes..]
     }
 
     /// Appends the request to `buffer`, with the given `Host` header.
@@ -98,15 +81,26 @@ impl RequestFactory {
     fn build(&self, method: &str, path: &str, buyer: &str, headers: &str, body: &str) -> RawRequest {
         let shared_headers = &self.shared_headers;
         let length = body.len();
-        let request_line = format!("{method} {path} HTTP/1.1\r\n");
-        let headers_and_body =
-            format!("{shared_headers}buyer-id: {buyer}\r\n{headers}content-length: {length}\r\n\r\n{body}");
-        RawRequest { request_line, headers_and_body }
+        // `concat` allocates once, where `format!` would grow its string several times.
+        let request_line = [method, " ", path, " HTTP/1.1\r\n"].concat();
+        let headers_and_body = [
+            shared_headers,
+            "buyer-id: ",
+            buyer,
+            "\r\n",
+            headers,
+            "content-length: ",
+            &length.to_string(),
+            "\r\n\r\n",
+            body,
+        ]
+        .concat();
+        RawRequest { request_line, headers_and_body, body_bytes: length }
     }
 
     /// Builds a reservation request for one unit.
     pub(super) fn reserve_request(&self, attempt: BuyerAttempt, buyer: &str) -> RawRequest {
-        let headers = format!("idempotency-key: {}\r\n{JSON_CONTENT_TYPE}", attempt.idempotency_key());
+        let headers = ["idempotency-key: ", &attempt.idempotency_key(), "\r\n", JSON_CONTENT_TYPE].concat();
         self.build("POST", &self.reservations_path, buyer, &headers, "{\"quantity\":1}")
     }
 
@@ -144,7 +138,7 @@ impl RequestFactory {
         let request_line = "POST /v1/reservations/batch HTTP/1.1\r\n".to_owned();
         let headers_and_body =
             format!("{shared_headers}{JSON_CONTENT_TYPE}content-length: {length}\r\n\r\n{body}");
-        RawRequest { request_line, headers_and_body }
+        RawRequest { request_line, headers_and_body, body_bytes: length }
     }
 
     /// Builds a request that needs no idempotency key. `body` is JSON or empty.
