@@ -28,6 +28,8 @@ const CHECKOUT_CONCURRENCY: usize = 48;
 const CHECKOUT_QUEUE_MAX: usize = 200;
 /// Maximum reservation requests waiting for a connection.
 const WAITING_REQUESTS_MAX: usize = 100_000;
+/// The same over HTTP/2: ten seconds at the highest rate.
+const HTTP2_WAITING_REQUESTS_MAX: usize = 1_000_000;
 /// Fits the common limit of 1,024 open files.
 const HIGHEST_DESCRIPTOR: i32 = 1_023;
 
@@ -164,9 +166,11 @@ impl LoadGenerator {
 
     /// Returns whether the waiting reservation requests have reached the limit that bounds their memory use.
     pub(crate) fn is_request_queue_full(&self) -> bool {
-        self.batch_queue
-            .as_ref()
-            .map_or(self.waiting_request_count() >= WAITING_REQUESTS_MAX, |queue| queue.is_full())
+        match &self.batch_queue {
+            Some(queue) => queue.is_full(),
+            None if self.workload.uses_http2 => self.waiting_request_count() >= HTTP2_WAITING_REQUESTS_MAX,
+            None => self.waiting_request_count() >= WAITING_REQUESTS_MAX,
+        }
     }
 
     /// Returns whether the checkout queue is so long that reservations could expire before they are paid.

@@ -11,7 +11,7 @@ use super::browser::BrowserReport;
 use super::leader_outage::LeaderOutageTracker;
 use super::progress::per_second;
 use super::schedule::RateReport;
-use super::stats::ClientStats;
+use super::stats::{ClientStats, NOT_SENT};
 use super::verification::VerificationReport;
 use super::workload::Workload;
 
@@ -59,7 +59,7 @@ pub(crate) struct LoadReport {
     /// Reservation requests excluded from the latencies because they overlapped the outage. The outage is
     /// counted from the kill until one second after the new leader's first response.
     excluded: u64,
-    /// The latencies of every attempt that was sent: `measured` and `excluded` together.
+    /// The latencies of every attempt: `measured`, `excluded` and not sent.
     latency_all_ms: LatencyPercentiles,
     measured_all: u64,
     http2: bool,
@@ -137,7 +137,7 @@ impl LoadReport {
         verification: VerificationReport,
     ) -> LoadReport {
         let (arrival_attempts, arrival_time) = stats.arrival_phase_totals();
-        let all_latencies = stats.latency_histogram.clone() + &stats.outage_latency_histogram;
+        let all_latencies = stats.all_latencies();
         let whole_millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         LoadReport {
             stock: workload.initial_stock,
@@ -242,8 +242,11 @@ impl fmt::Display for LoadReport {
             0 => writeln!(f, "latency    not measured")?,
             measured => writeln!(f, "latency    {}, of {measured} attempts", self.latency_ms)?,
         }
-        if self.excluded > 0 {
-            writeln!(f, "overall    {}, of all {} attempts sent", self.latency_all_ms, self.measured_all)?;
+        if self.measured_all > self.measured {
+            writeln!(f, "overall    {}, of all {} attempts", self.latency_all_ms, self.measured_all)?;
+        }
+        if self.refused.contains_key(NOT_SENT) {
+            writeln!(f, "           an attempt that was not sent counts as a minute")?;
         }
         let VerificationReport { nodes, holds, orders, .. } = &self.audit;
         let result = if self.audit.ok { "passed" } else { "FAILED" };

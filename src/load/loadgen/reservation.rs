@@ -10,6 +10,7 @@ use super::checkout;
 use super::connection::RawResponse;
 use super::failover_client::RetriesExhausted;
 use super::generator::LoadGenerator;
+use super::stats::NOT_SENT;
 use super::workload::BuyerBehavior;
 
 /// The fields that a buyer reads from the response to an attempt. A batch request carries many attempts, and
@@ -100,7 +101,7 @@ pub(super) fn record_not_sent(generator: &LoadGenerator) {
     generator.progress.completed_requests.add(1);
     generator.stats.borrow_mut().attempt_count += 1;
     generator.stats.borrow_mut().unserved_attempt_count += 1;
-    record_refusal(generator, "not_sent");
+    record_refusal(generator, NOT_SENT);
 }
 
 /// Records the final result of an attempt, and starts the checkout if the reservation was granted.

@@ -14,6 +14,8 @@ use super::schedule::RateReport;
 
 /// Upper bound of the latency histogram. Longer latencies are clamped to it.
 const LATENCY_MAX_MICROS: u64 = 60_000_000;
+/// The refusal code of an attempt that the load generator dropped.
+pub(super) const NOT_SENT: &str = "not_sent";
 
 /// The responses that the clients received during a run.
 #[derive(Debug)]
@@ -92,6 +94,16 @@ impl ClientStats {
         } else {
             self.latency_histogram.saturating_record(micros);
         }
+    }
+
+    /// Returns the latencies of all attempts. One that was never sent counts as the longest latency, or else an overloaded
+    /// run would look better for dropping it.
+    pub(super) fn all_latencies(&self) -> Histogram<u64> {
+        let mut latencies = self.latency_histogram.clone() + &self.outage_latency_histogram;
+        if let Some(&count) = self.refusals_by_code.get(NOT_SENT) {
+            latencies.saturating_record_n(LATENCY_MAX_MICROS, count);
+        }
+        latencies
     }
 
     fn count_by_second(&mut self, done_at: Instant) {
@@ -174,5 +186,22 @@ impl HoldOutcome {
             }
             HoldOutcome::Unknown => true,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn attempts_that_were_not_sent_are_the_slowest_of_all() {
+        let mut stats = ClientStats::new();
+        let now = Instant::now();
+        stats.record_attempt(now, now, &LeaderOutageTracker::default());
+        stats.record_refusal(NOT_SENT);
+        stats.record_refusal(NOT_SENT);
+
+        assert_eq!(stats.all_latencies().len(), 3);
+        assert!(stats.all_latencies().value_at_quantile(0.5) >= LATENCY_MAX_MICROS);
     }
 }
