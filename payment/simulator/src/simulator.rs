@@ -65,18 +65,24 @@ impl RunningSimulator {
         &self.provider.accounts
     }
 
-    /// Replaces the account's webhook endpoints with a single endpoint that receives all events at `url`
-    /// (`http://` or `https://`).
+    /// Replaces the account's webhook endpoints with a single endpoint that receives `events` at `url`
+    /// (`http://` or `https://`). The event `*` stands for all.
     ///
     /// Returns the signing secret, or `None` if the account does not exist. This is not an API request, so
     /// injected faults do not affect it.
-    pub fn set_webhook_endpoint(&self, account: &Account, url: impl Into<String>) -> Option<String> {
+    pub fn set_webhook_endpoint(
+        &self,
+        account: &Account,
+        url: impl Into<String>,
+        events: &[&str],
+    ) -> Option<String> {
         let index = self.provider.accounts.iter().position(|candidate| candidate.id == account.id)?;
         let context = self.provider.internal_context(self.provider.clock.now_ms());
         let mut state = self.provider.lock_state();
         Some(
-            self.provider
-                .transact(&mut state, index, &context, |txn| api::replace_all_endpoints(txn, url.into())),
+            self.provider.transact(&mut state, index, &context, |txn| {
+                api::replace_all_endpoints(txn, url.into(), events)
+            }),
         )
     }
 

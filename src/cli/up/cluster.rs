@@ -154,6 +154,18 @@ impl LocalCluster {
         }
     }
 
+    /// Waits until each ready node has zero-filled its next log segment, which keeps the disk busy for a few seconds after
+    /// its first start. The nodes work without that segment, so a timeout is no error.
+    pub async fn wait_for_log_allocation(&self) {
+        let started_at = Instant::now();
+        for node in &self.nodes {
+            let segment = self.cluster_dir.file_path(&format!("node-{}/log/unfinished", node.id));
+            while segment.exists() && started_at.elapsed() < READY_TIMEOUT {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+    }
+
     /// Waits until any node exits, and returns its id and exit status. Panics if there are no nodes.
     pub async fn next_exit(&mut self) -> (u64, String) {
         let exits = self.nodes.iter_mut().map(|node| {

@@ -8,6 +8,20 @@ use simulator::{Account, ApiRateLimits, FaultScript, Options, RunningSimulator, 
 use super::{ClusterDir, ClusterPorts, Error};
 
 const ACCOUNT_COUNT: u16 = 4;
+/// The events that docs/sell/go-live.md subscribes to. With all events, a payment would cause five webhooks instead of two.
+const WEBHOOK_EVENTS: &[&str] = &[
+    "payment_intent.amount_capturable_updated",
+    "payment_intent.payment_failed",
+    "payment_intent.succeeded",
+    "payment_intent.canceled",
+    "refund.created",
+    "refund.updated",
+    "refund.failed",
+    "charge.refunded",
+    "charge.dispute.created",
+    "charge.dispute.updated",
+    "charge.dispute.closed",
+];
 
 /// The simulator's faults and rate limits.
 #[derive(Clone, Debug)]
@@ -56,7 +70,7 @@ pub(super) async fn start(
         let node = u64::from(number - 1) % ports.node_count + 1;
         let url = format!("{scheme}://{}/v1/webhooks/stripe", ports.http_address(node));
         let secret = running_simulator
-            .set_webhook_endpoint(account, url)
+            .set_webhook_endpoint(account, url, WEBHOOK_EVENTS)
             .expect("the account belongs to this simulator");
         directory.write(&webhook_secret_file_name(number), &format!("{secret}\n"))?;
     }
@@ -98,5 +112,14 @@ mod tests {
     #[test]
     fn client_and_simulator_api_versions_match() {
         assert_eq!(payment::client::API_VERSION, simulator::DEFAULT_API_VERSION_NAME);
+    }
+
+    #[test]
+    fn webhook_events_are_those_of_the_manual() {
+        let manual = include_str!("../../../docs/sell/go-live.md");
+        let section = manual.split("\n## ").find(|section| section.starts_with("Webhook events"));
+        let rows = section.expect("the section exists").lines().filter(|line| line.starts_with("| `"));
+        let events: Vec<&str> = rows.flat_map(|row| row.split('`').skip(1).step_by(2)).collect();
+        assert_eq!(events, super::WEBHOOK_EVENTS);
     }
 }

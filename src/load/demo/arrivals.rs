@@ -33,6 +33,11 @@ const QUEUED_REQUESTS_MAX: usize = 256;
 
 /// Sends buyers until the stock is sold, no buyers are left or the sale times out.
 pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
+    if plan.arrivals_per_sec.is_some() && plan.batch_size.is_none() {
+        generator.reservation_pool.connect_all().await;
+        generator.stats.borrow_mut().started_at = Instant::now();
+    }
+
     let started_at = generator.stats.borrow().started_at;
     let arrived_count = send_new_buyers(&plan, generator, started_at).await;
     if let Some(rate) = plan.arrivals_per_sec {

@@ -96,6 +96,11 @@ async fn sell_and_verify(
 ) -> Result<Vec<String>, Error> {
     cluster.wait_ready().await?;
     create_product(plan, cluster).await?;
+    if plan.arrivals_per_sec.is_some() {
+        // A schedule does not slow down for the nodes' start-up work, so its latencies would measure that work.
+        cluster.wait_for_log_allocation().await;
+    }
+
     let console_node = match prompts {
         Some(prompts) => Some(prompts.print_link_and_wait(cluster).await?),
         None => None,

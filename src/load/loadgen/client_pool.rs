@@ -32,6 +32,26 @@ impl ClientPool {
         }
     }
 
+    /// Fills a new pool with connected clients. It would otherwise open hundreds of connections just when the nodes are
+    /// behind.
+    pub(crate) async fn connect_all(&self) {
+        let connect = |_| {
+            let mut client = self.create_client();
+            tokio::task::spawn_local(async move {
+                // A node soon closes a connection that has sent no request.
+                client.send(&RawRequest::from_browser("GET", "/healthz", "", ""), false).await;
+                client
+            })
+        };
+        let tasks: Vec<_> = (0..self.permits.available_permits()).map(connect).collect();
+
+        // In this order, the clients alternate between the nodes.
+        for task in tasks {
+            let client = task.await.expect("a client does not panic");
+            self.idle_clients.borrow_mut().push(client);
+        }
+    }
+
     /// Waits for a client, in FIFO order, and calls [`FailoverClient::send`]. The request is built only after
     /// the wait, so that waiting tasks use little memory.
     pub(super) async fn send(

@@ -51,8 +51,9 @@ impl PaymentProviderSimulator {
         for (number, account) in (1..).zip(simulator.accounts()) {
             let node = node_ids[usize::from(number - 1) % node_ids.len()];
             let url = format!("http://{}{PROVIDER_WEBHOOK_PATH}", cluster.ports.http_address(node));
-            let secret =
-                simulator.set_webhook_endpoint(account, url).expect("account belongs to the simulator");
+            let secret = simulator
+                .set_webhook_endpoint(account, url, &["*"])
+                .expect("account belongs to the simulator");
             std::fs::write(cluster.file_path(&webhook_secret_file_name(number)), &secret)
                 .expect("file is written");
             webhook_secrets.insert(account.id.clone(), secret);

@@ -72,15 +72,15 @@ fn new_endpoint(txn: &mut Transaction<'_>, url: String, enabled_events: Vec<Stri
     }
 }
 
-/// Replaces all endpoints of the transaction's Stripe account with one endpoint that receives every event at
+/// Replaces all endpoints of the transaction's Stripe account with one endpoint that receives `events` at
 /// `url`. Returns the new endpoint's signing secret.
-pub(crate) fn replace_all_endpoints(txn: &mut Transaction<'_>, url: String) -> String {
+pub(crate) fn replace_all_endpoints(txn: &mut Transaction<'_>, url: String, events: &[&str]) -> String {
     let existing: Vec<WebhookEndpoint> =
         txn.store.webhook_endpoints.rows().iter().filter(|endpoint| !endpoint.deleted).cloned().collect();
     for endpoint in existing {
         txn.put_endpoint(WebhookEndpoint { deleted: true, ..endpoint });
     }
-    let endpoint = new_endpoint(txn, url, vec!["*".to_owned()]);
+    let endpoint = new_endpoint(txn, url, events.iter().map(ToString::to_string).collect());
     let secret = endpoint.secret.0.clone();
     txn.put_endpoint(endpoint);
     secret

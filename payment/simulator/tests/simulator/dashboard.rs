@@ -68,7 +68,7 @@ async fn events_with_dropped_webhooks_are_listed_for_thirty_days() {
     let fixture = SimulatorFixture::with_faults("[[fault]]\nkind = 'webhook_drop'").await;
     fixture
         .simulator
-        .set_webhook_endpoint(&Account::numbered(1), fixture.simulator.url())
+        .set_webhook_endpoint(&Account::numbered(1), fixture.simulator.url(), &["*"])
         .expect("account exists");
     let client = fixture.client();
     let id = authorize_and_capture(&client, "pm_card_visa").await;
