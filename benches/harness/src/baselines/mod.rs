@@ -98,8 +98,12 @@ pub(crate) fn serve(options: &ServeOptions) {
         (options.database_dir.as_deref().unwrap_or(Path::new("")), options.response_bytes);
 
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    // Redis needs a CPU of its own. On two CPUs, a second HTTP thread makes this baseline slower.
-    if matches!(options.baseline, Baseline::Redis) && std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+    // Redis needs a CPU of its own. On two CPUs, a second HTTP thread makes this baseline slower, unless it has
+    // TLS handshakes to do.
+    if matches!(options.baseline, Baseline::Redis)
+        && options.guard.tls_dir.is_none()
+        && std::env::var_os("TOKIO_WORKER_THREADS").is_none()
+    {
         let cpu_count = std::thread::available_parallelism().unwrap().get();
         runtime.worker_threads((cpu_count - 1).max(1));
     }
