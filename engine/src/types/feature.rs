@@ -134,6 +134,14 @@ features! {
         /// An order with more disputes than it can store keeps the most urgent.
         UrgentDisputes,
     }
+    5 => {
+        /// Followers also refuse attempts for a product that some buyers can reserve.
+        CrowdRounds,
+        /// Consecutive holds of one product are logged and journaled as one run.
+        HoldRuns,
+        /// A batch expires a bounded number of holds.
+        PacedExpiry,
+    }
 }
 
 impl Feature {
