@@ -9,6 +9,7 @@
 //! The retention floor is the sequence number up to which events were deleted. Raising it only renames the
 //! marker file, which needs no free disk space.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,6 +21,7 @@ use tokio::sync::Notify;
 use tracing::{error, info, warn};
 
 use super::JournalReadError;
+use super::handle::FLUSH_THRESHOLD_BYTES;
 use super::index::{EventLocation, JournalIndex};
 use super::segment::{self, FILE_HEADER, FrameIndex, Segment, SegmentReader, SegmentStatus};
 use super::sequence_ranges::SequenceRange;
@@ -32,6 +34,12 @@ pub(super) const SEGMENT_SPAN_MAX: DurationMillis = DurationMillis::from_secs(3_
 /// Maximum number of segments whose frame index is cached. Each event consumer reads one segment at a time,
 /// so one per consumer is enough.
 const CACHED_FRAME_INDEXES_MAX: usize = engine::limits::EVENT_CONSUMERS_MAX;
+
+thread_local! {
+    /// A new buffer for each write would fault in its pages each time. Blocking threads end when they are idle,
+    /// which frees it.
+    static WRITE_BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 pub(crate) struct JournalStore {
     pub(crate) shard: ShardId,
@@ -278,8 +286,7 @@ impl JournalStore {
     fn append(&self, mut segment: Segment, blocks: &[Arc<EventBlock>]) -> io::Result<()> {
         let path = self.path_of(&segment);
         let is_new = segment.bytes == 0;
-        let body_bytes: usize = blocks.iter().map(|block| block.bytes.len()).sum();
-        let mut buffer = Vec::with_capacity(body_bytes + body_bytes / 512 + 128);
+        let mut buffer = WRITE_BUFFER.take();
         let file = if is_new {
             buffer.extend_from_slice(FILE_HEADER);
             self.disk.create_dir(&self.dir)?;
@@ -287,18 +294,24 @@ impl JournalStore {
         } else {
             self.disk.open(&path)?
         };
+
         segment::encode_frames(self.shard, blocks, &mut buffer);
         file.write_at(segment.bytes, &buffer)?;
         file.sync()?;
         if is_new {
             self.disk.sync_dir(&self.dir)?;
         }
+
         segment.bytes += buffer.len() as u64;
         for block in blocks {
             segment.last_sequence = block.last_sequence();
             segment.newest_event_at = segment.newest_event_at.max(block.newest_event_at);
         }
         self.index().put_segment(segment);
+
+        buffer.clear();
+        buffer.shrink_to(2 * FLUSH_THRESHOLD_BYTES);
+        WRITE_BUFFER.set(buffer);
         Ok(())
     }
 
