@@ -6,9 +6,11 @@ use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use cluster::{Cluster, ClusterSettings, THREADS_VARIABLE};
+use cluster::{ApiRequest, Cluster, ClusterSettings, THREADS_VARIABLE};
 use engine::ProductId;
+use reqwest::Method;
 use rustix::process::Signal;
+use serde_json::json;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::measure::cpu_time;
@@ -41,6 +43,14 @@ pub(crate) fn prepare_cluster(binary: &Path, settings: ClusterSettings) -> Clust
         node.add_env(std::env::vars().collect());
     }
     cluster
+}
+
+/// Puts `products`, which must be in the group `sample`, in a quota that a run cannot fill.
+pub(crate) fn put_ample_quota(cluster: &Cluster, products: &[String]) {
+    let request = ApiRequest::new(Method::PUT, "/v1/groups/sample/quotas/all").with_admin_token();
+    let request = request.body(json!({ "capacity": AMPLE_STOCK, "products": products }));
+    let response = RUNTIME.block_on(cluster.api.call(1, &request));
+    assert!(response.is_success(), "{response:?}");
 }
 
 pub(crate) fn http_client() -> reqwest::blocking::Client {

@@ -14,6 +14,8 @@ pub(crate) const ID_DIGITS: usize = 12;
 const BUYER_PLACEHOLDER: &str = "############";
 const KEY_PLACEHOLDER: &str = "%%%%%%%%%%%%";
 const CODE_PLACEHOLDER: &str = "@@@@@@@@@@@@";
+const TEXT_PLACEHOLDER: &str = "~~~~~~~~~~~~";
+const QUOTA_PRODUCT_COUNT: usize = 20;
 
 /// Sequence number that makes buyers and idempotency keys unique.
 static NEXT_ID_NUMBER: AtomicU64 = AtomicU64::new(0);
@@ -33,6 +35,8 @@ pub(crate) struct Workload {
     pub(crate) code_count: Option<u64>,
     /// If not empty, each client repeats one of these requests instead of making attempts.
     pub(crate) fixed_requests: Vec<String>,
+    /// Whether each attempt of a batch has its own name and address as metadata.
+    pub(crate) has_addresses: bool,
     /// Whether batches have `Prefer: return=minimal`.
     pub(crate) prefers_minimal: bool,
     /// Whether all attempts of a client are by the same buyer.
@@ -59,6 +63,7 @@ pub(crate) struct RequestTemplate {
     pub(crate) bytes: Vec<u8>,
     key_offsets: Vec<usize>,
     buyer_offsets: Vec<usize>,
+    text_offsets: Vec<usize>,
     token_offset: Option<usize>,
     code_offset: Option<usize>,
 }
@@ -91,9 +96,13 @@ impl RequestTemplate {
             headers += "connection: close\r\n";
         }
         let (path, body) = if let Some(size) = workload.batch_size {
+            let metadata = format!(
+                r#","metadata":{{"name":"Ann {TEXT_PLACEHOLDER}","address":"{TEXT_PLACEHOLDER} Market Street, San Francisco"}}"#
+            );
+            let metadata = if workload.has_addresses { &metadata } else { "" };
             let attempts = products.iter().cycle().take(size).map(|product| {
                 format!(
-                    r#"{{"product_id":"{product}","buyer_id":"b{BUYER_PLACEHOLDER}","idempotency_key":"k{KEY_PLACEHOLDER}","quantity":1}}"#
+                    r#"{{"product_id":"{product}","buyer_id":"b{BUYER_PLACEHOLDER}","idempotency_key":"k{KEY_PLACEHOLDER}","quantity":1{metadata}}}"#
                 )
             });
             let body = format!(r#"{{"attempts":[{}]}}"#, Vec::from_iter(attempts).join(","));
@@ -119,14 +128,16 @@ impl RequestTemplate {
             }
         };
         let text = raw_request("POST", &path, &headers, &body);
-        let [key_offsets, buyer_offsets] = [KEY_PLACEHOLDER, BUYER_PLACEHOLDER]
-            .map(|placeholder| memmem::find_iter(text.as_bytes(), placeholder).collect());
+        let [key_offsets, buyer_offsets, text_offsets] =
+            [KEY_PLACEHOLDER, BUYER_PLACEHOLDER, TEXT_PLACEHOLDER]
+                .map(|placeholder| memmem::find_iter(text.as_bytes(), placeholder).collect());
         let token_offset = token.filter(|_| is_jwt).and_then(|token| text.find(&token));
         let code_offset = text.find(CODE_PLACEHOLDER);
         let mut request = RequestTemplate {
             bytes: text.into_bytes(),
             key_offsets,
             buyer_offsets,
+            text_offsets,
             token_offset,
             code_offset,
         };
@@ -163,10 +174,20 @@ impl RequestTemplate {
                 self.bytes[offset..offset + ID_DIGITS].copy_from_slice(&digits);
             }
         }
+
+        for &offset in &self.text_offsets {
+            self.bytes[offset..offset + ID_DIGITS].copy_from_slice(&zero_padded_digits(next_id_number()));
+        }
     }
 }
 
 impl Workload {
+    /// Spreads batched attempts over the products of a quota, and gives each a name and an address.
+    pub(crate) fn with_quota_and_addresses(self) -> Workload {
+        let products = (0..QUOTA_PRODUCT_COUNT).map(|number| format!("sample.{number}")).collect();
+        Workload { products, has_addresses: true, ..self }
+    }
+
     /// Returns the product of each attempt in a request of client number `client`. The products are assigned
     /// round-robin: each client starts after the previous client's last product.
     pub(crate) fn products_for_client(&self, client: usize) -> Vec<&str> {
@@ -262,6 +283,22 @@ mod tests {
             assert!(request.advance(&three_attempt_batch_workload()));
         }
         assert_eq!(ids.len(), 12);
+    }
+
+    #[test]
+    fn batches_never_repeat_a_name_or_address() {
+        let workload = three_attempt_batch_workload().with_quota_and_addresses();
+        let mut request = RequestTemplate::for_client(&workload, 0);
+        let mut texts = HashSet::new();
+
+        for _ in 0..2 {
+            let (_, body) = str::from_utf8(&request.bytes).unwrap().split_once("\r\n\r\n").unwrap();
+            for attempt in serde_json::from_str::<Value>(body).unwrap()["attempts"].as_array().unwrap() {
+                texts.extend(["name", "address"].map(|field| attempt["metadata"][field].to_string()));
+            }
+            assert!(request.advance(&workload));
+        }
+        assert_eq!(texts.len(), 12);
     }
 
     #[test]

@@ -13,6 +13,7 @@ use clap::{Args, ValueEnum, value_parser};
 use crate::baselines::Baseline;
 use crate::load::{RESERVATION_GRANTED_STATUS, RESERVATION_REFUSED_STATUS};
 use crate::measure::comparison::{Comparison, Metric};
+use crate::nodes::put_ample_quota;
 use crate::report::ScenarioReport;
 use crate::server_setup::{CommonOptions, LoadSetup};
 
@@ -26,8 +27,8 @@ const NON_BATCH_TARGET_NAME: &str = "single";
 #[derive(Args)]
 #[command(mut_arg("rounds", |arg| arg.default_value("9")), mut_arg("seconds", |arg| arg.default_value("1")))]
 pub(crate) struct Options {
-    /// The cases to measure: refused reservation requests (`refusals`) or granted ones (`holds`).
-    #[arg(value_enum, default_values_t = [BatchCase::Refusals, BatchCase::Holds])]
+    /// The cases to measure.
+    #[arg(value_enum, default_values_t = [BatchCase::Refusals, BatchCase::Holds, BatchCase::QuotaHolds])]
     parts: Vec<BatchCase>,
     #[command(flatten)]
     pub(crate) common: CommonOptions,
@@ -46,12 +47,15 @@ pub(crate) struct Options {
 enum BatchCase {
     Refusals,
     Holds,
+    /// Holds with a name and address, in a quota of 20 products.
+    QuotaHolds,
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
     ScenarioReport::join(options.parts.iter().map(|case| match case {
         BatchCase::Refusals => compare_refusals(options, binary),
         BatchCase::Holds => compare_holds(options, binary),
+        BatchCase::QuotaHolds => compare_quota_holds(options, binary),
     }))
 }
 
@@ -106,4 +110,26 @@ fn compare_holds(options: &Options, binary: &Path) -> ScenarioReport {
         ),
     ];
     comparison.report("holds", &[NON_BATCH_TARGET_NAME, redis_name], rows)
+}
+
+fn compare_quota_holds(options: &Options, binary: &Path) -> ScenarioReport {
+    let (_, plain_setup) = single_and_batch_setups(options, RESERVATION_GRANTED_STATUS);
+    let mut setup = plain_setup.clone();
+    setup.load.workload = setup.load.workload.with_quota_and_addresses();
+    let start = |name, binary: &Path| {
+        let server = setup.start_cluster(binary, &[]);
+        put_ample_quota(server.cluster(), &setup.load.workload.products);
+        setup.warm_up_target(name, Rc::new(server))
+    };
+
+    let targets = [
+        Some(start("quota", binary)),
+        options.common.analysis.against.as_deref().map(|other| start("against", other)),
+        Some(plain_setup.start_cluster_target("plain", binary)),
+    ];
+    let comparison = Comparison::run(targets, &options.common);
+
+    let label = "Batched holds per second with a name and address, in a quota of 20 products ÷ plain ones";
+    let row = comparison.ratio_row(label, Metric::RequestsPerSecond, "plain");
+    comparison.report("quota_holds", &["plain"], [row])
 }

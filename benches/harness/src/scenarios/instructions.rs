@@ -15,7 +15,7 @@ use crate::load::{
     Credentials, Http2Clients, HttpClients, RESERVATION_GRANTED_STATUS, RESERVATION_REFUSED_STATUS, Workload,
 };
 use crate::measure::{LoadResult, min_median_max, ratio_min_median_max};
-use crate::nodes::{AMPLE_STOCK, Nodes, RUNTIME, Topology, production_settings};
+use crate::nodes::{AMPLE_STOCK, Nodes, RUNTIME, Topology, production_settings, put_ample_quota};
 use crate::options::RunOptions;
 use crate::report::{RatioRow, ScenarioReport, format_thousands};
 
@@ -52,6 +52,8 @@ enum Case {
     BatchedRefusal,
     Hold,
     BatchedHold,
+    /// Batched holds with a name and address, in a quota of 20 products.
+    QuotaHold,
     /// Single refusals on a few multiplexed connections.
     Http2Refusal,
     /// A gate's check of a valid pass. Count it last, because the node goes on copying the gate.
@@ -79,6 +81,15 @@ impl Case {
             Case::BatchedRefusal => (batched(SOLD_OUT_PRODUCT), RESERVATION_REFUSED_STATUS),
             Case::Hold => (single(STOCKED_PRODUCT), RESERVATION_GRANTED_STATUS),
             Case::BatchedHold => (batched(STOCKED_PRODUCT), RESERVATION_GRANTED_STATUS),
+            Case::QuotaHold => {
+                let workload = batched(STOCKED_PRODUCT).with_quota_and_addresses();
+                for id in &workload.products {
+                    let product = Product::new(id, AMPLE_STOCK).with_hold_seconds(3_600);
+                    RUNTIME.block_on(nodes.launcher.api.put_product(&product));
+                }
+                put_ample_quota(&nodes.launcher, &workload.products);
+                (workload, RESERVATION_GRANTED_STATUS)
+            }
             Case::Http2Refusal => {
                 let mut clients = Http2Clients::connect(address, SINGLE_CLIENT_COUNT, SOLD_OUT_PRODUCT);
                 return Box::new(move || clients.run_attempts(count, RESERVATION_REFUSED_STATUS));
