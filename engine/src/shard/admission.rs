@@ -96,7 +96,7 @@ impl Shard {
     }
 
     /// Returns a timestamp for the next batch of commands that limits how many timers fire at once. Applying
-    /// a batch fires all timers that are due by its timestamp.
+    /// a batch fires all timers that are due by its timestamp, except that rules 5 pace those of reservations.
     ///
     /// The result is `now`, or the first time at which `max_timers` timers of one kind are due, whichever is
     /// earlier. Timers with the same deadline always fire together, which can exceed the limit. The cost is
@@ -107,8 +107,9 @@ impl Shard {
             return now;
         }
         let is_due = |&(time, _): &(UnixMillis, usize)| time <= now;
-        let timeout_cutoff =
-            time_when_count_reaches(self.timers.deadline_counts().take_while(is_due), max_timers);
+        let timeouts =
+            self.timers.deadline_counts().take_while(|it| is_due(it) && !self.has(Feature::PacedExpiry));
+        let timeout_cutoff = time_when_count_reaches(timeouts, max_timers);
         let sale_change_cutoff = time_when_count_reaches(
             self.products.scheduled_times().map(|time| (time, 1)).take_while(is_due),
             max_timers,

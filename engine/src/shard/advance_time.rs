@@ -7,26 +7,50 @@ use super::context::ApplyContext;
 use super::prefetch::PREFETCH_LOOKUP_COUNT;
 use super::{Shard, recovery};
 use crate::state::{InvariantViolation, StorageSlot};
-use crate::types::limits::RECORD_RETENTION;
-use crate::types::{Event, UnixMillis};
+use crate::types::limits::{DUE_TIMERS_MAX, RECORD_RETENTION};
+use crate::types::{Batch, Command, Event, Feature, UnixMillis};
 
 /// The end of the year 9999. Later batch times are clamped to it so that deadlines cannot overflow.
 const MAX_TIME: UnixMillis = UnixMillis(253_402_300_799_999);
 
 impl Shard {
-    /// Advances the shard's clock to `now`, never backwards, and fires all due timers in time order.
-    pub(super) fn advance_time(&mut self, now: UnixMillis, events: Option<&mut Vec<Event>>) {
-        let elapsed = now.min(MAX_TIME).since(self.now);
+    /// Advances the shard's clock to the time of `batch`, never backwards, and fires due timers in time order.
+    pub(super) fn advance_time(&mut self, batch: &Batch, events: Option<&mut Vec<Event>>) {
+        let elapsed = batch.now.min(MAX_TIME).since(self.now);
         self.now = self.now.after(elapsed);
         self.expire_refund_rechecks();
         self.purge_expired_records();
         self.purge_sign_ins();
+
+        // Each proposal adds to the limit, so that expiry keeps up with any rate of new holds.
+        let timers_max = self.paced(DUE_TIMERS_MAX + batch.proposals.len());
         let mut ctx = ApplyContext::new(self, events);
-        ctx.fire_due_timers();
+        ctx.fire_due_timers(timers_max);
         if ctx.shard.recovery.is_resuming {
             recovery::continue_resume(&mut ctx);
         }
-        ctx.begin_access_steps(elapsed);
+
+        if ctx.shard.has_overdue_holds() {
+            // A waitlist would pass over a buyer whose limit an overdue hold still uses.
+            ctx.shard.access.step_budget = 0;
+            ctx.shard.update_access_schedules();
+        } else {
+            ctx.begin_access_steps(elapsed);
+        }
+    }
+
+    /// Returns whether the last batch left some due reservation timers to later batches. Until they have fired, a
+    /// refusal that [depends on holds](crate::Refusal::depends_on_holds) must not reach a client.
+    #[inline]
+    pub fn has_overdue_holds(&self) -> bool {
+        self.has(Feature::PacedExpiry)
+            && !self.is_paused()
+            && self.timers.next_deadline().is_some_and(|deadline| deadline <= self.now)
+    }
+
+    /// Returns `timers_max` if the rules let a batch leave due timers.
+    pub(super) fn paced(&self, timers_max: usize) -> usize {
+        if self.has(Feature::PacedExpiry) { timers_max } else { usize::MAX }
     }
 
     /// Stops polling the payment provider about succeeded refunds whose polling period has ended. Such
@@ -81,29 +105,55 @@ impl Shard {
 }
 
 impl ApplyContext<'_> {
-    fn fire_due_timers(&mut self) {
-        while let Some(deadline) = self.shard.next_timer_deadline().filter(|&deadline| deadline <= self.now())
-        {
-            if !self.shard.is_paused() {
-                self.fire_reservation_timers(deadline);
-            }
+    fn fire_due_timers(&mut self, timers_max: usize) {
+        let mut timers_left = if self.shard.is_paused() { 0 } else { timers_max };
+        loop {
+            let timeout = self.shard.timers.next_deadline().filter(|_| timers_left > 0);
+            let next = timeout.into_iter().chain(self.shard.products.next_sale_timer_at()).min();
+            let Some(deadline) = next.filter(|&deadline| deadline <= self.now()) else { return };
+
+            timers_left = timers_left.saturating_sub(self.fire_reservation_timers(deadline, timers_left));
             self.open_and_close_sales(deadline);
         }
     }
 
-    /// Times out the reservations that are due at `due_at`. All replicas must use the same order, so this
-    /// sorts by reservation id. Storage slots would not work, because they differ between replicas.
-    pub(super) fn fire_reservation_timers(&mut self, due_at: UnixMillis) {
-        let id = |slot: StorageSlot| self.shard.reservations.at(slot).id;
-        let mut due = self.shard.timers.slots_due_at(due_at).map(|slot| (id(slot), slot)).collect::<Vec<_>>();
+    /// Fires the overdue timers of the reservation that `command` is about, so that nobody can pay or extend it.
+    pub(super) fn fire_overdue_timers_of(&mut self, command: &Command) {
+        let Some(slot) = command.target_reservation().and_then(|id| self.shard.reservations.find(id)) else {
+            return;
+        };
+
+        let mut fired_at = None;
+        while let Some(deadline) = self.shard.reservation_deadline(slot)
+            && deadline <= self.now()
+            && fired_at < Some(deadline)
+        {
+            self.fire_reservation_timer(deadline, slot);
+            fired_at = Some(deadline);
+        }
+    }
+
+    /// Times out about `count_max` of the reservations that are due at `due_at`, and returns their number.
+    ///
+    /// All replicas must use the same order, so this sorts by reservation id. Storage slots would not work, because
+    /// they differ between replicas.
+    pub(super) fn fire_reservation_timers(&mut self, due_at: UnixMillis, count_max: usize) -> usize {
+        let keys = self.shard.timers.first_keys(due_at, count_max);
+        let slots = keys.iter().flat_map(|&key| self.shard.timers.slots(key));
+        let mut due: Vec<_> = slots.map(|slot| (self.shard.reservations.at(slot).id, slot)).collect();
         due.sort_unstable();
+
         for due in due.chunks(PREFETCH_LOOKUP_COUNT) {
             self.shard.prefetch_timeouts(due.iter().map(|&(_, slot)| slot));
             for &(_, slot) in due.iter() {
                 self.fire_reservation_timer(due_at, slot);
             }
         }
-        self.shard.timers.clear_deadline(due_at);
+
+        for key in keys {
+            self.shard.timers.clear(key);
+        }
+        due.len()
     }
 
     /// Expires a reservation. If a card payment for it is in progress, the payment saga handles the timeout
@@ -112,7 +162,7 @@ impl ApplyContext<'_> {
         let deadline = self.shard.reservation_deadline(slot);
         let hold_check =
             if deadline == Some(due_at) { self.check_hold_invariants(slot) } else { Err(InvariantViolation) };
-        self.shard.timers.disarm(due_at, slot);
+        self.shard.disarm_timer(due_at, slot);
         if deadline.is_none() {
             return self.freeze_product(self.shard.reservations.at(slot).product_slot);
         }

@@ -1,13 +1,13 @@
 //! Applies a batch, the commands of one Raft log entry.
 
-use super::context::ApplyContext;
+use super::context::{ApplyContext, HandlerResult};
 use super::prefetch::PREFETCH_LOOKUP_COUNT;
 use super::{Shard, commands, recovery};
 use crate::types::command::Command;
 use crate::types::{ApplyOutcome, Batch, Event, Proposal, Refusal};
 
 impl Shard {
-    /// Applies a batch: fires all timers that are due at `batch.now`, then executes the proposals in order.
+    /// Applies a batch: fires the timers that are due at `batch.now`, then executes the proposals in order.
     ///
     /// This is deterministic and accepts any batch. It appends one outcome per proposal to `outcomes`, and
     /// the resulting events to `events`. Cost: O(proposals + due timers), about a microsecond each.
@@ -35,7 +35,9 @@ impl Shard {
             return outcomes.extend(batch.proposals.iter().map(|_| ApplyOutcome::Refused(Refusal::NotReady)));
         }
 
-        self.advance_time(batch.now, events.as_deref_mut());
+        self.advance_time(batch, events.as_deref_mut());
+        let has_overdue_holds = self.has_overdue_holds();
+
         outcomes.reserve(batch.proposals.len());
         for proposals in batch.proposals.chunks(PREFETCH_LOOKUP_COUNT) {
             let commands = proposals.iter().map(|proposal| {
@@ -44,7 +46,13 @@ impl Shard {
             let buyer_hashes = self.prefetch(commands);
             self.prefetch_inserts(proposals.iter().map(|proposal| &proposal.command));
             let execute = |(proposal, buyer_hash)| {
-                self.execute(proposal, buyer_hash, batch.state_machine_version, events.as_deref_mut())
+                self.execute(
+                    proposal,
+                    buyer_hash,
+                    batch.state_machine_version,
+                    has_overdue_holds,
+                    events.as_deref_mut(),
+                )
             };
             outcomes.extend(proposals.iter().zip(buyer_hashes).map(execute));
         }
@@ -65,6 +73,7 @@ impl Shard {
         proposal: &Proposal,
         buyer_hash: Option<u64>,
         batch_state_machine_version: u16,
+        has_overdue_holds: bool,
         events: Option<&mut Vec<Event>>,
     ) -> ApplyOutcome {
         if !self.is_ready_for(&proposal.command, batch_state_machine_version) {
@@ -91,7 +100,8 @@ impl Shard {
             buyer_hash,
             ..ApplyContext::new(self, events)
         };
-        let outcome = match commands::run(&mut ctx, &proposal.command) {
+        let run = if has_overdue_holds { run_beside_overdue_holds } else { commands::run };
+        let outcome = match run(&mut ctx, &proposal.command) {
             Ok((success, idempotency_target)) => {
                 ctx.record_result(&success, idempotency_target);
                 ApplyOutcome::Done(success)
@@ -109,4 +119,16 @@ impl Shard {
             && (command.required_state_machine_version()..=self.state_machine_version)
                 .contains(&batch_state_machine_version)
     }
+}
+
+/// Runs a command whose result the overdue holds cannot change. Any other gets `NotReady`, and its node sends it again.
+fn run_beside_overdue_holds(ctx: &mut ApplyContext<'_>, command: &Command) -> HandlerResult {
+    // A draw hands out the free units only once.
+    if matches!(command.unrecorded(), access @ Command::Access(_) if recovery::waits_for_resume(access)) {
+        return Err(Refusal::NotReady);
+    }
+
+    ctx.fire_overdue_timers_of(command);
+    commands::run(ctx, command)
+        .map_err(|refusal| if refusal.depends_on_holds() { Refusal::NotReady } else { refusal })
 }

@@ -34,7 +34,7 @@ impl ApplyContext<'_> {
         if self.shard.reservations.at(slot).order_slot != NO_SLOT {
             return Err(InvariantViolation);
         }
-        self.shard.timers.check_armed(deadline, slot)
+        self.shard.timers.check_armed((deadline, self.shard.reservations.at(slot).created_at), slot)
     }
 
     pub(crate) fn free_held_units(&mut self, slot: StorageSlot) -> Result<(), InvariantViolation> {
@@ -108,12 +108,12 @@ impl ApplyContext<'_> {
     pub(crate) fn set_hold_status(&mut self, slot: StorageSlot, status: ReservationStatus) {
         let shard = &mut *self.shard;
         if let Some(deadline) = shard.reservation_deadline(slot) {
-            shard.timers.disarm(deadline, slot);
+            shard.disarm_timer(deadline, slot);
         }
         shard.change_reservation(slot, |reservation| reservation.status = status);
         shard.count_status_change(slot);
         if let Some(deadline) = shard.reservation_deadline(slot) {
-            shard.timers.arm(deadline, slot);
+            shard.arm_timer(deadline, slot);
         }
         self.emit_reservation_event(slot);
     }
@@ -128,7 +128,7 @@ impl ApplyContext<'_> {
         let lines = shard.held_lines(reservation);
         let code = reservation.optional.sale().code;
         if let Some(deadline) = shard.reservation_deadline(slot) {
-            shard.timers.disarm(deadline, slot);
+            shard.disarm_timer(deadline, slot);
         }
         let purchase_limit_key = shard.purchase_limit_key(product);
         shard.buyers.unlink_live_reservation(buyer, purchase_limit_key, slot);

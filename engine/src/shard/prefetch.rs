@@ -45,7 +45,7 @@ impl Shard {
         // Each pass consists almost entirely of memory loads, so the CPU can overlap many cache misses.
         let present_buyer_hashes = buyer_hashes.iter().flatten().copied();
         self.buyers.prefetch(present_buyer_hashes.clone());
-        self.reservations.prefetch(commands.clone().filter_map(referenced_reservation_id));
+        self.reservations.prefetch(commands.clone().filter_map(Command::target_reservation));
         self.idempotency.prefetch(scoped_key_hashes);
         self.codes
             .prefetch(commands.clone().filter_map(|command| command.reservation_attempt()?.reserve.code()));
@@ -53,7 +53,7 @@ impl Shard {
         let buyer_slots: StorageSlots =
             present_buyer_hashes.filter_map(|hash| self.buyers.prefetch_record(hash)).collect();
         let reservation_slots: StorageSlots = commands
-            .filter_map(|command| self.reservations.prefetch_record(referenced_reservation_id(command)?))
+            .filter_map(|command| self.reservations.prefetch_record(command.target_reservation()?))
             .collect();
 
         for &buyer in buyer_slots.iter() {
@@ -130,19 +130,6 @@ fn created_order_id(command: &Command) -> Option<OrderId> {
     match command {
         Command::Reserve(reserve) if reserve.order_immediately => Some(reserve.order),
         Command::Confirm(confirm) => Some(confirm.order),
-        _ => None,
-    }
-}
-
-#[inline]
-fn referenced_reservation_id(command: &Command) -> Option<ReservationId> {
-    match command {
-        Command::Cancel(cancel) => Some(cancel.reservation),
-        Command::Checkout(checkout) => Some(checkout.reservation),
-        Command::Confirm(confirm) => Some(confirm.reservation),
-        Command::AbandonCheckout(abandon) => Some(abandon.reservation),
-        Command::Pay(pay) => Some(pay.reservation),
-        Command::ReportTask(report) => Some(report.reservation),
         _ => None,
     }
 }

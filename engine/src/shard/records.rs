@@ -77,10 +77,10 @@ impl Shard {
         let new_deadline = self.reservation_deadline(slot);
         if new_deadline != old_deadline {
             if let Some(deadline) = old_deadline {
-                self.timers.disarm(deadline, slot);
+                self.disarm_timer(deadline, slot);
             }
             if let Some(deadline) = new_deadline {
-                self.timers.arm(deadline, slot);
+                self.arm_timer(deadline, slot);
             }
         }
     }
@@ -105,6 +105,14 @@ impl Shard {
         if let Some(until) = expiry {
             self.pending_payment_tasks.add_refund_poll_expiry(reservation, until);
         }
+    }
+
+    pub(crate) fn arm_timer(&mut self, deadline: UnixMillis, slot: StorageSlot) {
+        self.timers.arm((deadline, self.reservations.at(slot).created_at), slot);
+    }
+
+    pub(crate) fn disarm_timer(&mut self, deadline: UnixMillis, slot: StorageSlot) {
+        self.timers.disarm((deadline, self.reservations.at(slot).created_at), slot);
     }
 
     /// Returns when a `Held` or `Paying` reservation times out, or `None` for any other status.

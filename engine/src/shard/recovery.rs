@@ -131,8 +131,8 @@ impl Shard {
         change(&mut recovery);
         self.set_recovery(recovery);
         for (slot, old_deadline) in timers {
-            self.timers.disarm(old_deadline, slot);
-            self.timers.arm(self.reservation_deadline(slot).unwrap_or(old_deadline), slot);
+            self.disarm_timer(old_deadline, slot);
+            self.arm_timer(self.reservation_deadline(slot).unwrap_or(old_deadline), slot);
         }
         self.pending_payment_tasks.mark_changed(with_tasks);
         self.reschedule_all_access_lists();
@@ -198,14 +198,11 @@ pub(super) fn resume(ctx: &mut ApplyContext<'_>) -> HandlerResult {
 /// one.
 pub(super) fn continue_resume(ctx: &mut ApplyContext<'_>) {
     let mut fired_count = 0;
-    loop {
-        let due = ctx.shard.timers.deadline_counts().next().filter(|&(deadline, _)| deadline <= ctx.now());
-        let Some((deadline, count)) = due else { break };
+    while let Some(deadline) = ctx.shard.timers.next_deadline().filter(|&deadline| deadline <= ctx.now()) {
         if fired_count >= DUE_TIMERS_MAX {
             return;
         }
-        ctx.fire_reservation_timers(deadline);
-        fired_count += count;
+        fired_count += ctx.fire_reservation_timers(deadline, ctx.shard.paced(DUE_TIMERS_MAX - fired_count));
     }
     ctx.shard.change_recovery(|recovery| {
         recovery.is_paused = false;

@@ -198,7 +198,7 @@ fn hold_without_timer_freezes_product() {
     for command in [cancel(1), checkout(1), confirm(1)] {
         let mut shard = external_payment_shard();
         let slot = reservation_slot(&shard, 1);
-        shard.timers.disarm(START_TIME.after(HOLD_DURATION), slot);
+        shard.disarm_timer(START_TIME.after(HOLD_DURATION), slot);
         assert_freezes(shard, command);
     }
 }
@@ -352,7 +352,7 @@ fn payment_without_timer_creates_no_order() {
     let mut shard = provider_payment_shard();
     let slot = reservation_slot(&shard, 1);
     let deadline = shard.reservation_deadline(slot).expect("the reservation has a deadline");
-    shard.timers.disarm(deadline, slot);
+    shard.disarm_timer(deadline, slot);
     let authorized = task_report(1, ProviderResult::Authorized { capture_before: None });
     apply(&mut shard, START_TIME, vec![authorized]);
     assert_eq!(product_status(&shard), ProductStatus::Frozen);

@@ -99,7 +99,7 @@ impl SnapshotLoader {
             None => self.finished_reservations.push((row.sequence_or_purge_time, slot)),
             Some(deadline) => {
                 self.live_reservations.push((row.sequence_or_purge_time, slot));
-                self.shard.timers.arm(deadline, slot);
+                self.shard.arm_timer(deadline, slot);
                 self.shard
                     .add_buyer_units(row.buyer, &self.shard.held_lines(self.shard.reservations.at(slot)));
             }

@@ -11,7 +11,13 @@ use super::slot_lists::SlotLists;
 use super::{InvariantViolation, NO_SLOT, StorageSlot};
 use crate::types::UnixMillis;
 
-/// The reservations with the same deadline.
+/// A deadline, and the time at which the reservation was created.
+///
+/// Edits can give any number of reservations one deadline, but only a few batches share a creation time. Every
+/// replica can therefore fire the same bounded part of them, without sorting them all.
+pub(crate) type TimerKey = (UnixMillis, UnixMillis);
+
+/// The reservations with the same key.
 struct DeadlineBucket {
     first_slot: StorageSlot,
     count: u32,
@@ -20,7 +26,7 @@ struct DeadlineBucket {
 /// A shard's reservation timers. Updates are O(1), plus a search among the distinct deadlines.
 pub(crate) struct ReservationTimers {
     slot_lists: SlotLists,
-    buckets_by_deadline: BTreeMap<UnixMillis, DeadlineBucket>,
+    buckets_by_deadline: BTreeMap<TimerKey, DeadlineBucket>,
     first_retained_slot: StorageSlot,
 }
 
@@ -36,40 +42,36 @@ impl Default for ReservationTimers {
 
 impl ReservationTimers {
     /// Sets the timer of a reservation that is held or being paid.
-    pub(crate) fn arm(&mut self, deadline: UnixMillis, slot: StorageSlot) {
+    pub(crate) fn arm(&mut self, key: TimerKey, slot: StorageSlot) {
         // Fast path: a product's holds all last equally long, so a new hold usually has the latest deadline.
-        let mut last = self.buckets_by_deadline.last_entry().filter(|last| *last.key() == deadline);
+        let mut last = self.buckets_by_deadline.last_entry().filter(|last| *last.key() == key);
         let bucket = match &mut last {
             Some(last) => last.get_mut(),
             None => self
                 .buckets_by_deadline
-                .entry(deadline)
+                .entry(key)
                 .or_insert(DeadlineBucket { first_slot: NO_SLOT, count: 0 }),
         };
         self.slot_lists.push(&mut bucket.first_slot, slot);
         bucket.count += 1;
     }
 
-    pub(crate) fn disarm(&mut self, deadline: UnixMillis, slot: StorageSlot) {
-        let Some(bucket) = self.buckets_by_deadline.get_mut(&deadline) else { return };
+    pub(crate) fn disarm(&mut self, key: TimerKey, slot: StorageSlot) {
+        let Some(bucket) = self.buckets_by_deadline.get_mut(&key) else { return };
         if !self.slot_lists.contains(slot) {
             return;
         }
         self.slot_lists.remove(&mut bucket.first_slot, slot);
         bucket.count = bucket.count.saturating_sub(1);
         if bucket.first_slot == NO_SLOT {
-            self.buckets_by_deadline.remove(&deadline);
+            self.buckets_by_deadline.remove(&key);
         }
     }
 
-    /// Checks that the reservation has a timer and that some timer is set for `deadline`. It does not check
-    /// that the reservation's own timer has that deadline, which would need a scan.
-    pub(crate) fn check_armed(
-        &self,
-        deadline: UnixMillis,
-        slot: StorageSlot,
-    ) -> Result<(), InvariantViolation> {
-        let is_armed = self.slot_lists.contains(slot) && self.buckets_by_deadline.contains_key(&deadline);
+    /// Checks that the reservation has a timer and that some timer is set for `key`. It does not check
+    /// that the reservation's own timer has that key, which would need a scan.
+    pub(crate) fn check_armed(&self, key: TimerKey, slot: StorageSlot) -> Result<(), InvariantViolation> {
+        let is_armed = self.slot_lists.contains(slot) && self.buckets_by_deadline.contains_key(&key);
         if is_armed { Ok(()) } else { Err(InvariantViolation) }
     }
 
@@ -78,26 +80,39 @@ impl ReservationTimers {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<UnixMillis> {
-        self.buckets_by_deadline.first_key_value().map(|(&deadline, _)| deadline)
+        self.buckets_by_deadline.first_key_value().map(|(&(deadline, _), _)| deadline)
     }
 
-    pub(crate) fn slots_due_at(&self, due_at: UnixMillis) -> impl Iterator<Item = StorageSlot> {
-        let first = self.buckets_by_deadline.get(&due_at).map_or(NO_SLOT, |bucket| bucket.first_slot);
+    /// Returns the first keys with this deadline that have `count` timers together, or all of them.
+    pub(crate) fn first_keys(&self, deadline: UnixMillis, mut count: usize) -> Vec<TimerKey> {
+        let mut keys = Vec::new();
+        for (&key, bucket) in self.buckets_by_deadline.range((deadline, UnixMillis(0))..) {
+            if key.0 != deadline || count == 0 {
+                break;
+            }
+            keys.push(key);
+            count = count.saturating_sub(bucket.count as usize);
+        }
+        keys
+    }
+
+    pub(crate) fn slots(&self, key: TimerKey) -> impl Iterator<Item = StorageSlot> {
+        let first = self.buckets_by_deadline.get(&key).map_or(NO_SLOT, |bucket| bucket.first_slot);
         self.slot_lists.iter(first)
     }
 
-    /// Removes all remaining timers with this deadline.
-    pub(crate) fn clear_deadline(&mut self, deadline: UnixMillis) {
-        let Some(mut bucket) = self.buckets_by_deadline.remove(&deadline) else { return };
+    /// Removes all remaining timers with this key.
+    pub(crate) fn clear(&mut self, key: TimerKey) {
+        let Some(mut bucket) = self.buckets_by_deadline.remove(&key) else { return };
         while bucket.first_slot != NO_SLOT {
             let slot = bucket.first_slot;
             self.slot_lists.remove(&mut bucket.first_slot, slot);
         }
     }
 
-    /// Iterates over the deadlines in order, each with its number of timers.
+    /// Iterates over the deadlines in order, each with a number of timers. A deadline can repeat.
     pub(crate) fn deadline_counts(&self) -> impl Iterator<Item = (UnixMillis, usize)> {
-        self.buckets_by_deadline.iter().map(|(&deadline, bucket)| (deadline, bucket.count as usize))
+        self.buckets_by_deadline.iter().map(|(&(deadline, _), bucket)| (deadline, bucket.count as usize))
     }
 
     /// Starts or restarts an ended reservation's retention by moving it to the back of the retained list.
@@ -124,28 +139,32 @@ impl ReservationTimers {
 mod tests {
     use super::*;
 
+    fn key(deadline: u64) -> TimerKey {
+        (UnixMillis(deadline), UnixMillis(0))
+    }
+
     #[test]
     fn deadlines_are_sorted_with_counts() {
         let mut timers = ReservationTimers::default();
         for (deadline, slot) in [(30, 0), (10, 1), (30, 2), (20, 3)] {
-            timers.arm(UnixMillis(deadline), slot);
+            timers.arm(key(deadline), slot);
         }
-        timers.disarm(UnixMillis(20), 3);
+        timers.disarm(key(20), 3);
         assert_eq!(timers.deadline_counts().collect::<Vec<_>>(), [(UnixMillis(10), 1), (UnixMillis(30), 2)]);
         assert_eq!(timers.next_deadline(), Some(UnixMillis(10)));
-        assert_eq!(timers.slots_due_at(UnixMillis(30)).collect::<Vec<_>>(), [0, 2]);
+        assert_eq!(timers.slots(key(30)).collect::<Vec<_>>(), [0, 2]);
     }
 
     #[test]
     fn missing_timer_is_detected() {
         let mut timers = ReservationTimers::default();
-        timers.arm(UnixMillis(10), 1);
-        assert_eq!(timers.check_armed(UnixMillis(10), 1), Ok(()));
-        assert_eq!(timers.check_armed(UnixMillis(11), 1), Err(InvariantViolation));
-        assert_eq!(timers.check_armed(UnixMillis(10), 2), Err(InvariantViolation));
-        timers.disarm(UnixMillis(10), 2);
-        timers.disarm(UnixMillis(11), 1);
-        assert_eq!(timers.check_armed(UnixMillis(10), 1), Ok(()));
+        timers.arm(key(10), 1);
+        assert_eq!(timers.check_armed(key(10), 1), Ok(()));
+        assert_eq!(timers.check_armed(key(11), 1), Err(InvariantViolation));
+        assert_eq!(timers.check_armed(key(10), 2), Err(InvariantViolation));
+        timers.disarm(key(10), 2);
+        timers.disarm(key(11), 1);
+        assert_eq!(timers.check_armed(key(10), 1), Ok(()));
     }
 
     #[test]
@@ -161,9 +180,9 @@ mod tests {
     #[test]
     fn clearing_a_deadline_removes_all_its_timers() {
         let mut timers = ReservationTimers::default();
-        (0..3).for_each(|slot| timers.arm(UnixMillis(10), slot));
-        timers.clear_deadline(UnixMillis(10));
+        (0..3).for_each(|slot| timers.arm(key(10), slot));
+        timers.clear(key(10));
         assert_eq!(timers.next_deadline(), None);
-        assert_eq!(timers.check_armed(UnixMillis(10), 1), Err(InvariantViolation));
+        assert_eq!(timers.check_armed(key(10), 1), Err(InvariantViolation));
     }
 }

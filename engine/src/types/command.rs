@@ -131,6 +131,25 @@ pub enum Command {
     SetOrderNote(OrderId, Option<OrderNote>),
 }
 
+impl Command {
+    /// Returns the existing reservation that the command changes.
+    #[inline]
+    pub(crate) fn target_reservation(&self) -> Option<ReservationId> {
+        match self.unrecorded() {
+            Command::Cancel(cancel) => Some(cancel.reservation),
+            Command::Checkout(checkout) => Some(checkout.reservation),
+            Command::Confirm(confirm) => Some(confirm.reservation),
+            Command::AbandonCheckout(abandon) => Some(abandon.reservation),
+            Command::AbandonPayment(abandon) => Some(abandon.reservation),
+            Command::EditReservation(edit) => Some(edit.reservation),
+            Command::Pay(pay) => Some(pay.reservation),
+            Command::ProviderEvent(event) => Some(event.reservation),
+            Command::ReportTask(report) => Some(report.reservation),
+            _ => None,
+        }
+    }
+}
+
 /// A request to reserve units, either on its own or as the first half of a [`Purchase`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReservationAttempt<'a> {

@@ -22,7 +22,7 @@ use crate::codec::OmittedIfDefault;
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Refusal {
     /// The shard is not initialized, or its [state machine version](crate::MAX_STATE_MACHINE_VERSION) is too
-    /// old for the command.
+    /// old for the command, or its result must wait for [overdue holds](crate::Shard::has_overdue_holds).
     NotReady,
     /// The command's deadline passed before it was applied.
     TooLate,
@@ -105,6 +105,22 @@ pub enum Refusal {
     Code(CodeProblem),
     /// A line of a cart was refused. Lines are checked in order.
     Line(Box<LineRefusal>),
+}
+
+impl Refusal {
+    /// Returns whether the expiry of a hold could lift the refusal.
+    pub fn depends_on_holds(&self) -> bool {
+        match self {
+            Refusal::SoldOut { may_become_available, .. } => *may_become_available,
+            Refusal::LimitReached { live_reservations, .. } => !live_reservations.is_empty(),
+            Refusal::StockCommitted { held, .. } => *held > 0,
+            Refusal::Code(CodeProblem::UsedUp) | Refusal::Conflict(ConflictingStatus::BuyerHasOpenHold) => {
+                true
+            }
+            Refusal::Line(line) => line.refusal.depends_on_holds(),
+            _ => false,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

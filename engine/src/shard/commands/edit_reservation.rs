@@ -239,7 +239,7 @@ fn store_edited_hold(shard: &mut Shard, hold_slot: StorageSlot, edited: Reservat
             payment.settings.0.amount.get_or_insert(old_amount);
         }
     });
-    shard.timers.disarm(old_deadline, hold_slot);
-    shard.timers.arm(edited.expires_at(), hold_slot);
+    shard.disarm_timer(old_deadline, hold_slot);
+    shard.arm_timer(edited.expires_at(), hold_slot);
     shard.change_reservation(hold_slot, |hold| *hold = edited);
 }

@@ -37,7 +37,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResul
     }
     let slot = insert_reservation(ctx, command, product_slot, buyer_lookup, StockCounter::Held)?;
     let expires_at = ctx.shard.reservations.at(slot).expires_at();
-    ctx.shard.timers.arm(expires_at, slot);
+    ctx.shard.arm_timer(expires_at, slot);
     ctx.emit_new_hold_event(slot, command);
     Ok(ctx.result_for_hold_retries(slot, CommandSuccess::Reserved(command.reservation)))
 }
@@ -119,7 +119,7 @@ pub(in crate::shard) fn reserve_on_behalf(
 
     let slot = insert_reservation(ctx, &command, product_slot, buyer_lookup, StockCounter::Held)?;
     ctx.shard.change_reservation(slot, |hold| hold.hold_ms = u32::try_from(duration.0).unwrap_or(u32::MAX));
-    ctx.shard.timers.arm(ctx.shard.reservations.at(slot).expires_at(), slot);
+    ctx.shard.arm_timer(ctx.shard.reservations.at(slot).expires_at(), slot);
     ctx.emit_reservation_event(slot);
     Ok(slot)
 }

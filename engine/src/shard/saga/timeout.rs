@@ -81,8 +81,8 @@ impl ApplyContext<'_> {
         // The reservation needs a timer again, but `change_payment_attempt` arms one only if the deadline
         // moved. Disarm first, so that the timer is never armed twice.
         if let Some(deadline) = self.shard.reservation_deadline(reservation_slot) {
-            self.shard.timers.disarm(deadline, reservation_slot);
-            self.shard.timers.arm(deadline, reservation_slot);
+            self.shard.disarm_timer(deadline, reservation_slot);
+            self.shard.arm_timer(deadline, reservation_slot);
         }
     }
 }

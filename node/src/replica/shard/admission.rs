@@ -42,6 +42,7 @@ impl<R> LeaderState<R> {
         let request_count = requests.len();
         let backlog_before = self.backlog_len();
         self.current_arrived_at_us = arrived_at_us;
+        self.has_overdue_holds = engine.has_overdue_holds();
         // Ignore the confirmation just after Raft failed to commit a batch, because this node may have been
         // deposed without knowing it. Also, that batch may still commit, although this node no longer tracks
         // its idempotency keys.
@@ -100,6 +101,10 @@ impl<R> LeaderState<R> {
         let engine = check.shard();
         let waiter = Waiter { reply_to, deadline: request.not_after, is_minimal: *request.is_minimal };
         let proposal = match request.op {
+            // The other lanes would take this lane's stock as proof that the product is sold out.
+            ShardOp::Query(engine::Query::Lane(_)) if self.has_overdue_holds => {
+                return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Expired));
+            }
             ShardOp::Query(query) => {
                 return self.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)));
             }

@@ -18,7 +18,7 @@ use super::leader_info::LeaderInfo;
 use super::leader_state::LeaderState;
 use super::message::{CommittedEntry, CoreContext, ShardAction, ShardMessage, TimerDeadlines};
 use super::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
-use super::refusal_round::RefusalRound;
+use super::refusal_round::{Obstacle, RefusalRound, Verdict};
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason, ShardSecret};
 use super::short_path::{Refusable, Refusals};
 use super::state_hash_history::StateHashHistory;
@@ -188,12 +188,16 @@ impl<R> ShardCore<R> {
         }
     }
 
-    /// Returns for each of a follower's drafts whether the follower may send it. The caller must have confirmed this
+    /// Decides which of its drafted refusals a follower may send. The caller must have confirmed this
     /// node's leadership after the round was sent.
-    pub fn confirm_refusals(&mut self, reading: ClockReading, round: &RefusalRound) -> Vec<bool> {
+    pub fn confirm_refusals(&mut self, reading: ClockReading, round: &RefusalRound) -> Verdict {
         let (Some(leader), Some(applied)) = (&mut self.leader_state, self.last_applied) else {
-            return Vec::new();
+            return Verdict::default();
         };
+        if self.engine.has_overdue_holds() {
+            return Verdict::default();
+        }
+
         leader.confirm_refusals((&self.engine, applied.index), reading, round)
     }
 
@@ -201,15 +205,17 @@ impl<R> ShardCore<R> {
     /// [`ShardMessage::ConfirmLeadership`], and the refusals hold only if that succeeds.
     pub fn refuse_attempts(&mut self, reading: ClockReading, requests: &[impl Refusable]) -> Refusals {
         match &mut self.leader_state {
-            Some(leader) => leader.refuse_attempts(&self.engine, reading, requests),
-            None => Vec::new(),
+            Some(leader) if !self.engine.has_overdue_holds() => {
+                leader.refuse_attempts(&self.engine, reading, requests)
+            }
+            _ => Vec::new(),
         }
     }
 
-    /// Returns how long this node's own requests must wait, once after a product that followers refused has got
-    /// units. The followers need that long to start forwarding again, so their clients would otherwise be too late.
-    pub fn take_own_delay(&mut self) -> Option<Duration> {
-        self.leader_state.as_mut()?.refused_products.own_delay.take()
+    /// Returns how long this node's own requests must wait, if followers were refusing attempts because of the `removed`
+    /// obstacles. They need that long to start forwarding again, so their clients would otherwise be too late.
+    pub fn take_own_delay(&mut self, reading: ClockReading, removed: &[Obstacle]) -> Option<Duration> {
+        self.leader_state.as_mut()?.last_rounds.take_own_delay(reading, removed)
     }
 
     fn set_leader_term(&mut self, ctx: &mut CoreContext<'_, R>, leader_term: Option<LeaderTerm>) {
@@ -303,7 +309,6 @@ impl<R> ShardCore<R> {
         }
         if let Some(leader) = &mut self.leader_state {
             leader.try_anchor_clock(ctx.clock_reading, self.engine.now());
-            leader.refused_products.on_applied(&self.engine, ctx.clock_reading);
         }
 
         self.maybe_init_shard(ctx.clock_reading);

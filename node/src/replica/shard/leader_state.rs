@@ -12,7 +12,7 @@ use super::leadership_confirm_queue::{PendingReply, UnconfirmedReplies};
 use super::message::{CoreContext, ShardAction};
 use super::parked_requests::ParkedRequests;
 use super::payment_admission::SharedPaymentAdmission;
-use super::refusal_round::RefusedProducts;
+use super::refusal_round::LastRounds;
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason};
 use super::stock_claims::PendingClaims;
 use crate::base::log_entry::{self, BatchWithNonce};
@@ -42,12 +42,16 @@ pub(super) struct LeaderState<R> {
     pub(super) unconfirmed_replies: UnconfirmedReplies<R>,
     /// Remembers refused idempotency keys, so that a delayed duplicate of a refused request is rejected too.
     pub(super) refused_key_fence: IdempotencyKeyFence,
-    pub(super) refused_products: RefusedProducts,
+    pub(super) last_rounds: LastRounds,
+    /// Set once a batch's outcome is unknown. It may yet grant attempts that the leader no longer tracks.
+    pub(super) has_untracked_batch: bool,
     pub(super) payment_admission: SharedPaymentAdmission,
     /// Arrival time of the requests that are being processed now, as [`ClockReading::since_boot_us`].
     pub(super) current_arrived_at_us: u64,
     /// Whether a quorum confirmed this node as leader after the requests being processed were made.
     pub(super) is_leadership_confirmed: bool,
+    /// [`Shard::has_overdue_holds`] in the state that decides the requests being processed.
+    pub(super) has_overdue_holds: bool,
     /// Whether the next [`LeaderState::flush`] proposes a batch even without commands. The batch's timestamp
     /// advances the shard's replicated time.
     pub(super) should_advance_time: bool,
@@ -82,10 +86,12 @@ impl<R> LeaderState<R> {
             inflight_keys: InflightKeys::default(),
             unconfirmed_replies: UnconfirmedReplies::default(),
             refused_key_fence: IdempotencyKeyFence::default(),
-            refused_products: RefusedProducts::default(),
+            last_rounds: LastRounds::default(),
+            has_untracked_batch: false,
             payment_admission,
             current_arrived_at_us: 0,
             is_leadership_confirmed: false,
+            has_overdue_holds: false,
             should_advance_time: false,
             memory_allowance: MemoryAllowance::new(u64::MAX),
             is_backing_off: false,
@@ -157,6 +163,10 @@ impl<R> LeaderState<R> {
         waiter: Waiter<R>,
         reply: LeaderReply,
     ) {
+        if self.awaits_expiry(&reply) {
+            return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Expired));
+        }
+
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NoLeadershipCheck) {
             return ctx.reply(waiter.reply_to, reply);
@@ -168,6 +178,11 @@ impl<R> LeaderState<R> {
             return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
         }
         self.unconfirmed_replies.push(PendingReply { waiter, reply });
+    }
+
+    /// Returns whether an overdue hold may have caused `reply`. The request's node must then send it again.
+    fn awaits_expiry(&self, reply: &LeaderReply) -> bool {
+        self.has_overdue_holds && matches!(reply, LeaderReply::Refused(refusal) if refusal.depends_on_holds())
     }
 
     /// Calls [`LeaderState::fence_and_reply`] with `refusal` as the reply.
@@ -190,7 +205,9 @@ impl<R> LeaderState<R> {
         waiters: Waiters<R>,
         reply: &LeaderReply,
     ) {
-        if let (Some(key), Some(now)) = (key, self.now(ctx.clock_reading)) {
+        if let (Some(key), Some(now)) = (key, self.now(ctx.clock_reading))
+            && !self.awaits_expiry(reply)
+        {
             self.refused_key_fence.record_refusal(key.scope_hash, now);
         }
         for waiter in waiters {
@@ -245,7 +262,7 @@ impl<R> LeaderState<R> {
         if let Some(round) = self.unconfirmed_replies.start_round() {
             ctx.actions.push(ShardAction::CheckLeadership { round, leader_term: self.leader_term });
         }
-        let should_advance_time = std::mem::take(&mut self.should_advance_time);
+        let should_advance_time = std::mem::take(&mut self.should_advance_time) || engine.has_overdue_holds();
         if self.is_backing_off {
             return;
         }

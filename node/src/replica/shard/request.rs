@@ -112,7 +112,8 @@ pub enum LeaderReply {
 pub enum NotExecutedReason {
     /// This node is not the leader in the addressed term.
     NotLeader,
-    /// The deadline passed first. Other requests with the same idempotency key may still take effect.
+    /// The deadline passed first, or overdue holds must expire first. Other requests with the same idempotency key
+    /// may still take effect.
     Expired,
     /// A queue or the payment provider is at capacity.
     Overloaded,
