@@ -63,6 +63,7 @@ impl Shard {
             ctx.shard.update_access_schedules();
         }
 
+        self.update_quota_rooms();
         self.reports.flush(&self.products, self.now, &mut self.digest);
         self.products.flush_digests(&mut self.digest);
         self.access.flush_digests(&mut self.digest);
@@ -91,6 +92,11 @@ impl Shard {
         }
         if self.is_paused() && recovery::waits_for_resume(proposal.command.unrecorded()) {
             return ApplyOutcome::Refused(Refusal::SalePaused);
+        }
+
+        if proposal.command.reservation_attempt().is_none() && proposal.command.target_reservation().is_none()
+        {
+            self.update_quota_rooms();
         }
 
         let is_key_reused = recorded_result.is_some();

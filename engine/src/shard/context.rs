@@ -141,6 +141,7 @@ impl<'a> ApplyContext<'a> {
     /// the event, so that consumers see one product.
     pub(crate) fn emit_product_event(&mut self, product_slot: StorageSlot) {
         if self.shard.products.at(product_slot).lane_index() == 0 {
+            self.shard.quotas.update_products(&mut self.shard.products);
             self.emit(|shard| {
                 EventPayload::Product(Box::new(shard.products.at(product_slot).view_across_lanes(shard.now)))
             });

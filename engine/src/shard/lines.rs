@@ -8,6 +8,7 @@ use crate::state::order::Order;
 use crate::state::reservation::Reservation;
 use crate::state::stock::{self, StockCounter};
 use crate::state::{InvariantViolation, StorageSlot};
+use crate::types::Feature;
 
 /// The product and the units of each line.
 pub(crate) type Lines = SmallVec<[(StorageSlot, u32); 4]>;
@@ -63,7 +64,10 @@ impl ApplyContext<'_> {
         for &(product, units) in lines {
             shard.products.move_units(product, from, to, units)?;
             if shard.products.at(product).quota_room.is_some() {
-                shard.quotas.on_stock_changed(product, &mut shard.products);
+                shard.quotas.move_units((product, units), from, to, &mut shard.products);
+                if !shard.has(Feature::HoldRuns) || shard.has_waitlists(product) {
+                    shard.quotas.update_products(&mut shard.products);
+                }
             }
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use super::Shard;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::state::StorageSlot;
 use crate::state::quotas::Quota;
 use crate::types::limits::{LISTED_PRODUCTS_PER_GROUP, QUOTAS_PER_GROUP, STOCK_MAX};
 use crate::types::quota::{QuotaTerms, QuotaView, SetQuota};
@@ -52,6 +53,21 @@ fn check_terms(
 }
 
 impl Shard {
+    /// Ends the lag of the products' copies of their room. Only holds and their payments can do without.
+    #[inline]
+    pub(super) fn update_quota_rooms(&mut self) {
+        if self.quotas.has_lagging_products() {
+            self.quotas.update_products(&mut self.products);
+            self.update_access_schedules();
+        }
+    }
+
+    /// Returns whether the product's group has a waitlist, whose offers need the exact room of every product.
+    pub(super) fn has_waitlists(&self, product: StorageSlot) -> bool {
+        let lists = self.access.groups.get(&self.products.at(product).group_number);
+        lists.is_some_and(|lists| !lists.waitlists.is_empty())
+    }
+
     pub(super) fn quota_views(&self, group: &GroupId) -> Option<Vec<QuotaView>> {
         self.products.oldest_in_group(group)?;
         Some(self.quotas.of_group(group).map(|quota| self.quota_view(quota)).collect())

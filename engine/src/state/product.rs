@@ -42,7 +42,7 @@ pub(crate) struct Product {
     pub(crate) catalog_digest: u64,
     /// This shard's share of the stock, if the stock is split across shards. Boxed because that is rare.
     pub(crate) lane: Option<Box<Lane>>,
-    /// Set if the product is in a quota. Derived from [`Quotas`](super::quotas::Quotas).
+    /// Set if the product is in a quota. A copy from [`Quotas`](super::quotas::Quotas), which can lag within a batch.
     pub(crate) quota_room: Option<QuotaRoom>,
     pub(crate) demand: Demand,
     pub(crate) tracking: ChangeTracking,
@@ -278,9 +278,14 @@ impl Products {
 
     /// Returns a product for writing, increments its stock version and marks it as changed.
     pub(crate) fn mark_changed_mut(&mut self, slot: StorageSlot) -> &mut Product {
+        self.mark_changed_times_mut(slot, 1)
+    }
+
+    /// Like `count` calls of [`Products::mark_changed_mut`].
+    pub(crate) fn mark_changed_times_mut(&mut self, slot: StorageSlot, count: u64) -> &mut Product {
         self.last_changed = Some(slot);
         let product = self.records.at_mut(slot);
-        product.stock.version = product.stock.version.saturating_add(1);
+        product.stock.version = product.stock.version.saturating_add(count);
         if !std::mem::replace(&mut product.tracking.is_digest_stale, true) {
             self.stale_digest_slots.push(slot);
         }

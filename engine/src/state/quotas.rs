@@ -1,14 +1,20 @@
 //! A shard's quotas. Their use is not stored: it is the sum of their products' held and sold units.
+//!
+//! Each product has a copy of its room, and a change of the room raises its stock version. So that a hold need not
+//! visit every product of a quota, the copies may lag within a batch, until [`Quotas::update_products`]. Whether a
+//! room is zero never lags.
 
 use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
+use smallvec::SmallVec;
 
 use super::StorageSlot;
 use super::chunked_vec::ChunkedVec;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::product::Products;
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
+use super::stock::StockCounter;
 use crate::types::quota::QuotaRoom;
 use crate::types::{GroupId, QuotaName};
 
@@ -40,8 +46,43 @@ pub(crate) struct Quotas {
     records: PagedSlab<Quota>,
     /// A group without quotas has no entry.
     by_group: BTreeMap<GroupId, BTreeMap<QuotaName, StorageSlot>>,
-    by_product: BTreeMap<StorageSlot, Vec<StorageSlot>>,
-    rooms: ChunkedVec<Option<QuotaRoom>>,
+    usages: ChunkedVec<Usage>,
+    pools: PagedSlab<Pool>,
+    pool_by_product: ChunkedVec<Option<StorageSlot>>,
+    lagging_pools: Vec<StorageSlot>,
+}
+
+#[derive(Default)]
+struct Usage {
+    capacity: u64,
+    held: u64,
+    sold: u64,
+    pools: Vec<StorageSlot>,
+}
+
+impl Usage {
+    fn room(&self) -> QuotaRoom {
+        let unsold = self.capacity.saturating_sub(self.sold);
+        QuotaRoom { available: unsold.saturating_sub(self.held), unsold }
+    }
+
+    fn count(&mut self, counter: StockCounter, units: i64) {
+        match counter {
+            StockCounter::Available => {}
+            StockCounter::Held => self.held = self.held.saturating_add_signed(units),
+            StockCounter::Sold => self.sold = self.sold.saturating_add_signed(units),
+        }
+    }
+}
+
+/// The products that are in exactly the same quotas, and so always have the same room in them.
+#[derive(Clone)]
+struct Pool {
+    quotas: Vec<StorageSlot>,
+    products: Vec<StorageSlot>,
+    room: Option<QuotaRoom>,
+    /// The changes of `room` since it was copied to the products.
+    change_count: u64,
 }
 
 impl Quotas {
@@ -55,12 +96,12 @@ impl Quotas {
 
     /// Iterates over the slot and the room of each quota of a product. The order can differ between replicas.
     pub(crate) fn of_product(&self, product: StorageSlot) -> impl Iterator<Item = (StorageSlot, QuotaRoom)> {
-        let slots = self.by_product.get(&product).into_iter().flatten();
-        slots.filter_map(|&slot| Some((slot, (*self.rooms.get(slot)?)?)))
+        let slots = self.pool_of(product).map_or(&[][..], |pool| &self.pools.at(pool).quotas);
+        slots.iter().filter_map(|&slot| Some((slot, self.usages.get(slot)?.room())))
     }
 
     pub(crate) fn share_any(&self, a: StorageSlot, b: StorageSlot) -> bool {
-        self.of_product(a).any(|(slot, _)| self.records.at(slot).products.contains(&b))
+        self.of_product(a).any(|(slot, _)| self.of_product(b).any(|(other, _)| other == slot))
     }
 
     /// Adds a quota whose name is unused. The caller must then update the room of its products.
@@ -69,10 +110,11 @@ impl Quotas {
         let slot = self.records.insert(quota);
         let quota = self.records.at(slot);
         self.by_group.entry(quota.group.clone()).or_default().insert(quota.name.clone(), slot);
-        for &product in quota.products.iter() {
-            self.by_product.entry(product).or_default().push(slot);
-        }
-        *self.rooms.get_or_allocate_mut(slot) = Some(room_of(quota, products));
+
+        let (held, sold) = quota.usage(products);
+        *self.usages.get_or_allocate_mut(slot) =
+            Usage { capacity: quota.capacity, held, sold, pools: Vec::new() };
+        self.rebuild_pools(&quota.group.clone());
     }
 
     pub(crate) fn remove(
@@ -88,21 +130,103 @@ impl Quotas {
         }
         let quota = self.records.remove(slot)?;
         state_hash.subtract(quota.digest());
-        for product in &quota.products {
-            self.by_product.entry(*product).or_default().retain(|&other| other != slot);
-        }
+
+        self.remove_pools(slot);
+        self.rebuild_pools(group);
         Some(quota)
     }
 
-    /// Updates the quotas of a product whose held or sold units changed, and the room of all their products.
-    pub(crate) fn on_stock_changed(&mut self, product: StorageSlot, products: &mut Products) {
-        let Some(slots) = self.by_product.get(&product) else { return };
-        for &slot in slots {
-            *self.rooms.get_or_allocate_mut(slot) = Some(room_of(self.records.at(slot), products));
+    fn remove_pools(&mut self, quota: StorageSlot) {
+        for pool in std::mem::take(&mut self.usages.get_or_allocate_mut(quota).pools) {
+            for product in self.pools.remove(pool).into_iter().flat_map(|pool| pool.products) {
+                *self.pool_by_product.get_or_allocate_mut(product) = None;
+            }
         }
-        let members = slots.iter().flat_map(|&slot| &self.records.at(slot).products);
-        for &member in members {
-            self.update_product(member, products);
+    }
+
+    fn rebuild_pools(&mut self, group: &str) {
+        debug_assert!(self.lagging_pools.is_empty());
+        let mut quotas_by_product = BTreeMap::<_, Vec<_>>::new();
+        for quota in Vec::from_iter(self.by_group.get(group).into_iter().flat_map(BTreeMap::values).copied())
+        {
+            self.remove_pools(quota);
+            for &product in &self.records.at(quota).products {
+                quotas_by_product.entry(product).or_default().push(quota);
+            }
+        }
+
+        let mut products_by_quotas = BTreeMap::<_, Vec<_>>::new();
+        for (product, quotas) in quotas_by_product {
+            products_by_quotas.entry(quotas).or_default().push(product);
+        }
+
+        for (quotas, products) in products_by_quotas {
+            let room = least_room(&quotas, &self.usages);
+            let pool = self.pools.insert(Pool { quotas, products, room, change_count: 0 });
+            for &quota in &self.pools.at(pool).quotas {
+                self.usages.get_or_allocate_mut(quota).pools.push(pool);
+            }
+            for &product in &self.pools.at(pool).products {
+                *self.pool_by_product.get_or_allocate_mut(product) = Some(pool);
+            }
+        }
+    }
+
+    fn pool_of(&self, product: StorageSlot) -> Option<StorageSlot> {
+        *self.pool_by_product.get(product)?
+    }
+
+    /// Counts a move of a product's units in its quotas.
+    pub(crate) fn move_units(
+        &mut self,
+        (product, units): (StorageSlot, u32),
+        from: StockCounter,
+        to: StockCounter,
+        products: &mut Products,
+    ) {
+        let Some(own_pool) = self.pool_of(product) else { return };
+        let quotas = SmallVec::<[_; 8]>::from_slice(&self.pools.at(own_pool).quotas);
+        for &quota in &quotas {
+            let usage = self.usages.get_or_allocate_mut(quota);
+            usage.count(from, -i64::from(units));
+            usage.count(to, units.into());
+        }
+
+        let zeros = |room: QuotaRoom| (room.available == 0, room.unsold == 0);
+        let mut must_update = false;
+        for &slot in quotas.iter().filter_map(|&quota| self.usages.get(quota)).flat_map(|usage| &usage.pools)
+        {
+            let pool = self.pools.at_mut(slot);
+            let room = least_room(&pool.quotas, &self.usages);
+            if room == pool.room {
+                continue;
+            }
+
+            if pool.change_count == 0 {
+                self.lagging_pools.push(slot);
+            }
+            must_update |= room.map(zeros) != pool.room.map(zeros);
+            pool.change_count += 1;
+            pool.room = room;
+        }
+
+        if must_update {
+            self.update_products(products);
+        }
+    }
+
+    pub(crate) fn has_lagging_products(&self) -> bool {
+        !self.lagging_pools.is_empty()
+    }
+
+    /// Brings the products' copies of their room up to date.
+    pub(crate) fn update_products(&mut self, products: &mut Products) {
+        while let Some(slot) = self.lagging_pools.pop() {
+            let pool = self.pools.at_mut(slot);
+            for &product in &pool.products {
+                products.mark_changed_times_mut(product, pool.change_count).quota_room = pool.room;
+            }
+            pool.change_count = 0;
         }
     }
 
@@ -115,7 +239,7 @@ impl Quotas {
     }
 
     pub(crate) fn room_for(&self, product: StorageSlot) -> Option<QuotaRoom> {
-        self.of_product(product).map(|(_, room)| room).reduce(QuotaRoom::least)
+        self.pools.at(self.pool_of(product)?).room
     }
 
     pub(crate) fn snapshot(&self) -> SlabSnapshot<Quota> {
@@ -123,8 +247,6 @@ impl Quotas {
     }
 }
 
-fn room_of(quota: &Quota, products: &Products) -> QuotaRoom {
-    let (held, sold) = quota.usage(products);
-    let unsold = quota.capacity.saturating_sub(sold);
-    QuotaRoom { available: unsold.saturating_sub(held), unsold }
+fn least_room(quotas: &[StorageSlot], usages: &ChunkedVec<Usage>) -> Option<QuotaRoom> {
+    quotas.iter().filter_map(|&quota| usages.get(quota)).map(Usage::room).reduce(QuotaRoom::least)
 }

@@ -114,9 +114,14 @@ impl Reports {
 
     pub(crate) fn flush(&mut self, products: &Products, now: UnixMillis, state_hash: &mut DigestSum) {
         let mut pending = std::mem::take(&mut self.pending);
-        for (product, added) in pending.drain(..) {
+        let group_of = |&(product, _): &_| products.at(product).group_number;
+        for run in pending.chunk_by(|a, b| group_of(a) == group_of(b)) {
+            let (product, first) = run[0];
+            let added = run[1..].iter().fold(first, |sum, &(_, more)| sum.combine(more, u64::saturating_add));
             self.report_mut(products.at(product), now, state_hash).count(now, added, state_hash);
         }
+
+        pending.clear();
         self.pending = pending;
     }
 

@@ -159,8 +159,9 @@ pub(super) fn check_can_take_units(
 #[inline(always)]
 pub(super) fn free_room(shard: &Shard, slot: StorageSlot) -> QuotaRoom {
     let product = shard.products.at(slot);
-    let room = product.room();
-    if product.tracking.has_access_lists {
+    let room =
+        QuotaRoom::of_product(&product.stock, product.quota_room.and_then(|_| shard.quotas.room_for(slot)));
+    if product.tracking.has_access_lists && shard.has_waitlists(slot) {
         QuotaRoom { available: shard.unclaimed_units(slot), ..room }
     } else {
         room
