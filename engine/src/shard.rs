@@ -11,6 +11,7 @@ mod cancellation;
 mod commands;
 mod context;
 mod group_features;
+mod hold_run;
 mod holds;
 mod line_refunds;
 mod lines;

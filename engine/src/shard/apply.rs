@@ -1,10 +1,11 @@
 //! Applies a batch, the commands of one Raft log entry.
 
 use super::context::{ApplyContext, HandlerResult};
+use super::hold_run::HoldRun;
 use super::prefetch::PREFETCH_LOOKUP_COUNT;
 use super::{Shard, commands, recovery};
 use crate::types::command::Command;
-use crate::types::{ApplyOutcome, Batch, Event, Proposal, Refusal};
+use crate::types::{ApplyOutcome, Batch, CommandSuccess, Event, Feature, Proposal, Refusal};
 
 impl Shard {
     /// Applies a batch: fires the timers that are due at `batch.now`, then executes the proposals in order.
@@ -36,26 +37,7 @@ impl Shard {
         }
 
         self.advance_time(batch, events.as_deref_mut());
-        let has_overdue_holds = self.has_overdue_holds();
-
-        outcomes.reserve(batch.proposals.len());
-        for proposals in batch.proposals.chunks(PREFETCH_LOOKUP_COUNT) {
-            let commands = proposals.iter().map(|proposal| {
-                (&proposal.command, proposal.key_fingerprint.as_ref().map(|key| &key.scope_hash))
-            });
-            let buyer_hashes = self.prefetch(commands);
-            self.prefetch_inserts(proposals.iter().map(|proposal| &proposal.command));
-            let execute = |(proposal, buyer_hash)| {
-                self.execute(
-                    proposal,
-                    buyer_hash,
-                    batch.state_machine_version,
-                    has_overdue_holds,
-                    events.as_deref_mut(),
-                )
-            };
-            outcomes.extend(proposals.iter().zip(buyer_hashes).map(execute));
-        }
+        self.execute_all(batch, outcomes, events.as_deref_mut());
 
         if !self.cancellations.records.is_empty() {
             let mut ctx = ApplyContext::new(self, events);
@@ -67,6 +49,44 @@ impl Shard {
         self.reports.flush(&self.products, self.now, &mut self.digest);
         self.products.flush_digests(&mut self.digest);
         self.access.flush_digests(&mut self.digest);
+    }
+
+    fn execute_all(
+        &mut self,
+        batch: &Batch,
+        outcomes: &mut Vec<ApplyOutcome>,
+        mut events: Option<&mut Vec<Event>>,
+    ) {
+        let version = batch.state_machine_version;
+        let has_overdue_holds = self.has_overdue_holds();
+        let has_runs = Feature::HoldRuns.is_in(version) && batch.proposals.len() > 1;
+        let mut run = HoldRun::default();
+        outcomes.reserve(batch.proposals.len());
+
+        for proposals in batch.proposals.chunks(PREFETCH_LOOKUP_COUNT) {
+            let commands = proposals.iter().map(|proposal| {
+                (&proposal.command, proposal.key_fingerprint.as_ref().map(|key| &key.scope_hash))
+            });
+            let buyer_hashes = self.prefetch(commands);
+            self.prefetch_inserts(proposals.iter().map(|proposal| &proposal.command));
+
+            for (proposal, &buyer_hash) in proposals.iter().zip(&buyer_hashes) {
+                if let Some(id) = run.grant(self, proposal, buyer_hash, events.as_deref_mut()) {
+                    outcomes.push(ApplyOutcome::Done(CommandSuccess::Reserved(id)));
+                    continue;
+                }
+
+                run.count(self);
+                let outcome =
+                    self.execute(proposal, buyer_hash, version, has_overdue_holds, events.as_deref_mut());
+                if has_runs {
+                    run.observe(self, proposal, &outcome);
+                }
+                outcomes.push(outcome);
+            }
+        }
+
+        run.count(self);
     }
 
     fn execute(

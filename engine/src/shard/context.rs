@@ -72,7 +72,7 @@ impl<'a> ApplyContext<'a> {
         if self.events.is_none() && !should_store {
             return;
         }
-        let event = self.newest_event(payload(self.shard));
+        let event = newest_event(self.shard, payload(self.shard));
         if should_store {
             EventBlock::append(&mut self.shard.event_blocks, &event);
             if !self.shard.has(Feature::Journal) {
@@ -81,15 +81,6 @@ impl<'a> ApplyContext<'a> {
         }
         if let Some(events) = &mut self.events {
             events.push(event);
-        }
-    }
-
-    fn newest_event(&self, payload: EventPayload) -> Event {
-        Event {
-            sequence: self.shard.event_sequence,
-            occurred_at: self.shard.now,
-            restore_id: OmittedIfDefault(self.shard.restore_id()),
-            payload,
         }
     }
 
@@ -153,29 +144,47 @@ impl<'a> ApplyContext<'a> {
         self.emit(|shard| EventPayload::Reservation(Box::new(shard.reservation_view(slot))));
     }
 
-    /// Like [`ApplyContext::emit_reservation_event`], for the hold that `command` has just created. If only the
-    /// journal needs the event of a hold without optional fields, it is encoded without a view.
-    pub(crate) fn emit_new_hold_event(&mut self, slot: StorageSlot, command: &Reserve) {
+    /// Like [`ApplyContext::emit_reservation_event`], for the hold that `command` has just created. The journal gets
+    /// the event of a hold without details without a view.
+    ///
+    /// `is_repeat` means that the previous event is that of a hold with the same product, quantity and time.
+    pub(crate) fn emit_new_hold_event(&mut self, slot: StorageSlot, command: &Reserve, is_repeat: bool) {
         const RESERVATION_PAYLOAD: u8 = 2;
         const NONE: u8 = 0;
-        let hold = self.shard.reservations.at(slot);
-        let is_only_journaled = self.events.is_none()
-            && self.shard.has(Feature::Journal)
+        let is_journaled = self.shard.has(Feature::Journal)
             && self.shard.outbox.has_consumers()
             && self.shard.event_sequence >= self.shard.journaled_through;
-        if !is_only_journaled || !hold.optional.is_empty() {
+        if !is_journaled || (!is_repeat && self.shard.reservations.at(slot).optional.details().is_some()) {
             return self.emit_reservation_event(slot);
         }
+
         self.reservation_event_count += 1;
         self.shard.event_sequence += 1;
         let Shard { event_sequence, now, .. } = *self.shard;
+        let full_event = |shard: &Shard| {
+            newest_event(shard, EventPayload::Reservation(Box::new(shard.reservation_view(slot))))
+        };
+        if let Some(events) = &mut self.events {
+            events.push(full_event(self.shard));
+        }
+        if is_repeat && EventBlock::append_repeat(&mut self.shard.event_blocks, event_sequence, command) {
+            return;
+        }
+
+        let hold = self.shard.reservations.at(slot);
         let event = (
             (event_sequence, now, OmittedIfDefault(self.shard.restore_id()), RESERVATION_PAYLOAD),
-            (hold.id, &command.product, &command.buyer, hold.quantity, hold.price(), NONE),
-            (hold.status, hold.created_at, hold.expires_at(), [NONE; 3]),
+            (hold.id, &command.product, &command.buyer, hold.quantity, hold.price()),
+            (
+                &command.metadata,
+                &command.reference,
+                hold.status,
+                hold.created_at,
+                hold.expires_at(),
+                [NONE; 3],
+            ),
         );
-        let view = || EventPayload::Reservation(Box::new(self.shard.reservation_view(slot)));
-        debug_assert_eq!(codec::encode(&event), codec::encode(&self.newest_event(view())));
+        debug_assert_eq!(codec::encode(&event), codec::encode(&full_event(self.shard)));
         EventBlock::append_encoding(&mut self.shard.event_blocks, event_sequence, now, &event);
     }
 
@@ -239,6 +248,15 @@ impl<'a> ApplyContext<'a> {
         self.shard
             .change_reservation(slot, |reservation| reservation.sequence_or_purge_time = retained_until.0);
         self.shard.timers.start_retention(slot);
+    }
+}
+
+fn newest_event(shard: &Shard, payload: EventPayload) -> Event {
+    Event {
+        sequence: shard.event_sequence,
+        occurred_at: shard.now,
+        restore_id: OmittedIfDefault(shard.restore_id()),
+        payload,
     }
 }
 

@@ -71,6 +71,24 @@ impl Buyers {
         slot
     }
 
+    /// Counts a hold and its idempotency key for a buyer who was just added.
+    #[inline]
+    pub(crate) fn count_first_hold(
+        &mut self,
+        slot: StorageSlot,
+        key: UsageKey,
+        units: u32,
+        hold: StorageSlot,
+    ) {
+        let mut usage = ProductUsage { key, units, live_reservations_head: NO_SLOT };
+        self.live_reservation_lists.push(&mut usage.live_reservations_head, hold);
+
+        let counters = self.counters.get_or_allocate_mut(slot);
+        counters.ref_count = 2;
+        counters.idempotency_key_count = 1;
+        counters.usage = BuyerUsage::One(usage);
+    }
+
     /// Defers indexing: buyers added from now on cannot be found until [`Buyers::finish_bulk_insert`].
     pub(crate) fn start_bulk_insert(&mut self) {
         self.slots_by_id.start_bulk_insert();

@@ -44,6 +44,10 @@ impl StatsByProduct {
         }
     }
 
+    pub(crate) fn add_holds(&mut self, product: StorageSlot, count: u64) {
+        *self.stats_to_update(product).reservation_count_mut(ReservationStatus::Held) += count;
+    }
+
     /// Adds the order's status to the statistics of its first product, and its amounts to those of all.
     pub(crate) fn add_order(&mut self, order: &Order, products: &Products) {
         self.count_order(order, products, u64::saturating_add);

@@ -5,22 +5,26 @@ use std::ops::RangeInclusive;
 
 use bincode::{Decode, Encode};
 
-use super::event::Event;
+use super::command::Reserve;
+use super::event::{Event, EventPayload};
 use super::time::UnixMillis;
 use crate::codec;
 
 /// The size at which a block is full. The last event appended may take the block past this size.
 const FULL_BLOCK_BYTES: usize = 60 << 10;
 
-/// One or more consecutive events of a shard. All replicas encode an event identically, but they may split
-/// their events into blocks differently.
+/// Takes the place of the format byte in a *repeat*: the event of a new hold that differs from the previous event only
+/// in its id, buyer, metadata and reference. Just these follow. Rules 5 write repeats, but never first in a block.
+const REPEAT: u8 = 0xff;
+
+/// One or more consecutive events of a shard. Replicas may split their events into blocks differently.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct EventBlock {
     pub first_sequence: u64,
     pub event_count: u32,
     /// No event in the block is later than this.
     pub newest_event_at: UnixMillis,
-    /// For each event, its length as a little-endian `u32`, then its [`codec::encode`] output.
+    /// For each event, its length as a little-endian `u32`, then its [`codec::encode`] output or a repeat.
     pub bytes: Vec<u8>,
 }
 
@@ -50,13 +54,30 @@ impl EventBlock {
             });
         }
         let Some(block) = blocks.last_mut() else { return };
-        let start = block.bytes.len();
-        block.bytes.extend_from_slice(&[0, 0, 0, 0, codec::FORMAT_VERSION]);
-        codec::encode_into(event, &mut block.bytes);
-        let len = u32::try_from(block.bytes.len() - start - 4).unwrap_or(u32::MAX);
-        block.bytes[start..start + 4].copy_from_slice(&len.to_le_bytes());
-        block.event_count += 1;
+        block.push(codec::FORMAT_VERSION, event);
         block.newest_event_at = occurred_at;
+    }
+
+    /// Appends the event of `hold` as a repeat, unless it would start a block. Returns whether it did.
+    #[inline]
+    pub(crate) fn append_repeat(blocks: &mut [EventBlock], sequence: u64, hold: &Reserve) -> bool {
+        let Some(block) = blocks.last_mut() else { return false };
+        if block.last_sequence().saturating_add(1) != sequence || block.bytes.len() >= FULL_BLOCK_BYTES {
+            return false;
+        }
+
+        block.push(REPEAT, &(hold.reservation, &hold.buyer, &hold.metadata, &hold.reference));
+        true
+    }
+
+    fn push(&mut self, format: u8, value: &impl Encode) {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(&[0, 0, 0, 0, format]);
+        codec::encode_into(value, &mut self.bytes);
+
+        let len = u32::try_from(self.bytes.len() - start - 4).unwrap_or(u32::MAX);
+        self.bytes[start..start + 4].copy_from_slice(&len.to_le_bytes());
+        self.event_count += 1;
     }
 
     pub fn last_sequence(&self) -> u64 {
@@ -76,9 +97,20 @@ impl EventBlock {
     /// Decodes the events whose sequence number is above `cursor`.
     pub fn events_after(&self, cursor: u64) -> impl Iterator<Item = Result<Event, codec::Error>> {
         let skipped = cursor.saturating_add(1).saturating_sub(self.first_sequence);
-        self.length_prefixed_events()
-            .skip(usize::try_from(skipped).unwrap_or(usize::MAX))
-            .map(|record| codec::decode(&record[4..]))
+        let records = self.length_prefixed_events().scan((&[][..], 0), |(full, distance), record| {
+            if is_repeat(record) {
+                *distance += 1;
+            } else {
+                *full = &record[4..];
+                *distance = 0;
+            }
+            Some((*full, *distance, record))
+        });
+
+        records.skip(usize::try_from(skipped).unwrap_or(usize::MAX)).map(|(full, distance, record)| {
+            let event = codec::decode(full)?;
+            if distance == 0 { Ok(event) } else { decode_repeat(event, distance, &record[5..]) }
+        })
     }
 
     /// Copies the events in `range` to a new block, or returns `None` if there are none.
@@ -88,12 +120,15 @@ impl EventBlock {
         let records: Vec<&[u8]> =
             numbered.filter(|(sequence, _)| range.contains(sequence)).map(|(_, record)| record).collect();
         let event_count = u32::try_from(records.len()).ok().filter(|&count| count > 0)?;
-        Some(EventBlock {
-            first_sequence,
-            event_count,
-            newest_event_at: self.newest_event_at,
-            bytes: records.concat(),
-        })
+
+        let mut slice = EventBlock { first_sequence, event_count: 0, bytes: Vec::new(), ..*self };
+        if is_repeat(records[0])
+            && let Some(Ok(event)) = self.events_after(first_sequence.saturating_sub(1)).next()
+        {
+            slice.push(codec::FORMAT_VERSION, &event);
+        }
+        slice.bytes.extend(records[slice.event_count as usize..].concat());
+        Some(EventBlock { event_count, ..slice })
     }
 
     /// Iterates over the events with their length prefixes. Stops at a truncated event.
@@ -106,4 +141,22 @@ impl EventBlock {
             Some(record)
         })
     }
+}
+
+fn is_repeat(record: &[u8]) -> bool {
+    record.get(4) == Some(&REPEAT)
+}
+
+/// Decodes the repeat that comes `distance` events after `event`.
+fn decode_repeat(mut event: Event, distance: u64, bytes: &[u8]) -> Result<Event, codec::Error> {
+    let EventPayload::Reservation(hold) = &mut event.payload else {
+        return Err(codec::Error::Malformed {
+            bytes: bytes.len(),
+            reason: "a repeat follows no hold".into(),
+        });
+    };
+
+    (hold.id, hold.buyer, hold.metadata, hold.reference) = codec::decode_without_format_byte(bytes)?;
+    event.sequence = event.sequence.saturating_add(distance);
+    Ok(event)
 }

@@ -38,7 +38,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResul
     let slot = insert_reservation(ctx, command, product_slot, buyer_lookup, StockCounter::Held)?;
     let expires_at = ctx.shard.reservations.at(slot).expires_at();
     ctx.shard.arm_timer(expires_at, slot);
-    ctx.emit_new_hold_event(slot, command);
+    ctx.emit_new_hold_event(slot, command, false);
     Ok(ctx.result_for_hold_retries(slot, CommandSuccess::Reserved(command.reservation)))
 }
 

@@ -1,0 +1,198 @@
+//! Applies a run of holds for new buyers, with each product checked and counted once.
+//!
+//! A product's first hold takes the usual path. Its success proves all that does not depend on the buyer, the ids or
+//! the stock, so the holds after it check only those. Anything else takes the usual path too, including every refusal
+//! and replay. The outcomes, the state and the events are the same as without runs.
+
+use std::ops::RangeInclusive;
+
+use smallvec::SmallVec;
+
+use super::Shard;
+use super::context::ApplyContext;
+use crate::state::idempotency::{IdempotencyRecord, ResultKind};
+use crate::state::optional_fields::OptionalFields;
+use crate::state::purchase_limit_usage::UsageKey;
+use crate::state::reservation::Reservation;
+use crate::state::stock::StockCounter;
+use crate::state::{NO_SLOT, StorageSlot, hashing, state_hash};
+use crate::types::command::Reserve;
+use crate::types::view::ReservationStatus;
+use crate::types::{
+    ApplyOutcome, CommandSuccess, Event, IdempotencyFingerprint, ProductId, Proposal, ReservationId,
+};
+
+/// They are searched in turn. Holds of further products take the usual path.
+const PRODUCTS_MAX: usize = 64;
+
+#[derive(Default)]
+pub(super) struct HoldRun<'b> {
+    products: SmallVec<[CheckedProduct<'b>; 2]>,
+    /// The position in `products` that was used last.
+    last_used: usize,
+    /// The product and quantity of the previous proposal, if the run granted it.
+    previous: Option<(StorageSlot, u32)>,
+}
+
+struct CheckedProduct<'b> {
+    id: &'b ProductId,
+    slot: StorageSlot,
+    /// Both ends were granted, so all of these are within the limits and reach the minimum total.
+    quantities: RangeInclusive<u32>,
+    /// The holds and units that the product's counters do not include yet.
+    hold_count: u64,
+    units: u64,
+}
+
+impl<'b> HoldRun<'b> {
+    /// Grants `proposal` if it continues the run, and otherwise changes nothing.
+    #[inline]
+    pub(super) fn grant(
+        &mut self,
+        shard: &mut Shard,
+        proposal: &Proposal,
+        buyer_hash: Option<u64>,
+        events: Option<&mut Vec<Event>>,
+    ) -> Option<ReservationId> {
+        let (hold, key) = proposal.plain_hold()?;
+        let checked = self.find(shard, &hold.product)?;
+        let product = shard.products.at(checked.slot);
+        let quota_room = product.quota_room.and_then(|_| shard.quotas.room_for(checked.slot));
+        let hash_key = shard.hash_key.as_ref()?;
+        let buyer_hash = buyer_hash.unwrap_or_else(|| hashing::hash_text(hash_key, &hold.buyer));
+
+        let units = u64::from(hold.quantity);
+        let is_granted = checked.quantities.contains(&hold.quantity)
+            && proposal.not_after >= shard.now
+            && product.stock.available >= checked.units + units
+            && quota_room.is_none_or(|room| room.available >= units)
+            && shard.buyers.find(buyer_hash, &hold.buyer).is_none()
+            && shard.idempotency.find(&key.scope_hash).is_none()
+            && shard.reservations.find(hold.reservation).is_none();
+        if !is_granted {
+            return None;
+        }
+
+        let line = (checked.slot, hold.quantity);
+        checked.hold_count += 1;
+        checked.units += units;
+        if quota_room.is_some() {
+            shard.quotas.move_units(line, StockCounter::Available, StockCounter::Held, &mut shard.products);
+        }
+
+        let slot = store(shard, checked.slot, hold, key, buyer_hash);
+        let is_repeat = self.previous.replace(line) == Some(line);
+        ApplyContext::new(shard, events).emit_new_hold_event(slot, hold, is_repeat);
+        Some(hold.reservation)
+    }
+
+    /// Adds the granted holds to their products' counters. Call it before anything else reads the shard.
+    pub(super) fn count(&mut self, shard: &mut Shard) {
+        if self.previous.take().is_none() {
+            return;
+        }
+
+        for checked in self.products.iter_mut().filter(|checked| checked.hold_count > 0) {
+            let hold_count = std::mem::take(&mut checked.hold_count);
+            let units = std::mem::take(&mut checked.units);
+
+            let stock = &mut shard.products.mark_changed_times_mut(checked.slot, hold_count).stock;
+            stock.available -= units;
+            stock.held += units;
+            shard.stats.add_holds(checked.slot, hold_count);
+            shard.reports.pending_mut(checked.slot, shard.now).held += hold_count;
+        }
+    }
+
+    /// Learns from a proposal that took the usual path. All but a granted hold could have changed a product.
+    pub(super) fn observe(&mut self, shard: &Shard, proposal: &'b Proposal, outcome: &ApplyOutcome) {
+        let (Some((hold, _)), ApplyOutcome::Done(CommandSuccess::Reserved(_))) =
+            (proposal.plain_hold(), outcome)
+        else {
+            return self.products.clear();
+        };
+
+        if let Some(CheckedProduct { quantities, .. }) = self.find(shard, &hold.product) {
+            *quantities = hold.quantity.min(*quantities.start())..=hold.quantity.max(*quantities.end());
+        } else if self.products.len() < PRODUCTS_MAX
+            && let Some(slot) = find_slot(shard, &hold.product)
+            && treats_buyers_alike(shard, slot)
+        {
+            let quantities = hold.quantity..=hold.quantity;
+            self.products.push(CheckedProduct {
+                id: &hold.product,
+                slot,
+                quantities,
+                hold_count: 0,
+                units: 0,
+            });
+        }
+    }
+
+    #[inline(always)]
+    fn find(&mut self, shard: &Shard, id: &ProductId) -> Option<&mut CheckedProduct<'b>> {
+        if self.products.get(self.last_used).is_none_or(|checked| checked.id != id) {
+            self.products.first()?;
+            let slot = find_slot(shard, id)?;
+            self.last_used = self.products.iter().position(|checked| checked.slot == slot)?;
+        }
+        self.products.get_mut(self.last_used)
+    }
+}
+
+fn find_slot(shard: &Shard, id: &ProductId) -> Option<StorageSlot> {
+    shard.products.find(shard.hash_key.as_ref()?, id)
+}
+
+/// A buyer's lane, admission and address can each decide a hold.
+fn treats_buyers_alike(shard: &Shard, slot: StorageSlot) -> bool {
+    let product = shard.products.at(slot);
+    product.lane.is_none()
+        && !product.tracking.has_access_lists
+        && shard.sales.rates(|| product.id.group()).is_none()
+}
+
+/// Stores the buyer, the hold, its timer and its key.
+#[inline(always)]
+fn store(
+    shard: &mut Shard,
+    product_slot: StorageSlot,
+    hold: &Reserve,
+    key: &IdempotencyFingerprint,
+    buyer_hash: u64,
+) -> StorageSlot {
+    let product = shard.products.at(product_slot);
+    let buyer_slot = shard.buyers.add(buyer_hash, &hold.buyer);
+    let reservation = Reservation {
+        id: hold.reservation,
+        sequence_or_purge_time: shard.event_sequence + 1,
+        created_at: shard.now,
+        amount: product.terms.price.amount.saturating_mul(hold.quantity.into()),
+        optional: OptionalFields::without_details(hold.reference.as_ref(), &hold.metadata),
+        product_slot,
+        buyer_slot,
+        quantity: hold.quantity,
+        order_slot: NO_SLOT,
+        hold_ms: u32::try_from(product.terms.hold_duration.0).unwrap_or(u32::MAX),
+        currency: product.terms.price.currency,
+        status: ReservationStatus::Held,
+    };
+
+    let timer = (reservation.expires_at(), shard.now);
+    shard.digest.add(reservation.digest(product.id_hash, buyer_hash));
+    let slot = shard.reservations.add(reservation);
+    shard.timers.arm(timer, slot);
+    let usage_key = UsageKey { group: product.group_number, product: product_slot };
+    shard.buyers.count_first_hold(buyer_slot, usage_key, hold.quantity, slot);
+
+    let record = IdempotencyRecord {
+        key_fingerprint: *key,
+        created_at: shard.now,
+        subject: slot,
+        owner: buyer_slot,
+        kind: ResultKind::Reserved,
+    };
+    shard.digest.add(record.digest(state_hash::id_digest(hold.reservation.0), buyer_hash));
+    shard.idempotency.add(record);
+    slot
+}
