@@ -1,6 +1,7 @@
 //! Compact storage for the optional parts of a reservation or an order.
 
 use bincode::{Decode, Encode};
+use triomphe::Arc;
 
 use super::access_codes::CodeUse;
 use super::state_hash::DigestMixer;
@@ -13,13 +14,15 @@ use crate::types::text::CodeSetName;
 use crate::types::{ExtraChargeLine, MerchantReference, Metadata, OrderNote, ReservationId, UnixMillis};
 
 /// The optional reference (an id chosen by the merchant), metadata and details of a reservation or an order.
-/// The value is one pointer wide, and allocates nothing if all three are absent.
+/// The value is one pointer wide, and allocates nothing if all three are absent. An order usually shares its
+/// reservation's allocation.
 #[derive(Clone, Default)]
-pub(crate) struct OptionalFields(Option<Box<StoredFields>>);
+pub(crate) struct OptionalFields(Option<Arc<StoredFields>>);
 
 #[derive(Clone)]
 enum StoredFields {
     ReferenceOnly(MerchantReference),
+    MetadataOnly(Metadata),
     Full(Box<AllFields>),
 }
 
@@ -125,12 +128,20 @@ impl OptionalFields {
         details: PurchaseDetails,
     ) -> OptionalFields {
         let details = (details != PurchaseDetails::default()).then(|| Box::new(details));
-        let stored = if metadata.is_empty() && details.is_none() {
-            reference.map(StoredFields::ReferenceOnly)
-        } else {
-            Some(StoredFields::Full(Box::new(AllFields { reference, metadata, details })))
+        OptionalFields::store(AllFields { reference, metadata, details })
+    }
+
+    fn store(all: AllFields) -> OptionalFields {
+        let stored = match all {
+            AllFields { details: None, .. } if all.metadata.is_empty() => {
+                all.reference.map(StoredFields::ReferenceOnly)
+            }
+            AllFields { reference: None, metadata, details: None } => {
+                Some(StoredFields::MetadataOnly(metadata))
+            }
+            _ => Some(StoredFields::Full(Box::new(all))),
         };
-        OptionalFields(stored.map(Box::new))
+        OptionalFields(stored.map(Arc::new))
     }
 
     #[inline]
@@ -141,15 +152,19 @@ impl OptionalFields {
         if reference.is_none() && metadata.is_empty() {
             return OptionalFields::default();
         }
-        OptionalFields::new(reference.cloned(), metadata.clone(), PurchaseDetails::default())
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_none()
+        OptionalFields::store(AllFields {
+            reference: reference.cloned(),
+            metadata: metadata.clone(),
+            details: None,
+        })
     }
 
     /// Returns the part of a reservation's optional fields that its order keeps.
     pub(crate) fn for_order(&self) -> OptionalFields {
+        if self.details().is_none() {
+            return self.clone();
+        }
+
         let details = PurchaseDetails {
             sale: OmittedIfDefault(self.sale()),
             charges: self.charges().map(<[_]>::to_vec),
@@ -193,16 +208,18 @@ impl OptionalFields {
     pub(crate) fn reference(&self) -> Option<&MerchantReference> {
         match self.0.as_deref()? {
             StoredFields::ReferenceOnly(reference) => Some(reference),
+            StoredFields::MetadataOnly(_) => None,
             StoredFields::Full(all) => all.reference.as_ref(),
         }
     }
 
     pub(crate) fn metadata(&self) -> Metadata {
-        self.as_full().map(|all| all.metadata.clone()).unwrap_or_default()
+        self.stored_metadata().cloned().unwrap_or_default()
     }
 
     pub(crate) fn details(&self) -> Option<&PurchaseDetails> {
-        self.as_full()?.details.as_deref()
+        let StoredFields::Full(all) = self.0.as_deref()? else { return None };
+        all.details.as_deref()
     }
 
     #[inline]
@@ -227,18 +244,17 @@ impl OptionalFields {
     /// without them has the same hash as in earlier releases.
     pub(crate) fn mix_into(&self, mixer: DigestMixer) -> DigestMixer {
         let mixer = mixer.mix_text(self.reference().map(|reference| &**reference));
-        let Some(optional) = self.as_full() else { return mixer };
-        let mixer = optional
-            .metadata
-            .iter()
-            .fold(mixer, |mix, (key, value)| mix.mix_text(Some(key)).mix_text(Some(value)));
-        optional.details.as_ref().map_or(mixer, |details| mixer.mix_encoded(details))
+        let Some(metadata) = self.stored_metadata() else { return mixer };
+        let mixer =
+            metadata.iter_bytes().fold(mixer, |mix, (key, value)| mix.mix_bytes(key).mix_bytes(value));
+        self.details().map_or(mixer, |details| mixer.mix_encoded(details))
     }
 
-    fn as_full(&self) -> Option<&AllFields> {
+    fn stored_metadata(&self) -> Option<&Metadata> {
         match self.0.as_deref()? {
             StoredFields::ReferenceOnly(_) => None,
-            StoredFields::Full(all) => Some(all),
+            StoredFields::MetadataOnly(metadata) => Some(metadata),
+            StoredFields::Full(all) => Some(&all.metadata),
         }
     }
 }

@@ -21,14 +21,17 @@ pub(crate) type MetadataInput = BTreeMap<String, Option<String>>;
 
 pub(crate) fn validate_metadata(input: Option<MetadataInput>) -> Result<Metadata, Problem> {
     let Some(input) = input else { return Ok(Metadata::default()) };
-    let to_metadata = |entries| {
-        Metadata::new(entries).map_err(|error| Problem::invalid_request(format!("`metadata`: {error}")))
+    let to_metadata = |entries: &[_]| {
+        Metadata::from_sorted(entries)
+            .map_err(|error| Problem::invalid_request(format!("`metadata`: {error}")))
     };
     // Validate the keys of `null` values too, although they are not stored.
     for (key, _) in input.iter().filter(|(_, value)| value.is_none()) {
-        to_metadata(BTreeMap::from([(key.clone(), String::new())]))?;
+        to_metadata(&[(key.as_str(), "")])?;
     }
-    to_metadata(input.into_iter().filter_map(|(key, value)| Some((key, value?))).collect())
+    to_metadata(&Vec::from_iter(
+        input.iter().filter_map(|(key, value)| Some((key.as_str(), value.as_deref()?))),
+    ))
 }
 
 /// Wraps the field's value in `Some`. With `#[serde(default)]`, an omitted field then becomes `None`, while
