@@ -184,8 +184,9 @@ impl Partition {
 
     fn insert(&mut self, tag: u16, slot: StorageSlot) {
         if self.len >= self.buckets.len() * BUCKET_LOAD_MAX {
-            // Grow by a quarter.
-            self.resize(self.buckets.len() + self.buckets.len() / 4 + 1);
+            // Grow by a quarter, but faster at first: the start of a burst would otherwise rehash all the time.
+            let count = self.buckets.len();
+            self.resize(count + (count / 4 + 1).max(count.min(16)));
         }
         self.len += 1;
         self.put(tag, slot);

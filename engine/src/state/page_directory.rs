@@ -133,6 +133,7 @@ fn is_shared<T>([old, new]: [Option<&Arc<T>>; 2]) -> bool {
 
 impl<T: Clone> PageDirectory<T> {
     /// Returns a page for writing. Copies the page and its group's pointers if a snapshot shares them.
+    #[inline(always)]
     pub(crate) fn get_mut(&mut self, page_number: usize) -> Option<&mut Page<T>> {
         let index = page_number + self.head_offset;
         let group = make_mut(self.groups.get_mut(index / PAGES_PER_GROUP)?);

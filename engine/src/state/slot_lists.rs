@@ -24,16 +24,16 @@ pub(crate) struct SlotLists {
 }
 
 impl SlotLists {
+    #[inline]
     pub(crate) fn push(&mut self, first: &mut StorageSlot, slot: StorageSlot) {
         if *first == NO_SLOT {
             *self.links.get_or_allocate_mut(slot) = Link { previous: slot, next: slot };
             *first = slot;
             return;
         }
-        let last = self.link(*first).previous;
+        let last = std::mem::replace(&mut self.links.get_or_allocate_mut(*first).previous, slot);
         *self.links.get_or_allocate_mut(slot) = Link { previous: last, next: *first };
         self.links.get_or_allocate_mut(last).next = slot;
-        self.links.get_or_allocate_mut(*first).previous = slot;
     }
 
     /// Removes `slot` from the list. Does nothing if the slot is in no list.

@@ -47,8 +47,16 @@ impl<R> CommandQueue<R> {
                 self.metas.drain(..count).rev().collect(),
             );
         }
-        (self.proposals.drain(..count).collect(), self.metas.drain(..count).collect())
+        (take_first(&mut self.proposals, count), take_first(&mut self.metas, count))
     }
+}
+
+/// Usually a batch takes the whole queue, and with it the queue's buffer. The next batch is likely as long.
+fn take_first<T>(queue: &mut VecDeque<T>, count: usize) -> Vec<T> {
+    if count < queue.len() || count == 0 {
+        return queue.drain(..count).collect();
+    }
+    std::mem::replace(queue, VecDeque::with_capacity(count.next_power_of_two())).into()
 }
 
 /// Leader-local data attached to a proposal until it completes.
