@@ -7,6 +7,7 @@ use engine::access::{AccessCommand, AccessMode, BeaconRound, DrawSettings, Queue
 use engine::command::{Cancel, InitShard, PutProduct, Reserve, SaveProduct, UpgradeStateMachine};
 use engine::limits::{self, IMAGE_PART_BYTES};
 use engine::operator::{Activity, StaffRole, StaffToken};
+use engine::quota::{QuotaTerms, SetQuota};
 use engine::saga::PaymentParams;
 use engine::storefront::{ImageFormat, ImageId, ImagePart, StorefrontCommand};
 use engine::{
@@ -89,6 +90,12 @@ pub(crate) fn put_product_with_waitlist(product: &str, terms: SaleTerms) -> Comm
         ..ProductDetails::default()
     };
     Command::SaveProduct(Box::new(SaveProduct { put, details, paused: None }))
+}
+
+pub(crate) fn set_quota(group: &str, name: &str, capacity: u64, products: &[&str]) -> Command {
+    let terms = QuotaTerms { capacity, products: products.iter().copied().map(parse_valid).collect() };
+    let terms = (!products.is_empty()).then_some(terms);
+    Command::SetQuota(Box::new(SetQuota { group: parse_valid(group), name: parse_valid(name), terms }))
 }
 
 /// Wraps a command for a queue, waitlist or draw.
@@ -209,6 +216,16 @@ pub(crate) fn apply(
         proposals: proposals.into_iter().collect(),
     };
     apply_batch(shard, &batch)
+}
+
+/// Returns a shard with these rules that has applied `commands`.
+pub(crate) fn shard_after(version: u16, commands: impl IntoIterator<Item = Command>) -> Shard {
+    let mut shard = Shard::new(ShardId(0));
+    let start = [INIT_SHARD, Command::UpgradeStateMachine(UpgradeStateMachine { version })];
+    for command in start.into_iter().chain(commands) {
+        apply(&mut shard, START_TIME, [Proposal::new(command)]).assert_all_succeeded();
+    }
+    shard
 }
 
 pub(crate) fn load_snapshot(

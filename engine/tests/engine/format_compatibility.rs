@@ -187,6 +187,16 @@ fn reads_format_1_lanes() {
     }
 }
 
+#[test]
+fn reads_format_1_runs() {
+    let (batch, mut shard) = crate::hold_runs::sample_run(5, 8);
+    let blocks = shard.take_event_blocks();
+    let stored = read_sample("runs-1.hex", || vec![codec::encode(&batch), codec::encode(&blocks)]);
+
+    assert_eq!(codec::decode(&stored[0]), Ok(batch));
+    assert_eq!(codec::decode(&stored[1]), Ok(blocks));
+}
+
 fn load_shard(chunks: &[Vec<u8>]) -> Shard {
     fixtures::load_snapshot(SHARD, chunks).expect("the sample should load")
 }

@@ -199,6 +199,21 @@ fn snapshot_loader_never_panics() {
 }
 
 #[test]
+fn decoders_of_runs_never_panic() {
+    let (batch, mut shard) = crate::hold_runs::sample_run(5, 8);
+    fuzz_decoder(&[codec::encode(&batch)], |bytes| {
+        let Some(batch) = decode_within_memory_limit(bytes, 0, harness::decode_batch) else { return false };
+        let mut shard = crate::hold_runs::sample_run(5, 0).1;
+        apply(&mut shard, batch.now, batch.proposals);
+        assert_eq!(shard.state_hash(), shard.recompute_state_hash());
+        true
+    });
+    fuzz_decoder(&[codec::encode(&shard.take_event_blocks()[0])], |bytes| {
+        decode_within_memory_limit(bytes, 0, harness::decode_event_block).is_some()
+    });
+}
+
+#[test]
 fn event_block_decoder_never_panics() {
     let blocks = [sample_shards::archived_sample().shard, sample_access::build_sample_shard()]
         .map(|mut shard| shard.take_event_blocks().remove(0));

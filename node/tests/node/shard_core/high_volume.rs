@@ -1,6 +1,6 @@
 //! Tests a shard's leader with large numbers of requests, and with a buyer who uses many idempotency keys.
 
-use engine::command::Cancel;
+use engine::command::{Cancel, UpgradeStateMachine};
 use engine::{Command, PaymentMode, Refusal, ScopedIdempotencyKey, limits};
 use node::replica::shard::message::ShardMessage;
 use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
@@ -77,4 +77,42 @@ fn payment_is_admitted_while_the_reservation_wait_queue_is_full() {
     assert!(!shard.replies.contains_key("parked") && !shard.replies.contains_key("payment"));
     shard.flush();
     assert_eq!(shard.proposed_batches[0].1.proposals.len(), 2, "the first attempt and the payment");
+}
+
+#[test]
+fn leader_sells_during_a_mass_expiry_and_refuses_nobody_for_an_overdue_hold() {
+    let mut shard = ShardHarness::leader_with_stock(1_000_000);
+    let upgrade = UpgradeStateMachine { version: engine::Feature::PacedExpiry.version() };
+    shard.submit_op("upgrade", ShardOp::Command(Command::UpgradeStateMachine(upgrade), None));
+    for batch in 0..25 {
+        for number in 0..limits::DUE_TIMERS_MAX / 5 {
+            shard.reserve("crowd", &format!("buyer-{batch}-{number}"), "hold");
+        }
+        shard.advance_ms(1);
+        shard.commit_without_replies();
+    }
+    shard.advance_ms(60_000);
+    shard.commit_oldest_proposal();
+
+    // The limit per buyer is two.
+    let op = shard.reserve_op("buyer-24-0", "again", 2);
+    let request = shard.build_request(op);
+    assert!(shard.core.refuse_attempts(shard.clock_reading, std::slice::from_ref(&request)).is_empty());
+    shard.advance_ms(1);
+    shard.deliver_request(request.clone(), "limited");
+    assert_eq!(shard.replies["limited"], LeaderReply::NotExecuted(NotExecutedReason::Expired));
+
+    shard.reserve("new", "ann", "hold");
+    shard.flush();
+    shard.commit_oldest_proposal();
+    shard.commit_oldest_proposal();
+    assert!(matches!(shard.replies["new"], LeaderReply::Done { .. }));
+    assert!(shard.core.engine().has_overdue_holds());
+
+    shard.commit_all();
+    shard.deliver_request(request, "sent again");
+    shard.flush();
+    shard.commit_all();
+    assert!(matches!(shard.replies["sent again"], LeaderReply::Done { .. }), "its key was not fenced");
+    assert_eq!(shard.available_units(), 1_000_000 - 3);
 }

@@ -18,6 +18,7 @@ pub(crate) struct ModelShard {
     pub(crate) is_state_machine_v2: bool,
     pub(crate) is_state_machine_v3: bool,
     pub(crate) is_state_machine_v4: bool,
+    pub(crate) is_state_machine_v5: bool,
     /// Whether the shard was restored, and waits for the operator to resume it.
     pub(crate) is_paused: bool,
     pub(crate) now: UnixMillis,
@@ -46,7 +47,12 @@ pub(crate) struct ModelShard {
 
 impl ModelShard {
     pub(crate) fn active_state_machine_version(&self) -> u16 {
-        let upgrades = [self.is_state_machine_v2, self.is_state_machine_v3, self.is_state_machine_v4];
+        let upgrades = [
+            self.is_state_machine_v2,
+            self.is_state_machine_v3,
+            self.is_state_machine_v4,
+            self.is_state_machine_v5,
+        ];
         1 + upgrades.into_iter().map(u16::from).sum::<u16>()
     }
 
