@@ -30,6 +30,8 @@ use crate::http::problem::{ErrorCode, Problem};
 pub(crate) const IMAGES_PATH: &str = "/v1/images";
 const PHOTOS_PATH: &str = "/v1/products/{id}/photos";
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
+/// After each part, an upload leaves the shard to its sales for as long as the part took, up to this limit.
+const PART_PAUSE_MAX: Duration = Duration::from_millis(20);
 /// How many of a group's products are read to find its articles. The sale page reads no more.
 const GROUP_PRODUCTS_MAX: usize = 5_000;
 /// How many variants a gallery names. The others find it through these.
@@ -172,11 +174,25 @@ async fn upload_image(mut request: ApiRequest) -> Result<Response, Problem> {
     let _permit = permit.map_err(|_| SubmitError::Overloaded)?;
     request.deadline = Instant::now() + UPLOAD_TIMEOUT;
     let file = request.read_upload(IMAGE_BYTES_MAX as usize, &InvalidImage::TooLarge.to_string()).await?;
-    let image = identify_image(&file).map_err(|error| Problem::invalid_request(error.to_string()))?;
+
+    // Hashing a file takes milliseconds, which the other requests of this thread would have to wait.
+    let shared_file = file.clone();
+    let identified = tokio::task::spawn_blocking(move || identify_image(&shared_file))
+        .await
+        .map_err(|_| Problem::internal())?;
+    let image = identified.map_err(|error| Problem::invalid_request(error.to_string()))?;
     let image_bytes = u32::try_from(file.len()).map_err(|_| Problem::internal())?;
+
+    let mut pause = None;
     for (index, bytes) in (0..).zip(file.chunks(IMAGE_PART_BYTES as usize)) {
+        if let Some(pause) = pause {
+            tokio::time::sleep(pause).await;
+        }
+
+        let started_at = Instant::now();
         let part = ImagePart { image, index, bytes: bytes.into() };
         context.change_storefront(StorefrontCommand::Upload { image_bytes, part }).await?;
+        pause = Some(started_at.elapsed().min(PART_PAUSE_MAX));
     }
     Ok(json_response(StatusCode::OK, &ImageJson::from(&image)))
 }

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use draw::Signature;
@@ -47,7 +47,11 @@ const WARN_INTERVAL_MS: u64 = 300_000;
 /// bounds memory, because each thread holds a copy of a draw's entries.
 const COMPUTE_THREADS_MAX: usize = 2;
 /// `AllocateDraw` commands in flight per shard. More would share a commit, but other commands wait behind them.
-const ALLOCATIONS_IN_FLIGHT_MAX: usize = 4;
+const ALLOCATIONS_IN_FLIGHT_MAX: u32 = 4;
+/// Entries in the one command that is in flight while the shard has other commands. It applies in under a millisecond.
+const PACED_ENTRIES_PER_COMMAND: usize = 32;
+/// How long after another command the draws stay paced.
+const PACED_PERIOD: Duration = Duration::from_millis(250);
 
 pub(crate) struct AccessTaskRunner {
     replicas: Replicas,
@@ -89,7 +93,8 @@ impl AccessTaskRunner {
     async fn run_replica_jobs(&self, replica: Arc<Replica>) {
         let replica = &*replica;
         let mut published_tasks = replica.access_tasks.tasks.clone();
-        let allocation_permits = Semaphore::new(ALLOCATIONS_IN_FLIGHT_MAX);
+        let allocation_permits = Semaphore::new(ALLOCATIONS_IN_FLIGHT_MAX as usize);
+        let pacer = Mutex::default();
         let mut cancel_tokens_by_job = BTreeMap::<JobKey, CancellationToken>::new();
         let mut jobs = FuturesUnordered::new();
 
@@ -111,6 +116,7 @@ impl AccessTaskRunner {
                     runner: self,
                     replica,
                     allocation_permits: &allocation_permits,
+                    pacer: &pacer,
                     cancel_token,
                 };
                 jobs.push(async move {
@@ -124,6 +130,34 @@ impl AccessTaskRunner {
                 changed = published_tasks.changed() => if changed.is_err() { return },
                 Some(key) = jobs.next() => drop(cancel_tokens_by_job.remove(&key)),
             }
+        }
+    }
+}
+
+/// Lets a shard's draws run at full speed only while it has no other commands.
+#[derive(Default)]
+struct AllocationPacer {
+    own_command_count: u64,
+    other_command_count: u64,
+    paced_until: Option<Instant>,
+}
+
+impl AllocationPacer {
+    /// Returns how many entries the next command decides, and how many permits it takes. `proposed_count` is the
+    /// number of commands that this node has ever proposed for the shard.
+    fn next_command(&mut self, proposed_count: u64, entries_max: usize, now: Instant) -> (usize, u32) {
+        // Commands on their way to the shard make this too low, so only a new maximum counts.
+        let other_count = proposed_count.saturating_sub(self.own_command_count);
+        if other_count > self.other_command_count {
+            self.other_command_count = other_count;
+            self.paced_until = Some(now + PACED_PERIOD);
+        }
+        self.own_command_count += 1;
+
+        if entries_max > PACED_ENTRIES_PER_COMMAND && self.paced_until.is_some_and(|until| now < until) {
+            (PACED_ENTRIES_PER_COMMAND, ALLOCATIONS_IN_FLIGHT_MAX)
+        } else {
+            (entries_max, 1)
         }
     }
 }
@@ -144,6 +178,7 @@ struct AccessJob<'a> {
     replica: &'a Replica,
     /// Shared by the shard's draws, because many can end together.
     allocation_permits: &'a Semaphore,
+    pacer: &'a Mutex<AllocationPacer>,
     /// Cancelled once the task is no longer pending or this node no longer leads. A job's own successful
     /// command removes the task, which cancels the job before the reply arrives. The job therefore keeps
     /// waiting for a command in flight, so that it can log the result.
@@ -253,11 +288,20 @@ impl AccessJob<'_> {
         let (decided_count, ranking) =
             self.compute_on_draw_contents(draw, &self.runner.ranking_thread_permits, rank).await?;
 
-        let chunks = ranking.get(decided_count as usize..)?.chunks(self.runner.draw_entries_per_command);
+        let mut undecided = ranking.get(decided_count as usize..)?;
         // The commands are sent in order. If a retry reorders them, the engine refuses one and the job starts again.
         let mut in_flight = FuturesUnordered::new();
-        for (start, entries) in (decided_count..).step_by(self.runner.draw_entries_per_command).zip(chunks) {
-            let mut acquiring = pin!(self.allocation_permits.acquire());
+        while !undecided.is_empty() {
+            let (entry_count, permit_count) =
+                self.pacer.lock().unwrap_or_else(PoisonError::into_inner).next_command(
+                    self.replica.stats.commands_per_batch.sum(),
+                    self.runner.draw_entries_per_command,
+                    Instant::now(),
+                );
+            let start = u32::try_from(ranking.len() - undecided.len()).ok()?;
+            let entries = undecided.split_off(..entry_count.min(undecided.len()))?;
+
+            let mut acquiring = pin!(self.allocation_permits.acquire_many(permit_count));
             let permit = loop {
                 tokio::select! {
                     biased;
@@ -324,5 +368,21 @@ impl AccessJob<'_> {
         let reading = ClockReading::now();
         let leader_info = self.replica.leader_info.borrow();
         leader_info.as_ref().map_or(UnixMillis(reading.wall_ms), |leader| leader.clock.now(reading))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn draw_is_paced_only_while_the_shard_has_other_commands() {
+        let mut pacer = AllocationPacer::default();
+        let start = Instant::now();
+        let steps = [(0, 0), (1, 1), (3, 2), (4, 251), (5, 252), (5, 253), (7, 254), (9, 255)];
+        let sizes = steps.map(|(proposed_count, ms)| {
+            pacer.next_command(proposed_count, 250, start + Duration::from_millis(ms)).0
+        });
+        assert_eq!(sizes, [250, 250, 32, 32, 250, 250, 250, 32]);
     }
 }
