@@ -20,6 +20,7 @@ pub use shard::{
     AttemptCheck, Availability, DrawSnapshot, LimitClaim, PREFETCH_LOOKUP_COUNT, Shard, UncommittedStockClaim,
 };
 pub use snapshot::{PaymentAudit, PaymentTotals, ProductAudit, SnapshotLoader, StateSnapshot};
+pub use state::admitted_filter::{AdmittedFilter, unkeyed_hash};
 pub use state::archive::ArchiveManifest;
 pub use state::buyer_erasures::ErasedBuyers;
 pub use types::{

@@ -59,10 +59,16 @@ pub enum Bug {
     UnconfirmedShortPath,
     /// Attempts that are checked together all get the result of the first.
     SharedCheck,
+    /// A leader lets a follower refuse a buyer whom the queue has admitted meanwhile.
+    StaleAdmission,
+    /// A leader lets a follower refuse attempts for a sale that has been resumed meanwhile.
+    StalePause,
+    /// A leader lets a follower refuse an attempt whose key has been granted meanwhile.
+    StaleKey,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 25] = [
+    pub const ALL: [Bug; 28] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -88,6 +94,9 @@ impl Bug {
         Bug::UnfencedShortPath,
         Bug::UnconfirmedShortPath,
         Bug::SharedCheck,
+        Bug::StaleAdmission,
+        Bug::StalePause,
+        Bug::StaleKey,
     ];
 
     pub fn name(self) -> &'static str {
@@ -117,6 +126,9 @@ impl Bug {
             Bug::UnfencedShortPath => "unfenced-short-path",
             Bug::UnconfirmedShortPath => "unconfirmed-short-path",
             Bug::SharedCheck => "shared-check",
+            Bug::StaleAdmission => "stale-admission",
+            Bug::StalePause => "stale-pause",
+            Bug::StaleKey => "stale-key",
         }
     }
 

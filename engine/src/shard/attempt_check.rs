@@ -4,7 +4,9 @@
 use super::Shard;
 use super::commands::claims::Availability;
 use super::commands::reservation_checks::{self, BuyerLookup};
+use crate::state::admitted_filter::unkeyed_hash;
 use crate::types::Refusal;
+use crate::types::access::AccessModeKind;
 use crate::types::command::{ReservationAttempt, Reserve};
 
 pub struct AttemptCheck<'a> {
@@ -12,7 +14,7 @@ pub struct AttemptCheck<'a> {
     shared: Option<SharedResult>,
 }
 
-/// An attempt whose result every buyer without a record would get.
+/// An attempt whose result every buyer without a record would get, unless a queue has admitted them.
 struct SharedResult {
     reserve: Reserve,
     has_payment_params: bool,
@@ -37,7 +39,7 @@ impl<'a> AttemptCheck<'a> {
         scope_hash: &[u8; 16],
         buyer_hash: Option<u64>,
     ) -> Option<Refusal> {
-        let is_recorded = self.shard.idempotency.find(scope_hash).is_some();
+        let is_recorded = self.shard.has_recorded_key(scope_hash);
         #[cfg(feature = "injected-bugs")]
         let is_recorded =
             is_recorded && !crate::injected_bugs::is_active(crate::injected_bugs::Bug::WinnerRefused);
@@ -71,6 +73,11 @@ impl<'a> AttemptCheck<'a> {
                 claim: availability.claim.for_buyer(shared.group, buyer.hash),
                 ..*availability
             }),
+            Err(Refusal::NotAdmitted(_))
+                if self.shard.admitted_buyers().may_contain(unkeyed_hash(&attempt.reserve.buyer)) =>
+            {
+                self.check_and_share(hash_key, attempt, buyer)
+            }
             Err(refusal) => Err(refusal.clone()),
         }
     }
@@ -85,7 +92,10 @@ impl<'a> AttemptCheck<'a> {
         let slot = reservation_checks::find_product(self.shard, hash_key, &attempt)?;
         let result = reservation_checks::check_reservable(self.shard, &attempt, slot, buyer);
         let product = self.shard.products.at(slot);
-        let depends_on_buyer = product.lane.is_some() || product.tracking.has_access_lists;
+        let may_be_admitted = product.tracking.has_access_lists
+            && !matches!(result, Err(Refusal::NotAdmitted(_)))
+            && self.shard.access_mode_of(slot) != AccessModeKind::Open;
+        let depends_on_buyer = product.lane.is_some() || may_be_admitted;
         // A conflict can depend on the ids.
         if !depends_on_buyer && !matches!(result, Err(Refusal::Conflict(_))) {
             let ReservationAttempt { reserve, has_payment_params, expected_amount } = attempt;
@@ -125,5 +135,35 @@ impl SharedResult {
             && *order_immediately == self.reserve.order_immediately
             && attempt.has_payment_params == self.has_payment_params
             && attempt.expected_amount == self.expected_amount
+    }
+}
+
+impl Shard {
+    /// Returns whether `refusal` is true for a whole crowd that wants `product` (ADR 5). `NotFound` and `NotAdmitted`
+    /// exclude attempts with a code, and the latter also [`Shard::admitted_buyers`].
+    pub fn is_crowd_refusal(&self, product: &str, refusal: &Refusal) -> bool {
+        let find_without_lanes = || {
+            let slot = self.products.find(self.hash_key.as_ref()?, product)?;
+            self.products.at(slot).lane.is_none().then_some(slot)
+        };
+        match refusal {
+            Refusal::SoldOut { .. } | Refusal::SaleNotStarted { .. } => {
+                self.refusal_for_everyone(product).as_ref() == Some(refusal)
+            }
+            Refusal::SalePaused | Refusal::SaleEnded => find_without_lanes()
+                .is_some_and(|slot| reservation_checks::check_sale_open(self, slot).as_ref() == Err(refusal)),
+            Refusal::NotFound => {
+                find_without_lanes().is_some_and(|slot| *self.products.at(slot).details.requires_code)
+            }
+            Refusal::NotAdmitted(mode) => {
+                find_without_lanes().is_some_and(|slot| self.access_mode_of(slot) == *mode)
+            }
+            _ => false,
+        }
+    }
+
+    #[inline]
+    pub fn has_recorded_key(&self, scope_hash: &[u8; 16]) -> bool {
+        self.idempotency.find(scope_hash).is_some()
     }
 }

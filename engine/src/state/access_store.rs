@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::access_list::{AccessEntry, AccessKind, AccessList, DrawRecord, GateRecord, QueueRecord};
+use super::admitted_filter::AdmittedFilter;
 use super::hash_index::HashIndex;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::waiting_buyers::{SortedWaiters, Waiter};
-use super::{StorageSlot, hashing};
+use super::{NO_SLOT, StorageSlot, hashing};
 use crate::types::access::{AccessListId, EntryStatus};
 use crate::types::{GroupId, UnixMillis};
 
@@ -119,6 +120,9 @@ pub(crate) struct Access {
     entries: PagedSlab<AccessEntry>,
     next_list_id: AccessListId,
     entries_by_buyer: HashIndex,
+    pub(crate) admitted_buyers: AdmittedFilter,
+    /// A product of each group whose queue or draw has changed since the node last asked.
+    pub(crate) unreported_groups: BTreeSet<StorageSlot>,
     indexes: BTreeMap<AccessListId, AccessIndex>,
     /// The lists of each product group, by the group's number within this shard.
     pub(crate) groups: BTreeMap<u32, ProductGroupLists>,
@@ -183,7 +187,12 @@ impl Access {
     pub(crate) fn change_list(&mut self, id: AccessListId) -> &mut AccessList {
         self.lists_with_stale_digest.insert(id);
         self.reschedule(id);
-        self.lists.at_mut(self.indexes[&id].list_slot)
+
+        let list = self.lists.at_mut(self.indexes[&id].list_slot);
+        if list.product != NO_SLOT && matches!(list.kind, AccessKind::Queue(_) | AccessKind::Draw(_)) {
+            self.unreported_groups.insert(list.product);
+        }
+        list
     }
 
     pub(crate) fn change_queue(&mut self, id: AccessListId, change: impl FnOnce(&mut QueueRecord)) {
@@ -287,6 +296,9 @@ impl Access {
     fn index_entry(&mut self, slot: StorageSlot, state_hash: &mut DigestSum) {
         let entry = self.entries.at(slot);
         state_hash.add(entry.digest());
+        if admits_to_products(entry) {
+            self.admitted_buyers.count(&entry.buyer, 1);
+        }
         self.indexes.entry(entry.list).and_modify(|index| index.add(entry, slot));
         self.reschedule(entry.list);
     }
@@ -294,6 +306,9 @@ impl Access {
     fn unindex_entry(&mut self, slot: StorageSlot, state_hash: &mut DigestSum) {
         let entry = self.entries.at(slot);
         state_hash.subtract(entry.digest());
+        if admits_to_products(entry) {
+            self.admitted_buyers.count(&entry.buyer, -1);
+        }
         self.indexes.entry(entry.list).and_modify(|index| index.remove(entry, slot));
         self.reschedule(entry.list);
     }
@@ -380,6 +395,11 @@ fn digest_of_next_list_id(next_list_id: AccessListId) -> u64 {
     } else {
         DigestMixer::new(DigestKind::AccessListCount).mix_u64(next_list_id.into()).finish()
     }
+}
+
+/// A gate's entries have no product.
+fn admits_to_products(entry: &AccessEntry) -> bool {
+    entry.status == EntryStatus::Admitted && entry.product != NO_SLOT
 }
 
 fn entry_hash(hash_key: &[u8; 16], list: AccessListId, buyer: &str) -> u64 {

@@ -9,6 +9,7 @@ pub(crate) mod access_codes;
 pub(crate) mod access_list;
 pub(crate) mod access_store;
 pub(crate) mod activity;
+pub(crate) mod admitted_filter;
 pub(crate) mod archive;
 pub(crate) mod archived_order;
 pub(crate) mod buyer;

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use engine::{Shard, ShardId};
+use engine::{Refusal, Shard, ShardId};
 use raft::members::Members;
 use raft::types::{LogId, StoredMembership};
 
@@ -18,8 +18,8 @@ pub trait SimulatedNodeHost: raft::simulation::SimulatedHost {
     /// Called when a replica receives `requests`, in order.
     fn on_requests(&self, shard: ShardId, requests: &[(LeaderRequest, ReplyTo)]);
 
-    /// Called when the leader has confirmed refusals that this node drafted.
-    fn on_follower_refusals(&self);
+    /// Called when the leader has confirmed a refusal that this node drafted.
+    fn on_follower_refusal(&self, refusal: &Refusal);
 
     /// Called after a replica applies `entry`, with the resulting state hash.
     fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, hash: u64);
@@ -70,9 +70,11 @@ pub(crate) fn is_simulating() -> bool {
     current_host().is_some()
 }
 
-pub(crate) fn on_follower_refusals() {
+pub(crate) fn on_follower_refusals(refusals: &[Option<Refusal>]) {
     if let Some(host) = current_host() {
-        host.on_follower_refusals();
+        for refusal in refusals.iter().flatten() {
+            host.on_follower_refusal(refusal);
+        }
     }
 }
 

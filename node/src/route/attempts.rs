@@ -1,7 +1,6 @@
-//! Routes attempts. Those for a product that cannot be reserved try the short path first. The others, and whatever
+//! Routes attempts. Those that will probably be refused try the short path first. The others, and whatever
 //! it does not refuse, get their ids and take the full path to the leader.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::{AttemptKey, CommandResult, KeyScope, KeyedAttempt, ShardId, SubmitError};
@@ -10,7 +9,6 @@ use smallvec::SmallVec;
 use tokio::time::{Instant, timeout_at};
 
 use super::router::ShardRouter;
-use super::short_path::{ShortPath, only_product};
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::request::{ShardOp, ShardSecret};
 use crate::replica::shard::short_path::HashedAttempts;
@@ -36,7 +34,7 @@ impl ShardRouter {
         let now = ClockReading::now();
         let arrived_at = self.earliest_arrival(now, options.date_us);
         let short_path = self.short_path(options.shard);
-        let Some(secret) = only_product(&attempt).and_then(|it| short_path.secret_if_refused(it, now)) else {
+        let Some(secret) = short_path.secret_if_refused(&attempt, now) else {
             return self.send_attempt(attempt, options, (arrived_at, now));
         };
         let scope_hash = attempt.key.scope_hash(&secret.0, &attempt.command);
@@ -60,7 +58,7 @@ impl ShardRouter {
     ) -> BoxFuture<'_, Vec<AttemptResult>> {
         let now = ClockReading::now();
         let arrived_at = self.earliest_arrival(now, options.date_us);
-        let (is_candidate, Some(secret)) = find_candidates(self.short_path(options.shard), &attempts, now)
+        let Some((is_candidate, secret)) = self.short_path(options.shard).find_candidates(&attempts, now)
         else {
             return Box::pin(self.send_attempts(attempts, options, arrived_at));
         };
@@ -134,26 +132,6 @@ impl ShardRouter {
         let ops = attempts.into_iter().map(into_op).collect();
         self.request_all(ops, options, arrived_at).await
     }
-}
-
-/// Returns whether each attempt should try the short path, and the shard's secret if any should.
-fn find_candidates(
-    short_path: &ShortPath,
-    attempts: &[KeyedAttempt],
-    now: ClockReading,
-) -> (Vec<bool>, Option<ShardSecret>) {
-    let mut is_candidate = Vec::with_capacity(attempts.len());
-    let mut shard_secret = None;
-    // One lookup per product, so that a change meanwhile cannot reorder its attempts.
-    let mut by_product = BTreeMap::new();
-    for run in attempts.chunk_by(|a, b| only_product(a) == only_product(b)) {
-        let secret = only_product(&run[0]).and_then(|product| {
-            *by_product.entry(product).or_insert_with(|| short_path.secret_if_refused(product, now))
-        });
-        is_candidate.extend(std::iter::repeat_n(secret.is_some(), run.len()));
-        shard_secret = shard_secret.or(secret);
-    }
-    (is_candidate, shard_secret)
 }
 
 #[inline(always)]

@@ -5,19 +5,20 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crossbeam_utils::CachePadded;
-use engine::{Command, CommandResult, ProductId, Refusal, ShardId, SubmitError};
+use engine::{Command, CommandResult, ProductId, Refusal, ShardId, SubmitError, unkeyed_hash};
 use futures_util::future::join_all;
 use thread_local::ThreadLocal;
 use tokio::time::Instant;
 
+use crate::replica::shard::prehashed_map::PrehashedMap;
 use crate::replica::shard::request::ShardOp;
 use crate::route::ShardRouter;
 
 const PRODUCTS_PER_COMMAND: usize = 1_000;
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Only a product that exists can be sold out, which bounds the entries.
-type Counts = BTreeMap<ProductId, u64>;
+/// By the hash of the id. Only a product that exists can be sold out, which bounds the entries.
+type Counts = PrehashedMap<u64, (ProductId, u64)>;
 
 /// Each thread counts by itself, because a crowd wants the same product. Only `take` locks another thread's counts.
 #[derive(Default)]
@@ -39,18 +40,16 @@ impl RefusalCounts {
 
     fn add(&self, product: &ProductId, count: u64) {
         let mut counts = lock(self.0.get_or_default());
-        match counts.get_mut(product) {
-            Some(total) => *total += count,
-            None => _ = counts.insert(product.clone(), count),
-        }
+        let (_, total) = counts.entry(unkeyed_hash(product)).or_insert_with(|| (product.clone(), 0));
+        *total += count;
     }
 
     /// Removes and returns the sums over all threads, including those that have ended.
-    fn take(&self) -> Counts {
-        let mut totals = Counts::new();
+    fn take(&self) -> BTreeMap<ProductId, u64> {
+        let mut totals = BTreeMap::new();
         for counts in &self.0 {
             let counts = std::mem::take(&mut *lock(counts));
-            for (product, count) in counts {
+            for (product, count) in counts.into_values() {
                 *totals.entry(product).or_default() += count;
             }
         }

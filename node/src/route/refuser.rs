@@ -1,4 +1,4 @@
-//! Refuses attempts without forwarding them to the leader, while nobody can reserve their product.
+//! Refuses a crowd's attempts without forwarding them to the leader.
 //!
 //! A follower runs a [`RefusalRound`]. A busy node without a replica lets the followers do that in turn. Neither
 //! executes an attempt, so whatever is not refused can still be forwarded.
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
-use engine::{ProductId, ProductStatus, ShardId, codec};
+use engine::{Feature, ShardId, codec};
 use raft::log::ShardLog;
 use raft::members::SharedMembership;
 use raft::peer::{PeerPool, PeerRefusal};
@@ -21,12 +21,12 @@ use tokio::time::Instant;
 use super::leader_cache::LeaderCache;
 use crate::base::peer_call::{Call, call};
 use crate::replica::Replica;
-use crate::replica::product_cache::ProductCache;
+use crate::replica::product_cache::{ProductCache, RefusalKinds};
 use crate::replica::replicas::ReplicaSlot;
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::inbox::ShardInbox;
 use crate::replica::shard::leader_info::LeaderInfoResponse;
-use crate::replica::shard::refusal_round::{RefusalRound, draft_refusals};
+use crate::replica::shard::refusal_round::{RefusalRound, Verdict, draft_refusals};
 use crate::replica::shard::request::{LeaderRequest, LeaderTerm, ShardOp};
 use crate::replica::shard::short_path::{Refusable, Refusals};
 use crate::replica::shard::stats::ShardStats;
@@ -55,8 +55,7 @@ call!(pub(crate) RefuseCall = 41: Vec<LeaderRequest> => Refusals);
 pub struct RoundResponse {
     /// As in [`ForwardResponse`](super::ForwardResponse).
     pub(crate) leader_info: Option<LeaderInfoResponse>,
-    /// Whether each draft is confirmed.
-    pub(crate) confirmed: Vec<bool>,
+    pub(crate) verdict: Verdict,
 }
 
 pub(crate) struct Refuser {
@@ -104,28 +103,23 @@ impl Refuser {
         }
     }
 
-    /// Removes and returns the attempts whose product this node last saw as sold out or not yet open.
+    /// Removes and returns the attempts whose product this node last saw as unavailable.
     pub(super) fn take_candidates<T: AsRef<LeaderRequest>>(&self, requests: &mut Vec<T>) -> Vec<T> {
         if !is_worth_a_round(requests.len()) {
             return Vec::new();
         }
-        let mut last: Option<(ProductId, bool)> = None;
-        let mut is_candidate = |request: &T| {
-            let ShardOp::Command(command, Some(_)) = &request.as_ref().op else { return false };
-            let Some(attempt) = command.reservation_attempt().filter(|it| !it.reserve.is_cart()) else {
-                return false;
-            };
-            let product = &attempt.reserve.product;
-            match &last {
-                Some((last_product, is_candidate)) if last_product == product => *is_candidate,
-                _ => {
-                    let is_candidate = can_draft(self.product_cache.status_without_lanes(product));
-                    last = Some((product.clone(), is_candidate));
-                    is_candidate
-                }
-            }
+
+        let kinds = if self.stats.has(Feature::CrowdRounds) {
+            RefusalKinds::OfProducts
+        } else {
+            RefusalKinds::SoldOutOrScheduled
         };
-        if requests.iter().all(&mut is_candidate) {
+        let forecast = self.product_cache.refusal_forecast();
+        let is_candidate = |request: &T| match &request.as_ref().op {
+            ShardOp::Command(command, Some(_)) => forecast.expects(kinds, command),
+            _ => false,
+        };
+        if requests.iter().all(is_candidate) {
             return std::mem::take(requests);
         }
         requests.extract_if(.., |request| is_candidate(request)).collect()
@@ -171,10 +165,10 @@ impl Refuser {
         let drafted = self.inbox.inspect(move |core| {
             (draft_refusals(core.engine(), &requests), core.last_applied().map_or(0, |id| id.index), requests)
         });
-        let Some(((drafts, draft_indexes), applied_index, requests)) = drafted.await else {
+        let Some(((drafts, positions), applied_index, requests)) = drafted.await else {
             return (Vec::new(), Vec::new());
         };
-        if draft_indexes.iter().all(Option::is_none) {
+        if positions.iter().all(Option::is_none) {
             return (requests, Vec::new());
         }
 
@@ -189,7 +183,7 @@ impl Refuser {
             drafts,
         };
         let response = self.call::<RefusalRoundCall>(leader.node, RefusalRoundCall::body(&round)).await;
-        let Some(RoundResponse { leader_info, confirmed }) = response else { return (requests, Vec::new()) };
+        let Some(RoundResponse { leader_info, verdict }) = response else { return (requests, Vec::new()) };
 
         let round_trip = started_at.elapsed() + detour;
         self.round_trip_us.store(round_trip.as_micros().try_into().unwrap_or(0), Ordering::Relaxed);
@@ -197,12 +191,9 @@ impl Refuser {
             self.leader_cache.update(info);
         }
 
-        let confirmed_refusal = |index: Option<usize>| {
-            index
-                .filter(|&index| confirmed.get(index) == Some(&true))
-                .map(|it| round.drafts[it].refusal.clone())
-        };
-        let refusals: Refusals = draft_indexes.into_iter().map(confirmed_refusal).collect();
+        let refusals = verdict.refusals(&round.drafts, &positions);
+        #[cfg(feature = "simulation")]
+        crate::replica::simulation::on_follower_refusals(&refusals);
         match refusals.iter().flatten().count() {
             0 => self.pause(leader.node, PAUSE_AFTER_DECLINE),
             count => self.stats.record_follower_refusals(count),
@@ -253,11 +244,6 @@ impl Refuser {
     }
 }
 
-/// Returns whether a follower can refuse the attempts for a product with this status.
-pub(super) fn can_draft(status: Option<ProductStatus>) -> bool {
-    matches!(status, Some(ProductStatus::SoldOut | ProductStatus::Scheduled))
-}
-
 pub(super) fn is_worth_a_round(request_count: usize) -> bool {
     request_count >= ROUND_REQUESTS_MIN || ignores_load()
 }
@@ -298,7 +284,7 @@ pub(crate) async fn handle_round_call(
     let check = &replica.leadership_check;
     let is_leader = (round.sender_votes_for_leader && check.is_confirmed_by(from, round.leader_term))
         || Box::pin(check.confirm(round.leader_term)).await;
-    let confirmed = if is_leader { replica.inbox.confirm_refusals(round).await } else { Vec::new() };
+    let verdict = if is_leader { replica.inbox.confirm_refusals(round).await } else { Verdict::default() };
     let leader_info = replica.leader_info.borrow().as_ref().map(|info| info.to_response(ClockReading::now()));
-    RefusalRoundCall::respond(&RoundResponse { leader_info, confirmed })
+    RefusalRoundCall::respond(&RoundResponse { leader_info, verdict })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use engine::{KeyedAttempt, ProductId, ProductStatus};
+use engine::{Feature, KeyedAttempt};
 use smallvec::SmallVec;
 use tokio::sync::oneshot::error::RecvError;
 use tokio::sync::{mpsc, oneshot};
@@ -13,10 +13,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::forward::{CONCURRENT_CALLS_MAX, QUEUE_CAPACITY, REQUESTS_PER_CALL_MAX, wait_for_new_leader};
-use super::refuser::{can_draft, is_worth_a_round};
+use super::refuser::is_worth_a_round;
 use super::send::{SendTarget, ShardRoute};
 use crate::base::handover::{self, Destination};
-use crate::replica::product_cache::ProductCache;
+use crate::replica::product_cache::{ProductCache, RefusalKinds};
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::inbox::InternalWork;
 use crate::replica::shard::request::{LeaderTerm, ShardSecret};
@@ -68,15 +68,37 @@ impl ShortPath {
         (ShortPath { route, product_cache, queue: Arc::new(Queue { sender, queued_count }) }, task)
     }
 
-    /// Returns the secret for hashing keys, if this node's replica will probably refuse the attempts for `product`.
-    pub(super) fn secret_if_refused(&self, product: &ProductId, now: ClockReading) -> Option<ShardSecret> {
-        let status = self.product_cache.status_without_lanes(product);
-        if matches!(status, None | Some(ProductStatus::Open)) {
+    /// Returns the secret for hashing keys, if this node's replica will probably refuse `attempt`.
+    pub(super) fn secret_if_refused(&self, attempt: &KeyedAttempt, now: ClockReading) -> Option<ShardSecret> {
+        let expects = |kinds| self.product_cache.refusal_forecast().expects(kinds, &attempt.command);
+        if !expects(RefusalKinds::All) {
             return None;
         }
+        let (kinds, secret) = self.refusable_kinds(now)?;
+        (matches!(kinds, RefusalKinds::All) || expects(kinds)).then_some(secret)
+    }
+
+    /// Like [`ShortPath::secret_if_refused`] for any of `attempts`. Also returns which they are.
+    pub(super) fn find_candidates(
+        &self,
+        attempts: &[KeyedAttempt],
+        now: ClockReading,
+    ) -> Option<(Vec<bool>, ShardSecret)> {
+        let (kinds, secret) = self.refusable_kinds(now)?;
+        let forecast = self.product_cache.refusal_forecast();
+        let is_candidate = Vec::from_iter(attempts.iter().map(|it| forecast.expects(kinds, &it.command)));
+        is_candidate.contains(&true).then_some((is_candidate, secret))
+    }
+
+    fn refusable_kinds(&self, now: ClockReading) -> Option<(RefusalKinds, ShardSecret)> {
         let SendTarget { leader, is_local } = self.route.cached_target(now)?;
-        let can_refuse = is_local || (can_draft(status) && self.route.forwarder.refuser.has_replica());
-        can_refuse.then_some(leader.idempotency_hash_secret)
+        let kinds = if is_local || self.route.stats.has(Feature::CrowdRounds) {
+            RefusalKinds::All
+        } else {
+            RefusalKinds::SoldOutOrScheduled
+        };
+        let can_refuse = is_local || self.route.forwarder.refuser.has_replica();
+        can_refuse.then_some((kinds, leader.idempotency_hash_secret))
     }
 
     /// Queues `attempts`, and waits for their confirmed refusals. Fails if there are none.
@@ -93,12 +115,6 @@ impl ShortPath {
         );
         handover::receive(refusals)
     }
-}
-
-/// Returns the product of an attempt, unless it is a cart.
-pub(super) fn only_product(attempt: &KeyedAttempt) -> Option<&ProductId> {
-    let reserve = attempt.command.reservation_attempt()?.reserve;
-    (!reserve.is_cart()).then_some(&reserve.product)
 }
 
 async fn decide_queued(

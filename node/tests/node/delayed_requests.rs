@@ -70,7 +70,12 @@ async fn own_requests_wait_for_the_followers_round_trip_after_a_restock() {
         applied_index: 0,
         sender_votes_for_leader: true,
         round_trip_us: ROUND_TRIP_US,
-        drafts: vec![DraftRefusal { product: product.clone(), refusal, key_hashes: Vec::new() }],
+        drafts: vec![DraftRefusal {
+            product: product.clone(),
+            refusal,
+            extension: Default::default(),
+            key_hashes: Vec::new(),
+        }],
     };
 
     let started_at = Instant::now();

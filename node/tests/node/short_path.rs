@@ -3,12 +3,14 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use engine::access::{AccessCommand, AccessMode, AccessModeKind, QueueSettings};
 use engine::command::Reserve;
 use engine::view::Grant;
 use engine::{
-    AttemptKey, Command, CommandResult, KeyedAttempt, OrderId, Refusal, ReservationId, ShardId,
-    ShardResponse, SubmitError,
+    AttemptKey, Command, CommandResult, DurationMillis, GroupId, KeyedAttempt, OrderId, Refusal,
+    ReservationId, ShardId, ShardResponse, SubmitError,
 };
+use node::replica::shard::request::ShardOp;
 use node::route::AttemptOptions;
 use tokio::time::Instant;
 
@@ -91,6 +93,49 @@ async fn only_winners_and_open_products_take_the_full_path() {
         BUYERS_ON_FULL_PATH.take().is_empty()
     })
     .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn behind_a_queue_admitted_buyers_skip_the_short_path() {
+    let cluster = cluster_with_winners().await;
+    let group: GroupId = put_product_command(1).product.group().parse().unwrap();
+    let mode = AccessMode::Queue(QueueSettings {
+        max_active: 1,
+        admit_per_minute: None,
+        admission_duration: DurationMillis::from_secs(600),
+        opens_at: None,
+        max_waiting: 10,
+        paused: false,
+        message: None,
+    });
+    for command in [
+        AccessCommand::SetMode { group: group.clone(), mode, force: true },
+        AccessCommand::Admit { group, buyers: vec!["20".parse().unwrap()], expires_at: None },
+    ] {
+        let op = ShardOp::Command(Command::Access(Box::new(command)), None);
+        wait_until("the shard accepts the command", async || {
+            let result =
+                cluster.leader.router.request(SHARD, op.clone(), Instant::now() + TEST_TIMEOUT).await;
+            matches!(result, Ok(CommandResult::Done { .. }))
+        })
+        .await;
+    }
+
+    let not_admitted = Ok(CommandResult::Refused(Refusal::NotAdmitted(AccessModeKind::Queue)));
+    let attempts = [7, 20, 10, 11, 12].map(|buyer| attempt(1, buyer));
+    for node in cluster.nodes() {
+        wait_until("the node refuses on the short path", async || {
+            BUYERS_ON_FULL_PATH.take();
+            let results = node.router.attempt_all(attempts.to_vec(), options(TEST_TIMEOUT)).await;
+            assert!(matches!(results[0], Ok(CommandResult::Done { replayed: true, .. })), "{results:?}");
+            assert!(matches!(results[1], Ok(CommandResult::Done { .. })), "{results:?}");
+            assert!(results[2..].iter().all(|result| *result == not_admitted), "{results:?}");
+            // The earlier winner is not admitted, and so comes by way of the short path.
+            BUYERS_ON_FULL_PATH.take() == [20, 7]
+        })
+        .await;
+    }
     cluster.stop().await;
 }
 

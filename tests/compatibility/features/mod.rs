@@ -3,6 +3,7 @@
 mod case;
 mod rules_3;
 mod rules_4;
+mod rules_5;
 
 use std::fs;
 use std::panic::AssertUnwindSafe;
@@ -92,6 +93,9 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::TrustedEmail => rules_4::trusted_email(case).await,
         Feature::UnpaidCancellations => rules_4::unpaid_cancellations(case).await,
         Feature::UrgentDisputes => rules_4::urgent_disputes(case).await,
+        Feature::CrowdRounds => rules_5::crowd_rounds(case).await,
+        Feature::HoldRuns => rules_5::hold_runs(case).await,
+        Feature::PacedExpiry => rules_5::paced_expiry(case).await,
     }
 }
 

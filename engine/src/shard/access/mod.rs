@@ -24,6 +24,7 @@ use super::Shard;
 use super::context::ApplyContext;
 use crate::state::access_list::{AccessEntry, AccessKind, AccessList, DrawRecord, QueueRecord};
 use crate::state::access_store::{Access, ListSchedule, ProductGroupLists, StockSupply};
+use crate::state::admitted_filter::AdmittedFilter;
 use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::access::{AccessConflict, AccessEvent, AccessListId, AccessModeKind, EntryStatus};
 use crate::types::limits::{
@@ -58,6 +59,16 @@ impl Shard {
             (_, Some((id, _))) if self.entry_of(id, buyer).is_some_and(is_admitted) => Ok(()),
             (mode, _) => Err(Refusal::NotAdmitted(mode)),
         }
+    }
+
+    pub fn admitted_buyers(&self) -> &AdmittedFilter {
+        &self.access.admitted_buyers
+    }
+
+    /// Returns the groups whose access mode may have changed since the last call, or since the shard was loaded.
+    pub fn take_changed_access_modes(&mut self) -> impl Iterator<Item = (&str, AccessModeKind)> {
+        let products = std::mem::take(&mut self.access.unreported_groups);
+        products.into_iter().map(|slot| (self.products.at(slot).id.group(), self.access_mode_of(slot)))
     }
 
     /// Refuses to change a product's stock, price or limits while its draw is closed but not yet finished.
@@ -238,7 +249,7 @@ impl Shard {
         self.group_lists_of(product)?.waitlists.get(&product).copied()
     }
 
-    fn access_mode_of(&self, product: StorageSlot) -> AccessModeKind {
+    pub(super) fn access_mode_of(&self, product: StorageSlot) -> AccessModeKind {
         if self.queue_of(product).is_some() {
             AccessModeKind::Queue
         } else if self.draw_of(product).is_some_and(|(_, draw)| draw.is_current_access_mode) {

@@ -30,7 +30,9 @@ use crate::replica::audit_pages::{AuditContinuation, AuditPageRequest};
 use crate::replica::shard::clock::{LogTimeEstimate, NodeClockReport};
 use crate::replica::shard::clock_poller::NodeTimeCall;
 use crate::replica::shard::leader_info::LeaderInfoResponse;
-use crate::replica::shard::refusal_round::{DraftRefusal, RefusalRound};
+use crate::replica::shard::refusal_round::{
+    DraftExtension, DraftRefusal, RefusalRound, Verdict, VerdictExtension,
+};
 use crate::replica::shard::request::{
     LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp, ShardSecret,
 };
@@ -72,13 +74,39 @@ pub(super) fn samples() -> Vec<FrameSample> {
                 drafts: vec![DraftRefusal {
                     product: "shoe".parse().expect("valid id"),
                     refusal: SOLD_OUT,
+                    extension: DraftExtension::default(),
                     key_hashes: vec![[7; 16]],
                 }],
             },
         ),
         FrameSample::response(
             "answer to a refusal round",
-            RoundResponse { leader_info, confirmed: vec![true] },
+            RoundResponse { leader_info, verdict: Verdict { confirmed: vec![true], ..Verdict::default() } },
+        ),
+        call::<RefusalRoundCall>(
+            "call: refusal round with buyers",
+            RefusalRound {
+                leader_term: LEADER_TERM,
+                applied_index: 90_000,
+                sender_votes_for_leader: true,
+                round_trip_us: 700,
+                drafts: vec![DraftRefusal {
+                    product: "shoe".parse().expect("valid id"),
+                    refusal: Refusal::NotAdmitted(engine::access::AccessModeKind::Queue),
+                    extension: DraftExtension { buyer_hashes: vec![9] },
+                    key_hashes: vec![[7; 16]],
+                }],
+            },
+        ),
+        FrameSample::response(
+            "answer to a refusal round with exceptions",
+            RoundResponse {
+                leader_info,
+                verdict: Verdict {
+                    extension: VerdictExtension { exceptions: vec![(0, 2)] },
+                    confirmed: vec![true],
+                },
+            },
         ),
         call::<RefuseCall>("call: refuse", forwarded_requests()),
         FrameSample::response("answer with refusals", vec![None, Some(SOLD_OUT)]),

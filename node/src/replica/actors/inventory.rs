@@ -19,7 +19,7 @@ use crate::replica::access_tasks::AccessTaskPublisher;
 use crate::replica::change_notifications::changed_reservations;
 use crate::replica::lane_requests::LanesHandle;
 use crate::replica::payment_tasks::PaymentTaskQueue;
-use crate::replica::product_cache::{ProductCache, ReplicaUpdate, ShardSummary};
+use crate::replica::product_cache::{AccessUpdate, ProductCache, ReplicaUpdate, ShardSummary};
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::clock_poller::ClockPoller;
 use crate::replica::shard::core::ShardCore;
@@ -29,6 +29,7 @@ use crate::replica::shard::leader_info::LeaderInfo;
 use crate::replica::shard::leadership_check::LeadershipCheck;
 use crate::replica::shard::message::{ShardAction, ShardMessage};
 use crate::replica::shard::proposer::{ProposeRequest, Proposer};
+use crate::replica::shard::refusal_round::Obstacle;
 use crate::replica::shard::reply::ReplyTo;
 use crate::replica::shard::request::LeaderTerm;
 use crate::replica::shard::short_path::{Candidates, UnsentRefusals};
@@ -129,7 +130,9 @@ impl InventoryActor {
         for work in self.deps.inbox.take_work() {
             self.on_work(ctx, clock_reading, work);
         }
-        if let Some(delay) = self.core.take_own_delay()
+
+        let removed_obstacles = self.update_product_cache(false);
+        if let Some(delay) = self.core.take_own_delay(clock_reading, &removed_obstacles)
             && self.delayed_requests.is_none()
         {
             self.delayed_requests = Some(Vec::new());
@@ -367,12 +370,13 @@ impl InventoryActor {
     }
 
     /// Writes the changes of the applied entries to the product cache, or the whole state if `is_snapshot`.
-    fn update_product_cache(&mut self, is_snapshot: bool) {
+    /// Returns the obstacles that these entries removed.
+    fn update_product_cache(&mut self, is_snapshot: bool) -> Vec<Obstacle> {
         let applied_index = self.core.last_applied().map_or(0, |applied| applied.index);
         if std::mem::replace(&mut self.product_cache_applied_index, applied_index) == applied_index
             && !is_snapshot
         {
-            return;
+            return Vec::new();
         }
 
         let changed_reservations = if self.should_share_changed_reservations && !is_snapshot {
@@ -394,6 +398,7 @@ impl InventoryActor {
         let update = ReplicaUpdate {
             summary,
             changed_products: product_views,
+            access: AccessUpdate::take_from(engine),
             sales_stats,
             changed_reservations,
             is_snapshot,
@@ -406,6 +411,7 @@ impl InventoryActor {
                 log_frozen(product);
             }
         }
+        result.removed_obstacles
     }
 
     /// Returns the reservations changed since the last flush, or `None` if some events were not collected.

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::entry::ShardProductPart;
-use super::{ProductCache, range_after};
+use super::{ProductCache, UpdateResult, range_after};
 use crate::replica::change_notifications::CHANGED_RESERVATIONS_MAX;
 
 /// Maximum recently changed products that are remembered per shard. For a reader that is further behind, the
@@ -238,7 +238,7 @@ impl ProductCache {
         for part in page.changed_products {
             // `insert` reports a product that was just frozen. Ignore that result, because the nodes with a
             // replica of the shard already log it.
-            state.insert(part, false);
+            state.insert(part, false, &mut UpdateResult::default());
         }
         if let Some(summary) = completed_summary {
             state.feed(shard).advance(summary, None);

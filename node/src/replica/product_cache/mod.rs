@@ -6,6 +6,7 @@
 
 mod change_feed;
 mod entry;
+mod obstacles;
 #[cfg(test)]
 mod tests;
 
@@ -23,7 +24,12 @@ use sha2::Sha256;
 use self::change_feed::ShardChangeFeed;
 pub(crate) use self::change_feed::{ChangesPage, ChangesRequest, ShardSummary};
 use self::entry::{CachedProduct, ShardProductPart};
+use self::obstacles::Obstacles;
+pub(crate) use self::obstacles::{AccessUpdate, RefusalKinds};
 use crate::replica::change_notifications::ChangeTracker;
+use crate::replica::shard::refusal_round::Obstacle;
+
+const PRODUCTS_PER_LOCK: usize = 128;
 
 /// Product views by id. A read is one lookup under a read lock. A product's stock can be split into lanes,
 /// one per shard. The cache merges the lanes into one view.
@@ -42,6 +48,8 @@ struct CacheState {
     /// Index of `products` by SKU. Stored ids are always `Some`; `None` is a lower bound in range queries.
     by_sku: BTreeSet<(Sku, Option<ProductId>)>,
     multi_lane_products: BTreeSet<ProductId>,
+    obstacles: Obstacles,
+    frozen_parts: BTreeSet<(ShardId, ProductId)>,
     change_feeds: BTreeMap<ShardId, ShardChangeFeed>,
 }
 
@@ -49,6 +57,7 @@ struct CacheState {
 pub(crate) struct ReplicaUpdate {
     pub(crate) summary: ShardSummary,
     pub(crate) changed_products: Vec<ProductView>,
+    pub(crate) access: AccessUpdate,
     pub(crate) sales_stats: Vec<(ProductId, SalesStats)>,
     /// The reservations that changed, or `None` if no other node has asked the replica to collect them.
     pub(crate) changed_reservations: Option<Vec<ReservationId>>,
@@ -56,7 +65,9 @@ pub(crate) struct ReplicaUpdate {
     pub(crate) is_snapshot: bool,
 }
 
+#[derive(Default)]
 pub(crate) struct UpdateResult {
+    pub(crate) removed_obstacles: Vec<Obstacle>,
     /// The products whose sale was just frozen because their stock counts are inconsistent.
     pub(crate) newly_frozen: Vec<ProductId>,
     /// Whether another node needs [`ReplicaUpdate::changed_reservations`], to stream changes to its clients.
@@ -68,13 +79,6 @@ impl ProductCache {
         self.read().products.get(product)?.merged.clone()
     }
 
-    /// Returns the status of a product that has one lane.
-    pub(crate) fn status_without_lanes(&self, product: &ProductId) -> Option<ProductStatus> {
-        let state = self.read();
-        let view = state.products.get(product)?.merged.as_ref()?;
-        (view.terms.lane_count <= 1).then_some(view.status)
-    }
-
     /// Returns up to `limit` products with ids greater than `after`, in id order.
     pub fn products(&self, after: Option<&ProductId>, limit: usize) -> Vec<Arc<ProductView>> {
         let state = self.read();
@@ -82,6 +86,24 @@ impl ProductCache {
             .filter_map(|(_, entry)| entry.merged.clone())
             .take(limit)
             .collect()
+    }
+
+    /// Visits every product with its sales statistics, in id order. Each lock covers few products, because a writer
+    /// that waits for it also holds up every attempt.
+    pub fn for_each_product(&self, mut visit: impl FnMut(Arc<ProductView>, Option<SalesStats>)) {
+        let mut after = None;
+        loop {
+            let page: Vec<_> = range_after(&self.read().products, after.as_ref())
+                .filter_map(|(_, entry)| Some((entry.merged.clone()?, entry.sales_stats())))
+                .take(PRODUCTS_PER_LOCK)
+                .collect();
+            let Some((last, _)) = page.last() else { return };
+            after = Some(last.id.clone());
+
+            for (view, sales_stats) in page {
+                visit(view, sales_stats);
+            }
+        }
     }
 
     /// Like [`ProductCache::products`], but returns only products that match `filter`.
@@ -113,13 +135,11 @@ impl ProductCache {
     }
 
     /// Counts, per shard, the products whose sale is frozen because of inconsistent stock. Omits shards that
-    /// have none. Scans all products.
+    /// have none.
     pub fn frozen_counts(&self) -> BTreeMap<ShardId, u64> {
         let mut counts = BTreeMap::new();
-        let state = self.read();
-        let parts = state.products.values().flat_map(|entry| &entry.shard_parts);
-        for part in parts.filter(|part| part.view.status == ProductStatus::Frozen) {
-            *counts.entry(part.shard).or_default() += 1;
+        for (shard, _) in &self.read().frozen_parts {
+            *counts.entry(*shard).or_default() += 1;
         }
         counts
     }
@@ -180,29 +200,37 @@ impl ProductCache {
 
     /// Stores the changes of the local replica of `shard`.
     pub(crate) fn update(&self, shard: ShardId, update: ReplicaUpdate) -> UpdateResult {
-        let ReplicaUpdate { summary, changed_products, sales_stats, changed_reservations, is_snapshot } =
-            update;
+        let ReplicaUpdate {
+            summary,
+            changed_products,
+            access,
+            sales_stats,
+            changed_reservations,
+            is_snapshot,
+        } = update;
         let applied_index = summary.applied_index;
         // Allocate before taking the lock, to hold the lock for less time.
         let views: Vec<Arc<ProductView>> = changed_products.into_iter().map(Arc::new).collect();
         let has_views = !views.is_empty();
-        let mut newly_frozen = Vec::new();
+
         let mut state = self.write();
+        let removed_obstacles = state.obstacles.update_access(shard, access, is_snapshot);
+        let mut result = UpdateResult { removed_obstacles, ..UpdateResult::default() };
         for view in views {
             let part = ShardProductPart { shard, as_of_log_index: applied_index, view, sales_stats: None };
-            newly_frozen.extend(state.insert(part, !is_snapshot));
+            state.insert(part, !is_snapshot, &mut result);
         }
         for (product, sales_stats) in sales_stats {
             state.set_sales_stats(shard, applied_index, &product, sales_stats);
         }
         let feed = state.feed(shard);
         feed.advance(summary, changed_reservations);
-        let wants_reservations = feed.wants_reservations();
+        result.wants_reservations = feed.wants_reservations();
         self.finish_write(state, has_views);
         if is_snapshot {
             self.changes.invalidate();
         }
-        UpdateResult { newly_frozen, wants_reservations }
+        result
     }
 
     fn finish_write(&self, state: ShardedLockWriteGuard<'_, CacheState>, has_changed_products: bool) {
@@ -231,9 +259,8 @@ impl CacheState {
         self.change_feeds.entry(shard).or_default()
     }
 
-    /// Stores one shard's part of a product, unless the cached part is newer. Returns the product's id if the
-    /// part just became frozen.
-    fn insert(&mut self, mut part: ShardProductPart, should_keep_stats: bool) -> Option<ProductId> {
+    /// Stores one shard's part of a product, unless the cached part is newer.
+    fn insert(&mut self, mut part: ShardProductPart, should_keep_stats: bool, result: &mut UpdateResult) {
         let shard = part.shard;
         let changed_at = part.as_of_log_index;
         let view = Arc::clone(&part.view);
@@ -242,7 +269,7 @@ impl CacheState {
         let entry = self.products.entry(id.clone()).or_default();
         let mut was_frozen = false;
         match entry.shard_parts.iter_mut().find(|stored| stored.shard == shard) {
-            Some(stored) if stored.as_of_log_index > changed_at => return None,
+            Some(stored) if stored.as_of_log_index > changed_at => return,
             Some(stored) => {
                 was_frozen = stored.view.status == ProductStatus::Frozen;
                 if should_keep_stats {
@@ -268,7 +295,15 @@ impl CacheState {
             self.multi_lane_products.insert(id.clone());
         }
         self.feed(shard).record_product(id, changed_at);
-        (view.status == ProductStatus::Frozen && !was_frozen).then(|| id.clone())
+        self.obstacles.update_product(&view, &mut result.removed_obstacles);
+
+        let is_frozen = view.status == ProductStatus::Frozen;
+        if is_frozen && !was_frozen {
+            self.frozen_parts.insert((shard, id.clone()));
+            result.newly_frozen.push(id.clone());
+        } else if was_frozen && !is_frozen {
+            self.frozen_parts.remove(&(shard, id.clone()));
+        }
     }
 
     fn set_sales_stats(

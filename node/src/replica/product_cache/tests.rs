@@ -41,6 +41,7 @@ fn replica_update(index: u64, views: impl IntoIterator<Item = ProductView>) -> R
     ReplicaUpdate {
         summary,
         changed_products,
+        access: AccessUpdate::default(),
         sales_stats: Vec::new(),
         changed_reservations: None,
         is_snapshot: false,
@@ -223,4 +224,40 @@ fn key_depends_on_secret_and_purpose() {
     assert_eq!(key, derive_key_from_secret(&[7; 16], "tickets"));
     assert_ne!(key, derive_key_from_secret(&[7; 16], "other tickets"));
     assert_ne!(key, derive_key_from_secret(&[8; 16], "tickets"));
+}
+
+#[test]
+fn frozen_counts_and_removed_obstacles_follow_the_status() {
+    use ProductStatus::{Archived, Frozen, Open, Paused, SoldOut};
+
+    let cache = ProductCache::default();
+    let steps = [
+        (Open, false),
+        (SoldOut, false),
+        (Paused, false),
+        (Open, true),
+        (Open, false),
+        (Frozen, false),
+        (Frozen, false),
+        (Archived, false),
+    ];
+    for (index, (status, is_reopened)) in (1..).zip(steps) {
+        let result = cache.update(SHARD, replica_update(index, [product_view("a", status)]));
+        assert_eq!(result.removed_obstacles, Vec::from_iter(is_reopened.then(|| Obstacle::product("a"))));
+        assert_eq!(cache.frozen_counts().remove(&SHARD), (status == Frozen).then_some(1));
+    }
+}
+
+#[test]
+fn each_product_is_visited_once_without_the_lock() {
+    let cache = ProductCache::default();
+    let ids = Vec::from_iter((0..=2 * PRODUCTS_PER_LOCK).map(|number| format!("p{number:04}")));
+    cache.update(SHARD, replica_update(1, ids.iter().map(|id| product_view(id, ProductStatus::Open))));
+
+    let mut visited = Vec::new();
+    cache.for_each_product(|view, _| {
+        assert!(cache.state.try_write().is_ok());
+        visited.push(view.id.to_string());
+    });
+    assert_eq!(visited, ids);
 }

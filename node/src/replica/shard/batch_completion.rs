@@ -100,7 +100,7 @@ impl<R> LeaderState<R> {
     pub(super) fn on_batch_lost(&mut self, ctx: &mut CoreContext<'_, R>, nonce: u64, is_loss_certain: bool) {
         let Some(inflight) = self.inflight_batches.remove(nonce) else { return };
         self.is_backing_off = true;
-        self.refused_products.has_untracked_batch |= !is_loss_certain;
+        self.has_untracked_batch |= !is_loss_certain;
         let reply = if is_loss_certain {
             LeaderReply::NotExecuted(NotExecutedReason::NotLeader)
         } else {

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::clock::micros_since_boot;
 use super::core::ShardCore;
 use super::message::{CommittedEntry, ShardMessage};
-use super::refusal_round::RefusalRound;
+use super::refusal_round::{RefusalRound, Verdict};
 use super::reply::ReplyTo;
 use super::request::{LeaderReply, LeaderRequest, NotExecutedReason};
 use super::short_path::Candidates;
@@ -51,7 +51,7 @@ pub enum InternalWork {
     /// Runs a closure on the shard's [`ShardCore`].
     Inspect(InspectFn),
     /// See [`ShardCore::confirm_refusals`].
-    RefusalRound(RefusalRound, oneshot::Sender<Vec<bool>>),
+    RefusalRound(RefusalRound, oneshot::Sender<Verdict>),
     /// See [`ShardCore::refuse_attempts`]. The sender is signaled once they are decided.
     RefuseAttempts(Vec<Candidates>, oneshot::Sender<()>),
     Stop(oneshot::Sender<()>),
@@ -132,8 +132,8 @@ impl ShardInbox {
         handover::receive(receiver).await.ok()
     }
 
-    /// Returns for each draft of `round` whether it is confirmed. The result is empty if this node does not lead.
-    pub(crate) async fn confirm_refusals(&self, round: RefusalRound) -> Vec<bool> {
+    /// Declines everything if this node does not lead.
+    pub(crate) async fn confirm_refusals(&self, round: RefusalRound) -> Verdict {
         let (sender, receiver) = oneshot::channel();
         self.push_work(InternalWork::RefusalRound(round, sender));
         receiver.await.unwrap_or_default()

@@ -22,7 +22,7 @@ pub mod message;
 mod parked_request_retry;
 mod parked_requests;
 pub mod payment_admission;
-mod prehashed_map;
+pub(crate) mod prehashed_map;
 pub(crate) mod proposer;
 pub mod refusal_round;
 pub mod reply;

@@ -67,10 +67,6 @@ impl<R> ParkedRequests<R> {
         self.queues.contains_key(product)
     }
 
-    pub(super) fn has_group(&self, group: &str) -> bool {
-        self.queues.keys().any(|product| product.group() == group)
-    }
-
     pub(super) fn is_full(&self) -> bool {
         self.len >= PARKED_REQUESTS_MAX
     }

@@ -4,12 +4,12 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 /// A map that does not hash its keys. The keys must be hashes that were computed with a secret, so that
-/// clients cannot predict them or force collisions.
-pub(super) type PrehashedMap<K, V> = HashMap<K, V, BuildHasherDefault<IdentityHasher>>;
+/// clients cannot predict them or force collisions, or hashes of ids that only operators can create.
+pub(crate) type PrehashedMap<K, V> = HashMap<K, V, BuildHasherDefault<IdentityHasher>>;
 
 /// Hasher that uses the first eight bytes of a key as its hash.
 #[derive(Debug, Default)]
-pub(super) struct IdentityHasher(u64);
+pub(crate) struct IdentityHasher(u64);
 
 impl Hasher for IdentityHasher {
     fn write(&mut self, bytes: &[u8]) {

@@ -1,22 +1,20 @@
-//! Lets a follower refuse attempts for a product that nobody can reserve. The follower drafts the refusals from its
-//! own state, and the leader confirms them in one round. `docs/adr/0005-refusals.md` has the argument.
+//! Lets a follower send the refusals that a whole crowd gets. The follower drafts them from its own state, and the
+//! leader confirms them in one round. `docs/adr/0005-refusals.md` has the argument.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use engine::{AttemptCheck, ProductId, Refusal, Shard};
+#[cfg(feature = "injected-bugs")]
+use engine::injected_bugs::{Bug, is_active};
+use engine::{AttemptCheck, Feature, ProductId, Refusal, Shard, extension, unkeyed_hash};
 
 use super::clock::ClockReading;
 use super::leader_state::LeaderState;
+use super::prehashed_map::PrehashedMap;
 use super::request::LeaderTerm;
-use super::short_path::{Refusable, decide_each};
+use super::short_path::{Refusable, Refusals, decide_each};
 
-/// Maximum products per shard that followers refuse for. The leader checks each after every commit.
-const PRODUCTS_MAX: usize = 1_024;
-/// A product without a round for this long is forgotten.
-const IDLE_MAX_US: u64 = 60_000_000;
-/// If a product gets units this soon after a round, followers are still drafting refusals for it.
+/// If an obstacle is removed this soon after a round, followers are still drafting refusals for it.
 const RECENT_ROUND_US: u64 = 1_000_000;
 const OWN_DELAY_MAX: Duration = Duration::from_millis(250);
 
@@ -33,134 +31,252 @@ pub struct RefusalRound {
     pub drafts: Vec<DraftRefusal>,
 }
 
-/// The refusal of one product's attempts.
+/// A refusal that several attempts for one product share.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DraftRefusal {
+    /// If a line of a cart is refused, this is the line's product.
     pub product: ProductId,
     pub refusal: Refusal,
+    pub extension: DraftExtension,
     /// The `scope_hash` of each attempt's idempotency key.
     pub key_hashes: Vec<[u8; 16]>,
 }
 
-/// Returns the drafts, and for each request the index of the draft that covers it. A draft covers no request
-/// that has another answer, such as a stored result or the buyer's limit.
+extension! {
+    pub struct DraftExtension {
+        /// The [`unkeyed_hash`] of each attempt's buyer, if the refusal is `NotAdmitted`.
+        1 => pub buyer_hashes: Vec<u64>,
+    }
+}
+
+/// The index of a draft, and of an attempt in it.
+pub type DraftPosition = (usize, usize);
+
+/// The leader's answer to a round. The default declines everything.
+#[derive(Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Verdict {
+    pub extension: VerdictExtension,
+    /// Whether each draft is confirmed.
+    pub confirmed: Vec<bool>,
+}
+
+extension! {
+    pub struct VerdictExtension {
+        /// The attempts of confirmed drafts that must be forwarded all the same, in ascending order.
+        1 => pub exceptions: Vec<DraftPosition>,
+    }
+}
+
+impl Verdict {
+    /// Returns the confirmed refusal of each request, given the result of [`draft_refusals`].
+    pub fn refusals(&self, drafts: &[DraftRefusal], positions: &[Option<DraftPosition>]) -> Refusals {
+        let is_confirmed = |position: &DraftPosition| {
+            self.confirmed.get(position.0) == Some(&true)
+                && self.extension.exceptions.binary_search(position).is_err()
+        };
+        positions
+            .iter()
+            .map(|position| position.filter(is_confirmed).map(|(index, _)| drafts[index].refusal.clone()))
+            .collect()
+    }
+}
+
+/// What keeps a crowd from reserving, as a hash. No refusal relies on its being unique.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Obstacle(u64);
+
+impl Obstacle {
+    /// The product is unavailable or hidden.
+    pub fn product(product: &str) -> Obstacle {
+        Obstacle(unkeyed_hash(product))
+    }
+
+    /// The group has a queue or a draw.
+    pub fn access_mode(group: &str) -> Obstacle {
+        Obstacle(!unkeyed_hash(group))
+    }
+
+    fn behind(product: &ProductId, refusal: &Refusal) -> Obstacle {
+        match refusal {
+            Refusal::NotAdmitted(_) => Obstacle::access_mode(product.group()),
+            _ => Obstacle::product(product),
+        }
+    }
+}
+
+/// Returns the drafts, and the position of each request in them. A draft covers no request that has another answer,
+/// such as a stored result or the buyer's limit.
 pub fn draft_refusals(
     engine: &Shard,
     requests: &[impl Refusable],
-) -> (Vec<DraftRefusal>, Vec<Option<usize>>) {
-    let mut drafts = Vec::<DraftRefusal>::new();
-    let mut index_by_product = BTreeMap::new();
+) -> (Vec<DraftRefusal>, Vec<Option<DraftPosition>>) {
+    let mut drafts = Drafts::default();
     let mut check = AttemptCheck::new(engine);
-    let draft_indexes = decide_each(engine, requests, |command, scope_hash, buyer_hash| {
-        let attempt = command.reservation_attempt().filter(|attempt| !attempt.reserve.is_cart())?;
-        let product = &attempt.reserve.product;
-        let index = (*index_by_product.entry(product).or_insert_with(|| {
-            let refusal = engine.refusal_for_everyone(product)?;
-            drafts.push(DraftRefusal { product: product.clone(), refusal, key_hashes: Vec::new() });
-            Some(drafts.len() - 1)
-        }))?;
-        let draft = &mut drafts[index];
-        if check.refusal(attempt, scope_hash, buyer_hash)? != draft.refusal {
+    let positions = decide_each(engine, requests, |command, scope_hash, buyer_hash| {
+        let attempt = command.reservation_attempt()?;
+        let reserve = attempt.reserve;
+        let refusal = check.refusal(attempt, scope_hash, buyer_hash)?;
+        // The leader may know a code that this node does not.
+        if reserve.code().is_some()
+            && matches!(without_line(&refusal), Refusal::NotFound | Refusal::NotAdmitted(_))
+        {
             return None;
         }
+
+        let product = if let Refusal::Line(line) = &refusal { &line.product } else { &reserve.product };
+        let index = drafts.find_or_add(engine, product, &refusal)?;
+        let draft = &mut drafts.list[index];
         draft.key_hashes.push(*scope_hash);
-        Some(index)
+        if matches!(refusal, Refusal::NotAdmitted(_)) {
+            draft.extension.buyer_hashes.push(unkeyed_hash(&reserve.buyer));
+        }
+        Some((index, draft.key_hashes.len() - 1))
     });
-    (drafts, draft_indexes)
+    (drafts.list, positions)
 }
 
-/// The products that followers have asked about, for as long as nobody can reserve them. The leader refuses every
-/// attempt for such a product, so none has been proposed since the product was added.
 #[derive(Default)]
-pub(super) struct RefusedProducts {
-    products: BTreeMap<ProductId, RefusedProduct>,
-    /// Set once a batch's outcome is unknown. It may yet grant attempts that the leader no longer tracks.
-    pub(super) has_untracked_batch: bool,
-    /// How long the leader's own clients must wait, because a product has just got units.
-    pub(super) own_delay: Option<Duration>,
+struct Drafts {
+    list: Vec<DraftRefusal>,
+    newest_by_product: PrehashedMap<u64, usize>,
 }
 
-struct RefusedProduct {
-    /// The applied index when the product was added.
-    since_index: u64,
+impl Drafts {
+    /// Returns `None` if the leader could not verify the refusal.
+    #[inline]
+    fn find_or_add(&mut self, engine: &Shard, product: &ProductId, refusal: &Refusal) -> Option<usize> {
+        let is_same = |draft: &DraftRefusal| draft.product == *product && draft.refusal == *refusal;
+        if self.list.last().is_some_and(is_same) {
+            return Some(self.list.len() - 1);
+        }
+        let hash = unkeyed_hash(product);
+        if let Some(&index) = self.newest_by_product.get(&hash)
+            && is_same(&self.list[index])
+        {
+            return Some(index);
+        }
+
+        let is_supported = engine.has(Feature::CrowdRounds)
+            || matches!(refusal, Refusal::SoldOut { .. } | Refusal::SaleNotStarted { .. });
+        if !is_supported || !engine.is_crowd_refusal(product, without_line(refusal)) {
+            return None;
+        }
+
+        self.newest_by_product.insert(hash, self.list.len());
+        self.list.push(DraftRefusal {
+            product: product.clone(),
+            refusal: refusal.clone(),
+            extension: DraftExtension::default(),
+            key_hashes: Vec::new(),
+        });
+        Some(self.list.len() - 1)
+    }
+}
+
+fn without_line(refusal: &Refusal) -> &Refusal {
+    if let Refusal::Line(line) = refusal { &line.refusal } else { refusal }
+}
+
+impl DraftRefusal {
+    fn is_true_in(&self, engine: &Shard) -> bool {
+        #[cfg(feature = "injected-bugs")]
+        if is_active(Bug::StalePause) && self.refusal == Refusal::SalePaused {
+            return true;
+        }
+        engine.is_crowd_refusal(&self.product, without_line(&self.refusal))
+    }
+
+    fn may_be_admitted(&self, engine: &Shard, attempt: usize) -> bool {
+        #[cfg(feature = "injected-bugs")]
+        if is_active(Bug::StaleAdmission) {
+            return false;
+        }
+        matches!(without_line(&self.refusal), Refusal::NotAdmitted(_))
+            && self
+                .extension
+                .buyer_hashes
+                .get(attempt)
+                .is_none_or(|&hash| engine.admitted_buyers().may_contain(hash))
+    }
+
+    fn is_granted(&self, engine: &Shard, attempt: usize) -> bool {
+        #[cfg(feature = "injected-bugs")]
+        if is_active(Bug::StaleKey) {
+            return false;
+        }
+        engine.has_recorded_key(&self.key_hashes[attempt])
+    }
+}
+
+/// The last round about each obstacle. Only products that exist have drafts, which bounds the entries.
+#[derive(Default)]
+pub(super) struct LastRounds(PrehashedMap<Obstacle, LastRound>);
+
+#[derive(Clone, Copy)]
+struct LastRound {
     asked_at_us: u64,
     round_trip_us: u64,
 }
 
-impl RefusedProducts {
-    /// Removes the products that can be reserved again. Call it after applying entries, before admitting a request.
-    pub(super) fn on_applied(&mut self, engine: &Shard, reading: ClockReading) {
-        self.products.retain(|product, refused| {
-            let idle_us = reading.since_boot_us.saturating_sub(refused.asked_at_us);
-            let is_refused = engine.refusal_for_everyone(product).is_some();
-            if !is_refused && idle_us < RECENT_ROUND_US {
-                let delay = Duration::from_micros(refused.round_trip_us).min(OWN_DELAY_MAX);
-                self.own_delay = self.own_delay.max(Some(delay));
-            }
-            is_refused && idle_us < IDLE_MAX_US
-        });
+impl LastRounds {
+    pub(super) fn take_own_delay(&mut self, reading: ClockReading, removed: &[Obstacle]) -> Option<Duration> {
+        let rounds = removed.iter().filter_map(|obstacle| self.0.remove(obstacle));
+        let recent =
+            rounds.filter(|round| reading.since_boot_us.saturating_sub(round.asked_at_us) < RECENT_ROUND_US);
+        recent.map(|round| Duration::from_micros(round.round_trip_us).min(OWN_DELAY_MAX)).max()
     }
 }
 
 impl<R> LeaderState<R> {
-    /// Returns for each draft whether the follower may send it, and fences the keys of those. The caller must have
-    /// confirmed the leadership after the round was sent.
+    /// Decides which refusals the follower may send, and fences their keys. The caller must have confirmed the
+    /// leadership after the round was sent.
     pub(super) fn confirm_refusals(
         &mut self,
         (engine, applied_index): (&Shard, u64),
         reading: ClockReading,
         round: &RefusalRound,
-    ) -> Vec<bool> {
+    ) -> Verdict {
         let is_sure = round.leader_term == self.leader_term && self.tracks_all_attempts();
-        let Some(now) = self.now(reading).filter(|_| is_sure) else { return vec![false; round.drafts.len()] };
-        let confirm = |DraftRefusal { product, refusal, key_hashes }: &DraftRefusal| {
-            let is_current = engine.refusal_for_everyone(product).as_ref() == Some(refusal)
-                && self
-                    .track_refused_product((engine, applied_index), product, reading, round.round_trip_us)
-                    .is_some_and(|since_index| round.applied_index >= since_index);
-            #[cfg(feature = "injected-bugs")]
-            let is_current =
-                is_current || engine::injected_bugs::is_active(engine::injected_bugs::Bug::StaleRefusal);
-            #[cfg(feature = "injected-bugs")]
-            if engine::injected_bugs::is_active(engine::injected_bugs::Bug::UnfencedRound) {
-                return is_current;
+        let Some(now) = self.now(reading).filter(|_| is_sure) else { return Verdict::default() };
+        let is_same_state = round.applied_index == applied_index;
+        #[cfg(feature = "injected-bugs")]
+        let is_same_state = is_same_state || is_active(Bug::StaleRefusal);
+        let last_round = LastRound { asked_at_us: reading.since_boot_us, round_trip_us: round.round_trip_us };
+
+        let mut verdict = Verdict { confirmed: vec![false; round.drafts.len()], ..Verdict::default() };
+        for (index, draft) in round.drafts.iter().enumerate() {
+            if !is_same_state && !draft.is_true_in(engine) {
+                continue;
             }
-            if is_current {
-                for &hash in key_hashes.iter() {
+            self.last_rounds.0.insert(Obstacle::behind(&draft.product, &draft.refusal), last_round);
+
+            let is_exception = |&attempt: &usize| {
+                self.inflight_keys.contains(&draft.key_hashes[attempt])
+                    || (!is_same_state
+                        && (draft.is_granted(engine, attempt) || draft.may_be_admitted(engine, attempt)))
+            };
+            let exceptions = Vec::from_iter((0..draft.key_hashes.len()).filter(is_exception));
+            if !exceptions.is_empty() && !engine.has(Feature::CrowdRounds) {
+                continue;
+            }
+            verdict.confirmed[index] = true;
+            verdict.extension.exceptions.extend(exceptions.iter().map(|&attempt| (index, attempt)));
+
+            #[cfg(feature = "injected-bugs")]
+            if is_active(Bug::UnfencedRound) {
+                continue;
+            }
+            for (attempt, &hash) in draft.key_hashes.iter().enumerate() {
+                if exceptions.binary_search(&attempt).is_err() {
                     self.refused_key_fence.record_refusal(hash, now);
                 }
             }
-            is_current
-        };
-        round.drafts.iter().map(confirm).collect()
+        }
+        verdict
     }
 
     /// Returns whether every attempt that may yet be granted is among those in flight.
     pub(super) fn tracks_all_attempts(&self) -> bool {
-        !self.is_backing_off && !self.refused_products.has_untracked_batch
-    }
-
-    /// Returns an applied index that includes every grant of `product`, or `None` if an attempt is undecided.
-    fn track_refused_product(
-        &mut self,
-        (engine, applied_index): (&Shard, u64),
-        product: &ProductId,
-        reading: ClockReading,
-        round_trip_us: u64,
-    ) -> Option<u64> {
-        let products = &mut self.refused_products.products;
-        let since_index = match products.get(product) {
-            Some(refused) => refused.since_index,
-            None if products.len() >= PRODUCTS_MAX
-                || self.parked_requests.has_group(product.group())
-                || self.stock_claims.has_product(&engine.stock_availability(product, 0)?.claim) =>
-            {
-                return None;
-            }
-            None => applied_index,
-        };
-        let asked_at_us = reading.since_boot_us;
-        products.insert(product.clone(), RefusedProduct { since_index, asked_at_us, round_trip_us });
-        Some(since_index)
+        !self.is_backing_off && !self.has_untracked_batch
     }
 }

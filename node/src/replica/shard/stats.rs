@@ -113,8 +113,6 @@ impl ShardStats {
     }
 
     pub(crate) fn record_follower_refusals(&self, count: usize) {
-        #[cfg(feature = "simulation")]
-        crate::replica::simulation::on_follower_refusals();
         self.follower_refusal_count.fetch_add(count as u64, Ordering::Relaxed);
     }
 

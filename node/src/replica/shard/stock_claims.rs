@@ -34,11 +34,6 @@ impl PendingClaims {
                 .is_none_or(|(group_buyer_hash, free_units)| fits(group_buyer_hash, free_units))
     }
 
-    /// Returns whether any units of the product of `claim` are claimed.
-    pub(super) fn has_product(&self, claim: &UncommittedStockClaim) -> bool {
-        self.claimed_units.contains_key(&claim.product_hash)
-    }
-
     pub(super) fn acquire(&mut self, claim: &UncommittedStockClaim) {
         for_each_limit(claim, |key, units| *self.claimed_units.entry(key).or_default() += u64::from(units));
     }

@@ -4,6 +4,7 @@
 //! - It *parks* (holds back) a request that needs units which uncommitted requests have claimed.
 //! - It *fences* (rejects) a request that was sent before the leader refused the same idempotency key.
 
+mod crowd_rounds;
 mod harness;
 mod high_volume;
 mod log_time;

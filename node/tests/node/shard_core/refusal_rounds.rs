@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engine::command::Cancel;
 use engine::{Command, PaymentMode, Refusal, ReservationId};
-use node::replica::shard::refusal_round::{RefusalRound, draft_refusals};
+use node::replica::shard::refusal_round::{Obstacle, RefusalRound, draft_refusals};
 use node::replica::shard::request::{LeaderRequest, NotExecutedReason, ShardOp};
 
 use super::harness::ShardHarness;
@@ -18,7 +18,7 @@ fn attempt(shard: &mut ShardHarness, buyer: &str, key: &str, quantity: u32) -> L
 
 fn draft(shard: &ShardHarness, request: &LeaderRequest) -> RefusalRound {
     let (drafts, indexes) = draft_refusals(shard.core.engine(), std::slice::from_ref(request));
-    assert_eq!(indexes, [Some(0)]);
+    assert_eq!(indexes, [Some((0, 0))]);
     RefusalRound {
         leader_term: shard.leader_term,
         applied_index: shard.core.last_applied().expect("an entry").index,
@@ -29,7 +29,7 @@ fn draft(shard: &ShardHarness, request: &LeaderRequest) -> RefusalRound {
 }
 
 fn is_confirmed(shard: &mut ShardHarness, round: &RefusalRound) -> bool {
-    shard.core.confirm_refusals(shard.clock_reading, round) == [true]
+    shard.core.confirm_refusals(shard.clock_reading, round).refusals(&round.drafts, &[Some((0, 0))]) != [None]
 }
 
 fn refuse(shard: &mut ShardHarness, request: LeaderRequest) -> Option<Refusal> {
@@ -52,7 +52,7 @@ fn draft_omits_retries_of_winners_other_refusals_and_lanes() {
     let (mut shard, _) = sold_out_shard();
     let requests = [("ann", "k", 1), ("ann", "more", 2), ("ben", "k", 1), ("cat", "k", 0)]
         .map(|(buyer, key, quantity)| attempt(&mut shard, buyer, key, quantity));
-    assert_eq!(draft_refusals(shard.core.engine(), &requests).1, [None, None, Some(0), None]);
+    assert_eq!(draft_refusals(shard.core.engine(), &requests).1, [None, None, Some((0, 0)), None]);
 
     shard.put_product("boot", 1);
     let upgrade = Command::UpgradeStateMachine(engine::command::UpgradeStateMachine { version: 2 });
@@ -167,15 +167,14 @@ fn round_for_another_term_is_declined() {
 #[test]
 fn own_clients_wait_one_round_trip_only_after_a_recent_round() {
     for (idle_ms, expected) in [(10, Some(Duration::from_millis(3))), (2_000, None)] {
-        let (mut shard, hold) = sold_out_shard();
+        let (mut shard, _) = sold_out_shard();
         let request = attempt(&mut shard, "ben", "k", 1);
         let round = draft(&shard, &request);
         assert!(is_confirmed(&mut shard, &round));
         shard.advance_ms(idle_ms);
         shard.commit_all();
-        assert_eq!(shard.core.take_own_delay(), None);
-        propose_cancel(&mut shard, hold);
-        shard.commit_all();
-        assert_eq!([shard.core.take_own_delay(), shard.core.take_own_delay()], [expected, None]);
+        let delays = ["boot", "shoe", "shoe"]
+            .map(|product| shard.core.take_own_delay(shard.clock_reading, &[Obstacle::product(product)]));
+        assert_eq!(delays, [None, expected, None]);
     }
 }

@@ -129,6 +129,13 @@ impl Buyer {
         view
     }
 
+    /// Asks once for more units than any buyer may have. The refusal shows the sale's state without changing it.
+    pub(super) async fn probe(&self, product: &SimProduct) {
+        let key = self.idempotency_key_for_reservation(product, self.client.rng.next_u64());
+        let command = self.reserve_command(product, product.put_command.terms.max_per_buyer + 1, None);
+        self.client.send(product.shard, &ShardOp::Command(command, Some(key))).await;
+    }
+
     /// Makes the buyer's only reservation, of `quantity` units.
     pub(super) async fn reserve_exactly(&self, product: &SimProduct, quantity: u32) -> Option<ReservationId> {
         let (command, scoped_key) =

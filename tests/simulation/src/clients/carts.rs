@@ -113,6 +113,9 @@ pub(super) async fn run_buyer(client: SimClient, sale: Rc<CartSale>, number: u64
             client.wait_for_next_second().await;
         }
         purchase_count += 1;
+        if client.rng.percent_chance(10) {
+            buyer.probe(&sale.products[2]).await;
+        }
         if client.rng.percent_chance(35) {
             buyer.buy(client.rng.choose(&sale.products[..2]), purchase_count).await;
         } else {

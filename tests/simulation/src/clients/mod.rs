@@ -72,6 +72,11 @@ impl ClientDriver {
             driver.spawn("access operator", |client| access::operator::run(client, Rc::clone(sale)));
             for number in 0..access::BUYERS_PER_SALE {
                 driver.spawn("access buyer", |client| access::buyer::run(client, Rc::clone(sale), number));
+                if sale.kind == access::SaleKind::Queue || number == 0 {
+                    driver.spawn("impatient buyer", |client| {
+                        access::buyer::run_impatient(client, Rc::clone(sale), number)
+                    });
+                }
             }
         }
         for sale in &driver.env.lane_sales {

@@ -8,7 +8,7 @@ use std::fmt;
 use std::rc::Rc;
 
 use draw::LocalRandomnessBeacon;
-use engine::{ApplyOutcome, CommandSuccess, ReservationId, Shard, ShardId};
+use engine::{ApplyOutcome, CommandSuccess, Refusal, ReservationId, Shard, ShardId};
 use node::replica::shard::message::CommittedEntry;
 use node::replica::shard::request::LeaderRequest;
 use raft::members::Members;
@@ -136,8 +136,14 @@ impl InvariantChecker {
         self.report_violations(violation);
     }
 
-    pub(crate) fn on_follower_refusals(&self) {
-        self.timeline.increment("refusal rounds");
+    pub(crate) fn on_follower_refusal(&self, refusal: &Refusal) {
+        self.timeline.increment(match refusal {
+            Refusal::NotAdmitted(_) => "follower refusals: not admitted",
+            Refusal::SalePaused | Refusal::SaleEnded => "follower refusals: paused or ended",
+            Refusal::NotFound => "follower refusals: code required",
+            Refusal::Line(_) => "follower refusals: carts",
+            _ => "follower refusals: sold out or not started",
+        });
     }
 
     /// Records that a replica applied a Raft membership. Returns whether it was the first replica to do so.

@@ -14,12 +14,16 @@ use crate::clients::HIDDEN_PRODUCT;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 47] = [
+const COMMON_COUNTERS: [&str; 52] = [
     "lines refunded",
     "gate commands",
     "late confirmations",
     "eleventh disputes observed",
-    "refusal rounds",
+    "follower refusals: sold out or not started",
+    "follower refusals: not admitted",
+    "follower refusals: paused or ended",
+    "follower refusals: code required",
+    "follower refusals: carts",
     "responses from nodes without a replica",
     "responses from gateways",
     "nodes added",
@@ -29,6 +33,7 @@ const COMMON_COUNTERS: [&str; 47] = [
     "replicas deleted",
     "upgrades from rules 2",
     "upgrades from rules 3",
+    "upgrades from rules 4",
     "paused shards resumed",
     "holds expired by a resume",
     "sale settings changed",
@@ -103,6 +108,9 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         }
         Command::UpgradeStateMachine(upgrade) if state_machine_version == 3 && upgrade.version > 3 => {
             "upgrades from rules 3"
+        }
+        Command::UpgradeStateMachine(upgrade) if state_machine_version == 4 && upgrade.version > 4 => {
+            "upgrades from rules 4"
         }
         Command::EditReservation(_) => "holds edited",
         Command::AbandonPayment(_) => "payments abandoned",

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use engine::command::Reserve;
 use engine::view::{OrderView, RefundView};
-use engine::{Command, ProductId, Query, Refusal, ReservationId, ShardId, ShardResponse};
+use engine::{Command, ProductId, ProductStatus, Query, Refusal, ReservationId, ShardId, ShardResponse};
 use node::replica::shard::request::ShardOp;
 
 use super::checker::InvariantChecker;
@@ -21,6 +21,7 @@ use super::op_record::OpRecord;
 use super::reference_shard::ReferenceShard;
 use super::value_history::ValueHistory;
 use super::write_id::reservation_request_of_op;
+use crate::clients::HIDDEN_PRODUCT;
 
 /// The constraint that an operation's result places on its position in the log.
 enum Observation<'a> {
@@ -28,6 +29,8 @@ enum Observation<'a> {
     Write(u64),
     /// The product had fewer than this many units available.
     SoldOut(&'a ProductId, u32),
+    /// The product with this history was paused or had ended.
+    OffSale(&'a ValueHistory<ProductStatus>),
     /// The buyer's units plus the requested quantity exceeded this per-buyer purchase limit.
     LimitReached(&'a Reserve, u32),
     /// The object did not exist. Holds the log index at which it was created, or `None` if it never was.
@@ -103,6 +106,9 @@ fn linearization_index(
             .room_history
             .get(product)
             .and_then(|versions| versions.first_matching_index(from, to, |&room| room < u64::from(quantity))),
+        Observation::OffSale(versions) => versions.first_matching_index(from, to, |status| {
+            !matches!(status, ProductStatus::Open | ProductStatus::SoldOut)
+        }),
         Observation::LimitReached(reserve, limit) => {
             let exceeds_limit = |units: &u64| units + u64::from(reserve.quantity) > u64::from(limit);
             match reference.buyer_limit_check.units_of(&reserve.product, &reserve.buyer) {
@@ -181,6 +187,10 @@ fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Obser
         (Refusal::LimitReached { limit, is_group_limit: false, .. }, Some(reserve)) => {
             Observation::LimitReached(reserve, *limit)
         }
+        (Refusal::SalePaused | Refusal::SaleEnded, Some(reserve)) if !reference.is_restored => reference
+            .product_status_history
+            .get(&reserve.product)
+            .map_or(Observation::Unchecked, Observation::OffSale),
         (Refusal::NotFound, _) => {
             creation_index(reference, &record.op).map_or(Observation::Unchecked, Observation::NotFound)
         }
@@ -199,8 +209,9 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         |id| reference.reservation_status_history.get(id).and_then(ValueHistory::creation_index);
     let order_creation_index = |id| reference.order_creation_indexes.get(id).copied();
     if let Some(reserve) = reservation_request_of_op(op) {
-        // A wrong code does not find a hidden product.
-        return reserve.code().is_none().then(|| product_creation_index(&reserve.product));
+        // A wrong or missing code does not find a hidden product.
+        return (reserve.code().is_none() && &*reserve.product != HIDDEN_PRODUCT)
+            .then(|| product_creation_index(&reserve.product));
     }
     match op {
         ShardOp::Query(Query::Product(id)) => Some(product_creation_index(id)),

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use engine::view::{ProductView, ReservationStatus};
 use engine::{
-    ApplyOutcome, Batch, BuyerId, Event, EventPayload, OrderId, ProductId, ReservationId, Shard, ShardId,
-    Stock,
+    ApplyOutcome, Batch, BuyerId, Event, EventPayload, OrderId, ProductId, ProductStatus, ReservationId,
+    Shard, ShardId, Stock,
 };
 use raft::types::{LeaderId, LogId};
 
@@ -46,6 +46,10 @@ pub(crate) struct ReferenceShard {
     pub(crate) stock_history: BTreeMap<ProductId, ValueHistory<Stock>>,
     /// The units for which each product's stock and quotas had room.
     pub(crate) room_history: BTreeMap<ProductId, ValueHistory<u64>>,
+    /// Only products without lanes.
+    pub(crate) product_status_history: BTreeMap<ProductId, ValueHistory<ProductStatus>>,
+    /// Whether the whole shard was paused at some time.
+    pub(crate) is_restored: bool,
     pub(crate) reservation_status_history: BTreeMap<ReservationId, ValueHistory<ReservationStatus>>,
     /// The log index at which each order was created.
     pub(crate) order_creation_indexes: BTreeMap<OrderId, u64>,
@@ -80,6 +84,8 @@ impl ReferenceShard {
             write_indexes: BTreeMap::new(),
             stock_history: BTreeMap::new(),
             room_history: BTreeMap::new(),
+            product_status_history: BTreeMap::new(),
+            is_restored: false,
             reservation_status_history: BTreeMap::new(),
             order_creation_indexes: BTreeMap::new(),
             buyer_limit_check: BuyerLimitCheck::default(),
@@ -98,6 +104,7 @@ impl ReferenceShard {
     /// Replaces the state after the last entry with its paused restore.
     pub(super) fn mark_restored(&mut self) {
         self.state.mark_restored(true);
+        self.is_restored = true;
         self.entries.values_mut().next_back().expect("the backup has an entry").state_hash =
             self.state.state_hash();
     }
@@ -241,6 +248,9 @@ impl ReferenceShard {
         for view in changed_products {
             self.stock_history.entry(view.id.clone()).or_default().push(log_index, view.stock);
             self.room_history.entry(view.id.clone()).or_default().push(log_index, view.room().available);
+            if view.terms.lane_count <= 1 {
+                self.product_status_history.entry(view.id.clone()).or_default().push(log_index, view.status);
+            }
         }
         for event in events {
             match &event.payload {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::ShardId;
+use engine::{Refusal, ShardId};
 use node::replica::shard::message::CommittedEntry;
 use node::replica::shard::reply::ReplyTo;
 use node::replica::shard::request::LeaderRequest;
@@ -128,8 +128,8 @@ impl node::replica::simulation::SimulatedNodeHost for SimNodeEnvironment {
         self.checker.borrow_mut().on_requests(self.node, shard, requests);
     }
 
-    fn on_follower_refusals(&self) {
-        self.checker.borrow().on_follower_refusals();
+    fn on_follower_refusal(&self, refusal: &Refusal) {
+        self.checker.borrow().on_follower_refusal(refusal);
     }
 
     fn on_applied(&self, shard: ShardId, entry: &CommittedEntry, state_hash: u64) {

@@ -102,6 +102,14 @@ fn detects_delayed_duplicate_after_refusal_by_follower() {
 
 #[test]
 #[ignore = "run by .ci/slow-tests"]
+fn detects_bugs_of_crowd_rounds() {
+    assert_detected(3, "stale-admission", 200, &["linearizability"]);
+    assert_detected(3, "stale-pause", 400, &["linearizability"]);
+    assert_detected(3, "stale-key", 600, &["idempotency"]);
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_bugs_of_the_short_path() {
     assert_detected(3, "shared-check", 100, &["linearizability"]);
     assert_detected(3, "winner-refused", 40, &["idempotency", "linearizability"]);

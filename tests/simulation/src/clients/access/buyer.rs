@@ -44,6 +44,17 @@ pub(in crate::clients) async fn run(client: SimClient, sale: Rc<AccessSale>, buy
     }
 }
 
+/// Keeps trying in a buyer's name, so that attempts reach followers that have yet to apply an admission or a resume.
+pub(in crate::clients) async fn run_impatient(client: SimClient, sale: Rc<AccessSale>, buyer_number: u64) {
+    let buyer = Buyer { id: buyer_id(&sale, buyer_number), client };
+    while buyer.client.may_start_work() {
+        buyer.client.sleep_random_ms(10, 200).await;
+        if sale.is_configured.get() {
+            buyer.probe(buyer.client.rng.choose(&sale.products)).await;
+        }
+    }
+}
+
 /// One attempt to get a product.
 struct PurchaseAttempt<'a> {
     buyer: &'a Buyer,
