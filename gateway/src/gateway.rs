@@ -85,6 +85,7 @@ impl Gateway {
             languages: config.languages,
             metrics,
             metrics_registry,
+            scrape_permit: Arc::new(Semaphore::new(1)),
             drain_flag: DrainFlag::default(),
             downloads: Downloads::new(config.export_dir),
             request_timeout: config.request_timeout,

@@ -1,6 +1,6 @@
 //! Routes for cluster monitoring, membership changes and backups.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use api_model::{
@@ -21,7 +21,7 @@ use crate::backend_api::{
     ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError, SubmitError,
 };
 use crate::handler::api_request::ApiRequest;
-use crate::handler::context::with_deadline;
+use crate::handler::context::{HandlerContext, with_deadline};
 use crate::handler::openapi::{AuthRequirement, get, parameters, post, put};
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteSet, RouteTable};
@@ -368,11 +368,22 @@ fn export_problem(error: SnapshotExportError) -> Problem {
 async fn get_metrics(request: ApiRequest) -> Result<Response, Problem> {
     let context = request.unchecked_context();
     context.authenticator.require_api_token(&request.headers)?;
-    render_metrics(&context.metrics_registry)
+    scrape(context).await
 }
 
 async fn get_metrics_without_token(request: ApiRequest) -> Result<Response, Problem> {
-    render_metrics(&request.unchecked_context().metrics_registry)
+    scrape(request.unchecked_context()).await
+}
+
+/// Uses a thread that serves no requests, because the collectors visit every product.
+async fn scrape(context: HandlerContext) -> Result<Response, Problem> {
+    let permit = Arc::clone(&context.scrape_permit).acquire_owned().await;
+    let registry = Arc::clone(&context.metrics_registry);
+    let rendered = tokio::task::spawn_blocking(move || {
+        let _permit = permit;
+        render_metrics(&registry)
+    });
+    rendered.await.map_err(|_| Problem::internal())?
 }
 
 fn render_metrics(registry: &Mutex<Registry>) -> Result<Response, Problem> {

@@ -61,6 +61,8 @@ pub(crate) struct HandlerState {
     pub(crate) challenge_enforcer: ChallengeEnforcer,
     pub(crate) metrics: Metrics,
     pub(crate) metrics_registry: Arc<Mutex<Registry>>,
+    /// Lets concurrent scrapes wait for the registry without taking a thread each.
+    pub(crate) scrape_permit: Arc<Semaphore>,
     pub(crate) drain_flag: DrainFlag,
     pub(crate) streams: StreamHub,
     pub(crate) downloads: Downloads,

@@ -1,10 +1,16 @@
 //! Tests the health probes, the metrics, the home page and the separate listener for admin routes.
 
+use std::thread::{self, ThreadId};
+
 use axum::http::Method;
 use gateway::{App, BuyerAuth, Config, OperatorListener};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::DescriptorEncoder;
+use prometheus_client::registry::Registry;
 use serde_json::json;
 
 use crate::client::TestRequest;
+use crate::fake_backend::FakeBackend;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth, test_config};
 
 #[tokio::test]
@@ -22,6 +28,26 @@ async fn node_is_ready_until_drain() {
     assert_eq!(draining.header("retry-after"), Some("1"));
     assert_eq!(fixture.get("/healthz").await.status, 200);
     fixture.get("/v1/products").await.assert_status(200);
+}
+
+#[derive(Debug)]
+struct FailsOnThread(ThreadId);
+
+impl Collector for FailsOnThread {
+    fn encode(&self, _: DescriptorEncoder<'_>) -> std::fmt::Result {
+        if thread::current().id() == self.0 { Err(std::fmt::Error) } else { Ok(()) }
+    }
+}
+
+#[tokio::test]
+async fn scrape_leaves_the_thread_that_serves_requests() {
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(FailsOnThread(thread::current().id())));
+    let backend = FakeBackend::new();
+    let gateway = backend.clone().into_gateway_with_metrics(test_config(BuyerAuth::Open), registry);
+    let fixture = GatewayFixture { app: gateway.public_app(), backend, gateway };
+
+    assert_eq!(fixture.get("/metrics").bearer_token(VIEWER_TOKEN).await.status, 200);
 }
 
 #[tokio::test]

@@ -1,8 +1,7 @@
 //! Sales metrics. They cover only the shards that this node leads, so that one node reports each product.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api_model::ApiEnum;
 use engine::view::{OrderStatus, ProductView, ReservationStatus};
@@ -15,8 +14,6 @@ use super::writer::{MetricWriter, WriteResult};
 /// Maximum number of products, or of product groups, that get their own label on a node. The rest are summed
 /// under one shared label.
 pub(super) const DISTINCT_LABELS_MAX: usize = 100;
-/// Products read from the cache at a time. Each read holds a lock that blocks writers.
-const PAGE_SIZE: usize = 1_000;
 
 /// The values for one product, or the sum over all products that get no label of their own.
 #[derive(Debug, Default)]
@@ -95,61 +92,62 @@ fn collect_product_metrics(
     shard_count: u16,
     overflow_label: String,
 ) -> Vec<ProductMetrics> {
-    let (labeled, others) =
-        split_labeled_from_overflow(products_of_led_shards(cache, led_shards, shard_count));
-    let stats = |view: &ProductView| cache.sales_stats(&view.id).unwrap_or_default();
-    let row = |view: &Arc<ProductView>| ProductMetrics {
-        product: view.id.to_string(),
-        stock: view.stock,
-        stats: stats(view),
-    };
-    let mut rows: Vec<ProductMetrics> = labeled.iter().map(row).collect();
-    if !others.is_empty() {
-        let mut sum = ProductMetrics { product: overflow_label, ..ProductMetrics::default() };
-        for view in others {
-            sum.stock.available += view.stock.available;
-            sum.stock.held += view.stock.held;
-            sum.stock.sold += view.stock.sold;
-            sum.stats.add(&stats(&view));
+    let mut ranking = Ranking::default();
+    cache.for_each_product(|view, stats| {
+        if led_shards.contains(&view.id.shard(shard_count)) {
+            ranking.add(&view, stats.unwrap_or_default());
         }
-        rows.push(sum);
-    }
-    rows
+    });
+    ranking.into_rows(overflow_label)
 }
 
-fn products_of_led_shards(
-    cache: &ProductCache,
-    led_shards: &BTreeSet<ShardId>,
-    shard_count: u16,
-) -> Vec<Arc<ProductView>> {
-    let mut products = Vec::new();
-    let mut after: Option<ProductId> = None;
-    loop {
-        let page = cache.products(after.as_ref(), PAGE_SIZE);
-        let Some(last) = page.last() else { return products };
-        after = Some(last.id.clone());
-        products.extend(page.into_iter().filter(|view| led_shards.contains(&view.id.shard(shard_count))));
-    }
-}
-
-/// Splits products into those that get their own label, sorted by id, and the rest.
-///
 /// Products on sale rank first, then those with the most stock changes, so that a product keeps its label
 /// while its sale is active.
-fn split_labeled_from_overflow(
-    mut products: Vec<Arc<ProductView>>,
-) -> (Vec<Arc<ProductView>>, Vec<Arc<ProductView>>) {
-    let rank = |view: &Arc<ProductView>| {
+type Rank = (Reverse<(bool, u64)>, ProductId);
+
+/// Keeps the products that get their own label, and sums up the rest.
+#[derive(Default)]
+struct Ranking {
+    labeled: BTreeMap<Rank, (Stock, SalesStats)>,
+    others: Option<ProductMetrics>,
+}
+
+impl Ranking {
+    fn add(&mut self, view: &ProductView, stats: SalesStats) {
         let is_on_sale = !matches!(
             view.status,
             ProductStatus::Scheduled | ProductStatus::Closed | ProductStatus::Archived
         );
-        Reverse((is_on_sale, view.stock.version))
-    };
-    products.sort_by(|one, other| rank(one).cmp(&rank(other)).then_with(|| one.id.cmp(&other.id)));
-    let others = products.split_off(products.len().min(DISTINCT_LABELS_MAX));
-    products.sort_by(|one, other| one.id.cmp(&other.id));
-    (products, others)
+        let rank = (Reverse((is_on_sale, view.stock.version)), view.id.clone());
+
+        if self.labeled.len() == DISTINCT_LABELS_MAX {
+            let Some(last) = self.labeled.last_entry().filter(|last| rank < *last.key()) else {
+                return self.add_to_others(view.stock, &stats);
+            };
+            let (stock, stats) = last.remove();
+            self.add_to_others(stock, &stats);
+        }
+        self.labeled.insert(rank, (view.stock, stats));
+    }
+
+    fn add_to_others(&mut self, stock: Stock, stats: &SalesStats) {
+        let sum = self.others.get_or_insert_default();
+        sum.stock.available += stock.available;
+        sum.stock.held += stock.held;
+        sum.stock.sold += stock.sold;
+        sum.stats.add(stats);
+    }
+
+    /// Returns the labeled products by id, and then the sum.
+    fn into_rows(self, overflow_label: String) -> Vec<ProductMetrics> {
+        let labeled = self.labeled.into_iter();
+        let mut rows: Vec<_> = labeled
+            .map(|((_, id), (stock, stats))| ProductMetrics { product: id.to_string(), stock, stats })
+            .collect();
+        rows.sort_by(|one, other| one.product.cmp(&other.product));
+        rows.extend(self.others.map(|sum| ProductMetrics { product: overflow_label, ..sum }));
+        rows
+    }
 }
 
 #[cfg(test)]
@@ -159,10 +157,10 @@ mod tests {
     use super::*;
     use crate::test_node::sample_sale_terms;
 
-    fn product(id: &str, status: ProductStatus, version: u64) -> Arc<ProductView> {
+    fn product(id: &str, status: ProductStatus, version: u64) -> ProductView {
         let stock = Stock { total: 10, available: 10, version, ..Stock::default() };
         let id = id.parse().expect("an id");
-        Arc::new(ProductView {
+        ProductView {
             id,
             terms: sample_sale_terms(),
             details: Default::default(),
@@ -172,7 +170,7 @@ mod tests {
             quota_room: Default::default(),
             stock,
             created_at: UnixMillis(0),
-        })
+        }
     }
 
     #[test]
@@ -182,13 +180,14 @@ mod tests {
             busy.map(|(id, version)| product(&id, ProductStatus::SoldOut, version)).collect();
         products.push(product("closed", ProductStatus::Closed, 1_000_000));
         products.push(product("hot", ProductStatus::Open, 2_000));
-        let (labeled, others) = split_labeled_from_overflow(products);
-        let ids =
-            |views: &[Arc<ProductView>]| views.iter().map(|view| view.id.to_string()).collect::<Vec<_>>();
-        assert_eq!(
-            (labeled.len(), ids(&labeled[..2])),
-            (DISTINCT_LABELS_MAX, vec!["hot".to_owned(), "p-002".to_owned()])
-        );
-        assert_eq!(ids(&others), ["p-001", "closed"]);
+        let mut ranking = Ranking::default();
+        for view in &products {
+            ranking.add(view, SalesStats::default());
+        }
+
+        let rows = ranking.into_rows("other".to_owned());
+        let samples =
+            [0, 1, DISTINCT_LABELS_MAX].map(|index| (&*rows[index].product, rows[index].stock.available));
+        assert_eq!(samples, [("hot", 10), ("p-002", 10), ("other", 20)]);
     }
 }

@@ -26,6 +26,7 @@ pub(crate) use fault::{Fault, RequestGate};
 use gateway::backend_api::ReplayFrom;
 use gateway::{Backend, Config, Gateway};
 pub(crate) use payments::FakePaymentProvider;
+use prometheus_client::registry::Registry;
 use tokio::sync::Notify;
 
 pub(crate) const SHARD_COUNT: u16 = 3;
@@ -100,6 +101,10 @@ impl FakeBackend {
 
     /// Returns a gateway in front of this backend.
     pub(crate) fn into_gateway(self: Arc<Self>, config: Config) -> Gateway {
+        self.into_gateway_with_metrics(config, Registry::default())
+    }
+
+    pub(crate) fn into_gateway_with_metrics(self: Arc<Self>, config: Config, registry: Registry) -> Gateway {
         let backend = Backend {
             shard_client: self.clone(),
             reservation_and_order_lister: self.clone(),
@@ -110,7 +115,7 @@ impl FakeBackend {
             stats_source: self.clone(),
             access: self,
         };
-        Gateway::new(config, backend, Arc::default())
+        Gateway::new(config, backend, Arc::new(Mutex::new(registry)))
     }
 
     fn state(&self) -> MutexGuard<'_, BackendState> {
