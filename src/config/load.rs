@@ -28,7 +28,7 @@ impl Config {
             nodes: nodes::read_nodes(settings)?,
             peer_port_error: None,
             tls: tls::read_section(settings)?,
-            storage: settings.parse_section("storage")?,
+            storage: StorageConfig::from_settings(settings)?,
             auth: auth::read_auth(settings)?,
             cors: auth::read_cors(settings)?,
             sale_page: None,
@@ -94,6 +94,14 @@ impl Topology {
 impl StorageConfig {
     /// Loads the file at `path` and applies environment overrides, without resolving secrets.
     pub fn load(path: &Path) -> Result<StorageConfig, Error> {
-        file_and_env::read_settings(path)?.parse_section("storage")
+        StorageConfig::from_settings(&file_and_env::read_settings(path)?)
+    }
+
+    fn from_settings(settings: &RawSettings) -> Result<StorageConfig, Error> {
+        Ok(StorageConfig {
+            has_explicit_snapshot_log_bytes: settings.is_set("storage.snapshot_log_bytes"),
+            has_explicit_prefault_bytes: settings.is_set("storage.prefault_bytes"),
+            ..settings.parse_section("storage")?
+        })
     }
 }

@@ -24,6 +24,7 @@ pub fn build_node_config(config: &Config, node: &NodeSection) -> NodeConfig {
         segment_bytes: u32::try_from(config.storage.segment_bytes).unwrap_or(u32::MAX),
         log_cache_bytes: usize::try_from(config.storage.cache_bytes).unwrap_or(usize::MAX),
         snapshot_log_bytes: config.storage.snapshot_log_bytes,
+        postpones_snapshots: !config.storage.has_explicit_snapshot_log_bytes,
         retained_entry_count: NodeConfig::DEFAULT_RETAINED_ENTRY_COUNT,
         journal_retention: config.journal_retention,
         archive_after: config.archive_orders_after,

@@ -122,9 +122,13 @@ pub struct StorageConfig {
     /// Minimum amount of log written between snapshots.
     #[serde(deserialize_with = "number::<_, _, { 1 << 20 }, { 64 << 30 }>")]
     pub snapshot_log_bytes: u64,
+    #[serde(skip)]
+    pub has_explicit_snapshot_log_bytes: bool,
     /// Memory to prefault at startup; 0 disables prefaulting.
     #[serde(deserialize_with = "number::<_, _, 0, { 64 << 30 }>")]
     pub prefault_bytes: u64,
+    #[serde(skip)]
+    pub has_explicit_prefault_bytes: bool,
 }
 
 fn segment_bytes<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {

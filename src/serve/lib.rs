@@ -17,6 +17,7 @@ mod list_endpoints;
 pub mod logging;
 pub mod memory;
 mod memory_monitor;
+mod memory_reserve;
 mod metrics;
 mod open_file_limit;
 mod payments;
@@ -208,7 +209,8 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
         eviction_reason
     };
     let jwt_key_watcher = jwt_key_watcher.run(gateway.buyer_auth(), shutdown.clone());
-    let memory_monitor = shutdown.run_until_cancelled(memory_monitor.run(&node));
+    let keeps_reserve = !config.storage.has_explicit_prefault_bytes;
+    let memory_monitor = shutdown.run_until_cancelled(Box::pin(memory_monitor.run(&node, keeps_reserve)));
     let remote_read_server = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&list_cache)));
     let backups = shutdown.run_until_cancelled(Box::pin(backups.run(&node, &shutdown)));
     let revocations = shutdown.run_until_cancelled(Box::pin(revocations));

@@ -25,7 +25,7 @@ const CHUNK_BYTES: usize = 32 << 20;
 const CHUNK_BLOCK_BYTES: usize = 31 << 20;
 /// One block size per mimalloc size class. Each class fills its current chunk before it takes a free one.
 const CLASS_BLOCK_BYTES: [usize; 4] = [2 << 20, 256 << 10, 32 << 10, PAGE_BYTES];
-const PAGE_BYTES: usize = 4 << 10;
+pub(super) const PAGE_BYTES: usize = 4 << 10;
 /// Margin to subtract from `RLIMIT_AS` and `RLIMIT_DATA`. These limits count reserved address space, and
 /// mimalloc reserves this much at a time.
 const ADDRESS_SPACE_HEADROOM_BYTES: u64 = 1 << 30;
@@ -121,7 +121,7 @@ pub(super) fn effective_memory_limit(configured: u64) -> Option<u64> {
 }
 
 /// Returns how much the process can allocate under its rlimits.
-fn address_space_limit() -> u64 {
+pub(super) fn address_space_limit() -> u64 {
     let limits = [Resource::As, Resource::Data].map(|resource| getrlimit(resource).current);
     limits
         .into_iter()

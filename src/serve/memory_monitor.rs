@@ -8,6 +8,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tracing::{error, info, warn};
 
+use crate::memory_reserve::{self, MemoryReserve};
+
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Usage at which a shortage starts, as a percentage of the limit. The remaining memory is for existing
 /// reservations, their payments, and the memory pages that are copied during a snapshot.
@@ -17,11 +19,14 @@ const RECOVERY_PERCENT: u64 = 85;
 /// Usage up to which leaders may admit commands before the next measurement. It is higher than
 /// [`SHORTAGE_PERCENT`], so that a node that fills up does reach a shortage and reports it.
 const ADMISSION_PERCENT: u64 = 92;
+// The reserve does not count as used, so it must fit above that level even if none of it is reused in time.
+const _: () = assert!(ADMISSION_PERCENT + 100 / memory_reserve::LIMIT_DIVISOR < 100);
 
 pub(super) struct MemoryMonitor {
     /// `None` if unknown, in which case there is never a shortage.
     limit_bytes: Option<u64>,
     used_bytes: Gauge,
+    reserve_bytes: Gauge,
     shortage_gauge: Gauge,
 }
 
@@ -35,19 +40,34 @@ impl MemoryMonitor {
         if let Some(bytes) = limit_bytes {
             register("flashsale_memory_limit_bytes", "Memory that this process may use").set(to_i64(bytes));
         }
-        let used_bytes = register("flashsale_memory_used_bytes", "Resident memory that no file backs");
+        let used_bytes = register(
+            "flashsale_memory_used_bytes",
+            "Resident memory that no file backs, without the reserve",
+        );
+        let reserve_bytes =
+            register("flashsale_memory_reserve_bytes", "Memory touched in advance for a sale");
         let shortage_gauge =
             register("flashsale_memory_shortage", "1 while this node's memory usage stops new holds, else 0");
-        MemoryMonitor { limit_bytes, used_bytes, shortage_gauge }
+        MemoryMonitor { limit_bytes, used_bytes, reserve_bytes, shortage_gauge }
     }
 
-    /// Polls the memory usage until cancelled.
-    pub(super) async fn run(self, node: &Node) {
+    /// Polls the memory usage until cancelled. A reserve needs a known limit.
+    pub(super) async fn run(self, node: &Node, keeps_reserve: bool) {
+        let reserve = async {
+            if keeps_reserve && let Some(limit_bytes) = self.limit_bytes {
+                MemoryReserve::new(limit_bytes, self.reserve_bytes.clone()).run(node).await;
+            }
+        };
+        tokio::join!(self.poll_usage(node), reserve);
+    }
+
+    async fn poll_usage(&self, node: &Node) {
         let mut had_shortage = false;
         let mut has_warned = false;
         loop {
             match platform::current().memory_used() {
-                Ok(used_bytes) => {
+                Ok(resident_bytes) => {
+                    let used_bytes = resident_bytes.saturating_sub(self.reserve_bytes.get().unsigned_abs());
                     had_shortage = self.update(used_bytes, had_shortage);
                     let bytes_max = self.limit_bytes.unwrap_or(u64::MAX) / 100 * ADMISSION_PERCENT;
                     node.memory_room.set(if had_shortage { 0 } else { bytes_max.saturating_sub(used_bytes) });

@@ -48,6 +48,7 @@ fn node_config(id: u64, members: &BTreeMap<u64, String>, parent_dir: &Path) -> C
         segment_bytes: 1 << 20,
         log_cache_bytes: 1 << 20,
         snapshot_log_bytes: 1 << 20,
+        postpones_snapshots: false,
         retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
         journal_retention: node::JournalRetention::default(),
         archive_after: None,

@@ -36,6 +36,7 @@ fn node_config(
         segment_bytes: 1 << 20,
         log_cache_bytes: 1 << 20,
         snapshot_log_bytes: 64 << 20,
+        postpones_snapshots: false,
         retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
         journal_retention: crate::base::config::JournalRetention::default(),
         archive_after: None,

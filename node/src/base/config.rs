@@ -45,6 +45,8 @@ pub struct Config {
     /// Minimum number of log bytes between snapshots. If the last snapshot is larger, its size is the
     /// minimum.
     pub snapshot_log_bytes: u64,
+    /// Whether a snapshot that is due may wait for the end of a burst.
+    pub postpones_snapshots: bool,
     /// Number of log entries to keep after a snapshot covers them. A follower that lags further receives the
     /// snapshot instead of entries. Normally [`Config::DEFAULT_RETAINED_ENTRY_COUNT`].
     pub retained_entry_count: u64,

@@ -53,6 +53,7 @@ use crate::replica::shard::leader_info::LeaderInfo;
 use crate::replica::shard::leadership_check::LeadershipCheck;
 use crate::replica::shard::payment_admission::SharedPaymentAdmission;
 use crate::replica::shard::request::ShardSecret;
+use crate::replica::shard::snapshot_postponement::SnapshotPostponement;
 use crate::replica::shard::snapshot_trigger::SnapshotTrigger;
 use crate::replica::shard::state_machine::{self, Raft, ShardStateMachine};
 use crate::replica::shard::stats::ShardStats;
@@ -206,6 +207,13 @@ impl Replica {
             expiry_deadline_sender: deadline_sender,
             access_tasks: AccessTaskPublisher::default(),
             stats: Arc::clone(&stats),
+            snapshot_postponement: deps.config.postpones_snapshots.then(|| SnapshotPostponement {
+                membership: membership.clone(),
+                disk: Arc::clone(&deps.disk),
+                data_dir: deps.config.data_dir.clone(),
+                shard_count: deps.config.shard_count,
+                segment_bytes: deps.config.segment_bytes,
+            }),
             snapshot_trigger: SnapshotTrigger::new(
                 deps.config.snapshot_log_bytes,
                 snapshot_bytes,

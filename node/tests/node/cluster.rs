@@ -101,6 +101,7 @@ pub(crate) fn node_config(node: u64, peer_addresses: BTreeMap<u64, String>, data
         segment_bytes: 4 << 20,
         log_cache_bytes: 16 << 20,
         snapshot_log_bytes: 64 << 20,
+        postpones_snapshots: false,
         retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
         journal_retention: node::JournalRetention::default(),
         archive_after: None,

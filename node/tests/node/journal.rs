@@ -12,7 +12,10 @@ use engine::{
 use node::replica::shard::payment_admission::AdmitAllPayments;
 use node::replica::shard::request::ShardOp;
 use node::storage::event_journal::{EVENT_FEED_CONSUMER, JournalReadError, JournalStats};
-use node::{Config, JournalRetention, Node, NodeReplacement, ReplicaChangeStage};
+use node::{
+    Config, IndexStorage, JournalRetention, Node, NodeEnvironment, NodeReplacement, ReplicaChangeStage,
+};
+use raft::disk::SimDisk;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -213,6 +216,41 @@ async fn snapshot_flushes_journal_to_disk() {
     cluster.snapshot_all().await;
     assert!(journal_stats(&cluster.nodes[&1]).bytes > 0);
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn postponed_snapshot_starts_without_a_further_entry() {
+    let disk = SimDisk::new();
+    disk.report_available_space(100 << 30);
+    let env = NodeEnvironment {
+        disk: disk.process_handle(),
+        archive_index_storage: IndexStorage::Memory,
+        ..NodeEnvironment::real()
+    };
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let addresses = BTreeMap::from([(1, listener.local_addr().unwrap().to_string())]);
+    let data_dir = tempfile::tempdir().unwrap();
+    let config = Config {
+        snapshot_log_bytes: 2 << 10,
+        postpones_snapshots: true,
+        ..node_config(1, addresses, data_dir.path())
+    };
+    let node = Node::start_with_env(env, config, listener, Arc::new(AdmitAllPayments)).await.unwrap();
+    wait_until("the state machine is upgraded", async || {
+        shard_stats(&node).active_state_machine_version() == engine::MAX_STATE_MACHINE_VERSION
+    })
+    .await;
+
+    let started_at = Instant::now();
+    put_products(&node, 0..200).await;
+    wait_until("the node has a snapshot", async || {
+        let reports = node.cluster_view.replica_reports(SHARD, false, None).await;
+        reports.iter().any(|report| report.snapshot_index > 0)
+    })
+    .await;
+
+    assert!(started_at.elapsed() >= Duration::from_secs(1), "the snapshot waits for a quiet second");
+    node.stop().await;
 }
 
 #[tokio::test(flavor = "local")]

@@ -42,6 +42,9 @@ pub struct ClusterSettings {
     pub shard_count: u16,
     pub segment_bytes: u32,
     pub snapshot_log_bytes: u32,
+    /// Whether to leave `snapshot_log_bytes` and `prefault_bytes` unset, so that nodes postpone snapshots and keep a
+    /// memory reserve. Off by default, because both move work and memory out of what a test measures.
+    pub adapts_to_bursts: bool,
     /// Log filter directives added to the defaults, for messages that a test waits for.
     pub extra_log_filter: Option<&'static str>,
     /// Extra lines for the `[limits]` section.
@@ -95,6 +98,7 @@ impl Default for ClusterSettings {
             shard_count: DEFAULT_SHARD_COUNT,
             segment_bytes: 4 << 20,
             snapshot_log_bytes: 64 << 20,
+            adapts_to_bursts: false,
             extra_log_filter: None,
             limits_toml: "",
             has_client_limits: false,
@@ -196,6 +200,8 @@ impl ClusterSettings {
             None => "\n[draw]\nbeacon_urls = []\n".to_owned(),
         };
         let client_limits = if self.has_client_limits { "" } else { NO_CLIENT_LIMITS };
+        let fixed_storage = format!("snapshot_log_bytes = {snapshot_log_bytes}\nprefault_bytes = 0\n");
+        let fixed_storage = if self.adapts_to_bursts { "" } else { &fixed_storage };
         let insecure = self.proxy_url.is_some();
         let node_sections: String =
             nodes.iter().map(|&(node, role)| node_section(self, ports, node, role)).collect();
@@ -204,7 +210,7 @@ impl ClusterSettings {
             self.replica_count.map(|replicas| format!("replicas = {replicas}\n")).unwrap_or_default();
         format!(
             "[cluster]\nname = \"{name}\"\ninsecure = {insecure}\nshards = {shard_count}\n{replicas}\n\
-             [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\nsnapshot_log_bytes = {snapshot_log_bytes}\n\n\
+             [storage]\ndata = \"nodes\"\nsegment_bytes = {segment_bytes}\n{fixed_storage}\n\
              [auth]\nbuyers = \"open\"\n\n\
              [auth.tokens]\nservice = [\"{SERVICE_TOKEN}\"]\nadmin = [\"{ADMIN_TOKEN}\"]\n\n\
              [limits]\n{client_limits}{limits_toml}{tls}{payment}{webhook}{proxy}{draw_section}{node_sections}"

@@ -33,6 +33,7 @@ use crate::replica::shard::refusal_round::Obstacle;
 use crate::replica::shard::reply::ReplyTo;
 use crate::replica::shard::request::LeaderTerm;
 use crate::replica::shard::short_path::{Candidates, UnsentRefusals};
+use crate::replica::shard::snapshot_postponement::SnapshotPostponement;
 use crate::replica::shard::snapshot_trigger::SnapshotTrigger;
 use crate::replica::shard::state_machine::Raft;
 use crate::replica::shard::stats::{RequestStage, ShardStats};
@@ -72,6 +73,7 @@ pub(crate) struct InventoryDeps {
     pub(crate) access_tasks: AccessTaskPublisher,
     pub(crate) stats: Arc<ShardStats>,
     pub(crate) snapshot_trigger: SnapshotTrigger,
+    pub(crate) snapshot_postponement: Option<SnapshotPostponement>,
 }
 
 /// The actor that owns one shard replica.
@@ -82,6 +84,8 @@ pub(crate) struct InventoryActor {
     proposer: Proposer,
     /// The `FAST_TICK_INTERVAL` timer, which runs only while time-dependent work is pending.
     fast_tick_timer: Option<SpawnHandle>,
+    /// The wait of a snapshot that is due.
+    postponed_snapshot: Option<SpawnHandle>,
     /// Whether another call to `drain_inbox` is already scheduled for the remaining requests.
     is_drain_scheduled: bool,
     /// `Some` while this node's own requests wait; see [`ShardCore::take_own_delay`].
@@ -116,6 +120,7 @@ impl InventoryActor {
             actions: Vec::new(),
             proposer,
             fast_tick_timer: None,
+            postponed_snapshot: None,
             is_drain_scheduled: false,
             delayed_requests: None,
             product_cache_applied_index: 0,
@@ -214,7 +219,7 @@ impl InventoryActor {
                     last_applied,
                     self.core.engine().state_hash(),
                 );
-                self.deps.snapshot_trigger.reset();
+                self.reset_snapshot_trigger(ctx);
                 self.deps.stats.set_applied(Some(last_applied));
                 self.update_product_cache(true);
                 signal_done(done_sender);
@@ -269,9 +274,33 @@ impl InventoryActor {
         if !self.deps.snapshot_trigger.record_applied(applied_bytes) {
             return;
         }
+
+        let trigger = &self.deps.snapshot_trigger;
+        let Some(postponement) = self.deps.snapshot_postponement.as_ref().filter(|_| !trigger.is_overdue())
+        else {
+            return self.start_snapshot(ctx);
+        };
+        if self.postponed_snapshot.is_none() {
+            let wait = wrap_future(postponement.clone().wait(trigger));
+            self.postponed_snapshot = Some(ctx.spawn(wait.map(|(), actor: &mut InventoryActor, ctx| {
+                if actor.postponed_snapshot.take().is_some() {
+                    actor.start_snapshot(ctx);
+                }
+            })));
+        }
+    }
+
+    fn reset_snapshot_trigger(&mut self, ctx: &mut Context<InventoryActor>) {
+        self.deps.snapshot_trigger.reset();
+        if let Some(wait) = self.postponed_snapshot.take() {
+            ctx.cancel_future(wait);
+        }
+    }
+
+    fn start_snapshot(&mut self, ctx: &mut Context<InventoryActor>) {
         // The Raft handle is unset during log replay at startup; a later entry then triggers the snapshot.
         if let Some(raft) = self.deps.raft.get().cloned() {
-            self.deps.snapshot_trigger.reset();
+            self.reset_snapshot_trigger(ctx);
             let snapshot = async move { raft.trigger().snapshot().await };
             ctx.spawn(wrap_future(snapshot).map(|result, _: &mut InventoryActor, _| {
                 if let Err(error) = result {

@@ -28,6 +28,7 @@ pub mod refusal_round;
 pub mod reply;
 pub mod request;
 pub mod short_path;
+pub(crate) mod snapshot_postponement;
 pub mod snapshot_trigger;
 pub mod state_hash_history;
 pub mod state_machine;

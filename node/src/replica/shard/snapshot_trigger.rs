@@ -2,6 +2,11 @@
 
 use engine::ShardId;
 use raft::types::NodeId;
+use tokio::sync::watch;
+
+/// How much further the log may grow while a snapshot is postponed. This bounds the added disk space and restart
+/// time.
+const POSTPONED_BYTES_MAX: u64 = 256 << 20;
 
 /// Counter of log bytes applied since the last snapshot request. It counts bytes instead of entries, because
 /// entry sizes vary by a factor of 1,000.
@@ -12,7 +17,7 @@ pub struct SnapshotTrigger {
     last_snapshot_bytes: u64,
     /// Raises the threshold by this many 32nds of itself, so that replicas do not snapshot at the same time.
     stagger_steps: u64,
-    log_bytes_since_snapshot: u64,
+    log_bytes_since_snapshot: watch::Sender<u64>,
 }
 
 impl SnapshotTrigger {
@@ -33,16 +38,37 @@ impl SnapshotTrigger {
             min_log_bytes,
             last_snapshot_bytes,
             stagger_steps: replica_number * 5 % 8,
-            log_bytes_since_snapshot: 0,
+            log_bytes_since_snapshot: watch::Sender::new(0),
         }
     }
 
     /// Counts applied log bytes and returns whether a snapshot is due. To limit write amplification, the next
     /// snapshot is never due before the log has grown by the size of the last snapshot.
     pub fn record_applied(&mut self, bytes: u64) -> bool {
-        self.log_bytes_since_snapshot = self.log_bytes_since_snapshot.saturating_add(bytes);
+        // Receivers only sample the count, so nobody needs a notification.
+        self.log_bytes_since_snapshot.send_if_modified(|total| {
+            *total = total.saturating_add(bytes);
+            false
+        });
+        *self.log_bytes_since_snapshot.borrow() >= self.due_bytes()
+    }
+
+    /// Returns whether the snapshot must start even during a burst.
+    pub(crate) fn is_overdue(&self) -> bool {
+        *self.log_bytes_since_snapshot.borrow() >= self.due_bytes().saturating_add(POSTPONED_BYTES_MAX)
+    }
+
+    fn due_bytes(&self) -> u64 {
         let threshold = self.min_log_bytes.max(self.last_snapshot_bytes);
-        self.log_bytes_since_snapshot >= threshold.saturating_add(threshold / 32 * self.stagger_steps)
+        threshold.saturating_add(threshold / 32 * self.stagger_steps)
+    }
+
+    pub(super) fn watch_log_bytes(&self) -> watch::Receiver<u64> {
+        self.log_bytes_since_snapshot.subscribe()
+    }
+
+    pub(super) fn last_snapshot_bytes(&self) -> u64 {
+        self.last_snapshot_bytes
     }
 
     pub fn set_snapshot_bytes(&mut self, bytes: u64) {
@@ -51,7 +77,7 @@ impl SnapshotTrigger {
 
     /// Resets the count after a snapshot is requested or installed.
     pub fn reset(&mut self) {
-        self.log_bytes_since_snapshot = 0;
+        self.log_bytes_since_snapshot.send_replace(0);
     }
 }
 
@@ -82,6 +108,16 @@ mod tests {
             [false, true],
             "the minimum applies after a small snapshot"
         );
+    }
+
+    #[test]
+    fn snapshot_is_overdue_256_mib_after_it_is_due() {
+        let mut trigger = trigger_without_margin(100);
+        trigger.record_applied((256 << 20) + 99);
+        assert!(!trigger.is_overdue());
+
+        trigger.record_applied(1);
+        assert!(trigger.is_overdue());
     }
 
     #[test]

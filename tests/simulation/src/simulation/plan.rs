@@ -327,6 +327,7 @@ impl RunPlan {
             segment_bytes: self.log_segment_bytes,
             log_cache_bytes: self.log_cache_bytes,
             snapshot_log_bytes: self.snapshot_log_bytes,
+            postpones_snapshots: false,
             retained_entry_count: self.retained_log_entry_count,
             journal_retention: JournalRetention {
                 max_age: self.event_retention,
