@@ -65,10 +65,14 @@ pub enum Bug {
     StalePause,
     /// A leader lets a follower refuse an attempt whose key has been granted meanwhile.
     StaleKey,
+    /// A leader lets a follower refuse attempts for a product that no longer requires a code.
+    StaleHiding,
+    /// A leader does not check a follower's refusal of a cart's line.
+    StaleLine,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 28] = [
+    pub const ALL: [Bug; 30] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -97,6 +101,8 @@ impl Bug {
         Bug::StaleAdmission,
         Bug::StalePause,
         Bug::StaleKey,
+        Bug::StaleHiding,
+        Bug::StaleLine,
     ];
 
     pub fn name(self) -> &'static str {
@@ -129,6 +135,8 @@ impl Bug {
             Bug::StaleAdmission => "stale-admission",
             Bug::StalePause => "stale-pause",
             Bug::StaleKey => "stale-key",
+            Bug::StaleHiding => "stale-hiding",
+            Bug::StaleLine => "stale-line",
         }
     }
 

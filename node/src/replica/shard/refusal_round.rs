@@ -180,8 +180,11 @@ fn without_line(refusal: &Refusal) -> &Refusal {
 impl DraftRefusal {
     fn is_true_in(&self, engine: &Shard) -> bool {
         #[cfg(feature = "injected-bugs")]
-        if is_active(Bug::StalePause) && self.refusal == Refusal::SalePaused {
-            return true;
+        match self.refusal {
+            Refusal::SalePaused if is_active(Bug::StalePause) => return true,
+            Refusal::NotFound if is_active(Bug::StaleHiding) => return true,
+            Refusal::Line(_) if is_active(Bug::StaleLine) => return true,
+            _ => {}
         }
         engine.is_crowd_refusal(&self.product, without_line(&self.refusal))
     }

@@ -130,9 +130,19 @@ impl Buyer {
     }
 
     /// Asks once for more units than any buyer may have. The refusal shows the sale's state without changing it.
-    pub(super) async fn probe(&self, product: &SimProduct) {
+    pub(super) async fn probe(
+        &self,
+        product: &SimProduct,
+        more_lines: Option<Vec<(engine::ProductId, u32)>>,
+    ) {
         let key = self.idempotency_key_for_reservation(product, self.client.rng.next_u64());
-        let command = self.reserve_command(product, product.put_command.terms.max_per_buyer + 1, None);
+        let mut command = self.reserve_command(product, product.put_command.terms.max_per_buyer + 1, None);
+        if let Command::Reserve(reserve) = &mut command
+            && more_lines.is_some()
+        {
+            reserve.extras.0.get_or_insert_default().more_lines = more_lines;
+        }
+
         self.client.send(product.shard, &ShardOp::Command(command, Some(key))).await;
     }
 

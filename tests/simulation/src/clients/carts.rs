@@ -54,22 +54,25 @@ fn group() -> GroupId {
     CART_GROUP.parse().expect("valid group id")
 }
 
+fn save_product(product: &SimProduct, requires_code: bool) -> Command {
+    let details = ProductDetails {
+        requires_code: OmittedIfDefault(requires_code),
+        buyer_can_edit: true,
+        ..ProductDetails::default()
+    };
+    Command::SaveProduct(Box::new(SaveProduct { put: product.put_command.clone(), details, paused: None }))
+}
+
 fn code_command(action: CodeAction) -> Command {
     Command::Code(Box::new(CodeCommand { group: group(), action }))
 }
 
-/// Sets the sale up once the shard's rules allow it, and then changes its quotas and revokes codes.
+/// Sets the sale up once the shard's rules allow it, and then changes its quotas, revokes codes and hides a product.
 pub(super) async fn run_operator(client: SimClient, sale: Rc<CartSale>) {
+    let operator = Buyer { id: "hall-operator".parse().expect("valid buyer id"), client };
+    let client = &operator.client;
     let (rng, shard, name) = (&client.rng, sale.products[0].shard, || "fans".parse().expect("valid name"));
-    let save = |product: &SimProduct| {
-        let requires_code = OmittedIfDefault(&*product.id == HIDDEN_PRODUCT);
-        let details = ProductDetails { requires_code, buyer_can_edit: true, ..ProductDetails::default() };
-        Command::SaveProduct(Box::new(SaveProduct {
-            put: product.put_command.clone(),
-            details,
-            paused: None,
-        }))
-    };
+    let save = |product: &SimProduct| save_product(product, &*product.id == HIDDEN_PRODUCT);
     let settings = SaleSettings { allows_carts: true, ..SaleSettings::default() };
     let terms =
         CodeTerms { max_uses: Some(1), unlocks: vec![sale.products[2].id.clone()], ..CodeTerms::default() };
@@ -98,7 +101,26 @@ pub(super) async fn run_operator(client: SimClient, sale: Rc<CartSale>) {
             _ => sale.set_quota(rng, "room", 3),
         };
         client.submit(shard, command, None).await;
+
+        if rng.percent_chance(50) {
+            hide_briefly(&operator, &sale).await;
+        }
     }
+}
+
+/// Hides a product, and asks for it as soon as it is visible again, which a follower may not know yet.
+async fn hide_briefly(operator: &Buyer, sale: &CartSale) {
+    let client = &operator.client;
+    let [other, product, _] = &sale.products;
+    for requires_code in [true, false] {
+        client.sleep_random_ms(20, 60).await;
+        client.submit(product.shard, save_product(product, requires_code), None).await;
+    }
+    client.send(product.shard, &ShardOp::Query(engine::Query::Product(product.id.clone()))).await;
+
+    client.sleep_random_ms(1, 2).await;
+    let more_lines = client.rng.percent_chance(50).then(|| vec![(other.id.clone(), 1)]);
+    operator.probe(product, more_lines).await;
 }
 
 pub(super) async fn run_buyer(client: SimClient, sale: Rc<CartSale>, number: u64) {
@@ -114,7 +136,7 @@ pub(super) async fn run_buyer(client: SimClient, sale: Rc<CartSale>, number: u64
         }
         purchase_count += 1;
         if client.rng.percent_chance(10) {
-            buyer.probe(&sale.products[2]).await;
+            buyer.probe(&sale.products[2], None).await;
         }
         if client.rng.percent_chance(35) {
             buyer.buy(client.rng.choose(&sale.products[..2]), purchase_count).await;

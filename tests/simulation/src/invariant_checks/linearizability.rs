@@ -21,7 +21,6 @@ use super::op_record::OpRecord;
 use super::reference_shard::ReferenceShard;
 use super::value_history::ValueHistory;
 use super::write_id::reservation_request_of_op;
-use crate::clients::HIDDEN_PRODUCT;
 
 /// The constraint that an operation's result places on its position in the log.
 enum Observation<'a> {
@@ -31,6 +30,8 @@ enum Observation<'a> {
     SoldOut(&'a ProductId, u32),
     /// The product with this history was paused or had ended.
     OffSale(&'a ValueHistory<ProductStatus>),
+    /// The product required a code, or did not exist.
+    Hidden(&'a ProductId),
     /// The buyer's units plus the requested quantity exceeded this per-buyer purchase limit.
     LimitReached(&'a Reserve, u32),
     /// The object did not exist. Holds the log index at which it was created, or `None` if it never was.
@@ -109,6 +110,12 @@ fn linearization_index(
         Observation::OffSale(versions) => versions.first_matching_index(from, to, |status| {
             !matches!(status, ProductStatus::Open | ProductStatus::SoldOut)
         }),
+        Observation::Hidden(product) => match reference.requires_code_history.get(product) {
+            Some(versions) if versions.creation_index() <= Some(from) => {
+                versions.first_matching_index(from, to, |&requires_code| requires_code)
+            }
+            _ => Some(from),
+        },
         Observation::LimitReached(reserve, limit) => {
             let exceeds_limit = |units: &u64| units + u64::from(reserve.quantity) > u64::from(limit);
             match reference.buyer_limit_check.units_of(&reserve.product, &reserve.buyer) {
@@ -191,7 +198,9 @@ fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Obser
             .product_status_history
             .get(&reserve.product)
             .map_or(Observation::Unchecked, Observation::OffSale),
-        (Refusal::NotFound, _) => {
+        (Refusal::NotFound, Some(reserve)) => Observation::Hidden(&reserve.product),
+        (Refusal::Line(line), _) if line.refusal == Refusal::NotFound => Observation::Hidden(&line.product),
+        (Refusal::NotFound, None) => {
             creation_index(reference, &record.op).map_or(Observation::Unchecked, Observation::NotFound)
         }
         _ => Observation::Unchecked,
@@ -208,11 +217,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
     let reservation_creation_index =
         |id| reference.reservation_status_history.get(id).and_then(ValueHistory::creation_index);
     let order_creation_index = |id| reference.order_creation_indexes.get(id).copied();
-    if let Some(reserve) = reservation_request_of_op(op) {
-        // A wrong or missing code does not find a hidden product.
-        return (reserve.code().is_none() && &*reserve.product != HIDDEN_PRODUCT)
-            .then(|| product_creation_index(&reserve.product));
-    }
+
     match op {
         ShardOp::Query(Query::Product(id)) => Some(product_creation_index(id)),
         ShardOp::Query(Query::Reservation(id, _)) => Some(reservation_creation_index(id)),

@@ -105,6 +105,8 @@ fn detects_delayed_duplicate_after_refusal_by_follower() {
 fn detects_bugs_of_crowd_rounds() {
     assert_detected(3, "stale-admission", 200, &["linearizability"]);
     assert_detected(3, "stale-pause", 400, &["linearizability"]);
+    assert_detected(3, "stale-hiding", 200, &["linearizability"]);
+    assert_detected(3, "stale-line", 200, &["linearizability"]);
     assert_detected(3, "stale-key", 600, &["idempotency"]);
 }
 

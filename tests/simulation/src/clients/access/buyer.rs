@@ -50,7 +50,7 @@ pub(in crate::clients) async fn run_impatient(client: SimClient, sale: Rc<Access
     while buyer.client.may_start_work() {
         buyer.client.sleep_random_ms(10, 200).await;
         if sale.is_configured.get() {
-            buyer.probe(buyer.client.rng.choose(&sale.products)).await;
+            buyer.probe(buyer.client.rng.choose(&sale.products), None).await;
         }
     }
 }
