@@ -46,7 +46,8 @@ pub(crate) struct Quotas {
     records: PagedSlab<Quota>,
     /// A group without quotas has no entry.
     by_group: BTreeMap<GroupId, BTreeMap<QuotaName, StorageSlot>>,
-    usages: ChunkedVec<Usage>,
+    /// By slot. A shard has few quotas, so a whole chunk would be wasted.
+    usages: Vec<Usage>,
     pools: PagedSlab<Pool>,
     pool_by_product: ChunkedVec<Option<StorageSlot>>,
     lagging_pools: Vec<StorageSlot>,
@@ -97,7 +98,7 @@ impl Quotas {
     /// Iterates over the slot and the room of each quota of a product. The order can differ between replicas.
     pub(crate) fn of_product(&self, product: StorageSlot) -> impl Iterator<Item = (StorageSlot, QuotaRoom)> {
         let slots = self.pool_of(product).map_or(&[][..], |pool| &self.pools.at(pool).quotas);
-        slots.iter().filter_map(|&slot| Some((slot, self.usages.get(slot)?.room())))
+        slots.iter().filter_map(|&slot| Some((slot, self.usages.get(slot as usize)?.room())))
     }
 
     pub(crate) fn share_any(&self, a: StorageSlot, b: StorageSlot) -> bool {
@@ -112,8 +113,8 @@ impl Quotas {
         self.by_group.entry(quota.group.clone()).or_default().insert(quota.name.clone(), slot);
 
         let (held, sold) = quota.usage(products);
-        *self.usages.get_or_allocate_mut(slot) =
-            Usage { capacity: quota.capacity, held, sold, pools: Vec::new() };
+        self.usages.resize_with(self.usages.len().max(slot as usize + 1), Usage::default);
+        self.usages[slot as usize] = Usage { capacity: quota.capacity, held, sold, pools: Vec::new() };
         self.rebuild_pools(&quota.group.clone());
     }
 
@@ -137,7 +138,7 @@ impl Quotas {
     }
 
     fn remove_pools(&mut self, quota: StorageSlot) {
-        for pool in std::mem::take(&mut self.usages.get_or_allocate_mut(quota).pools) {
+        for pool in std::mem::take(&mut self.usages[quota as usize].pools) {
             for product in self.pools.remove(pool).into_iter().flat_map(|pool| pool.products) {
                 *self.pool_by_product.get_or_allocate_mut(product) = None;
             }
@@ -164,7 +165,7 @@ impl Quotas {
             let room = least_room(&quotas, &self.usages);
             let pool = self.pools.insert(Pool { quotas, products, room, change_count: 0 });
             for &quota in &self.pools.at(pool).quotas {
-                self.usages.get_or_allocate_mut(quota).pools.push(pool);
+                self.usages[quota as usize].pools.push(pool);
             }
             for &product in &self.pools.at(pool).products {
                 *self.pool_by_product.get_or_allocate_mut(product) = Some(pool);
@@ -187,14 +188,15 @@ impl Quotas {
         let Some(own_pool) = self.pool_of(product) else { return };
         let quotas = SmallVec::<[_; 8]>::from_slice(&self.pools.at(own_pool).quotas);
         for &quota in &quotas {
-            let usage = self.usages.get_or_allocate_mut(quota);
+            let usage = &mut self.usages[quota as usize];
             usage.count(from, -i64::from(units));
             usage.count(to, units.into());
         }
 
         let zeros = |room: QuotaRoom| (room.available == 0, room.unsold == 0);
         let mut must_update = false;
-        for &slot in quotas.iter().filter_map(|&quota| self.usages.get(quota)).flat_map(|usage| &usage.pools)
+        for &slot in
+            quotas.iter().filter_map(|&quota| self.usages.get(quota as usize)).flat_map(|usage| &usage.pools)
         {
             let pool = self.pools.at_mut(slot);
             let room = least_room(&pool.quotas, &self.usages);
@@ -247,6 +249,6 @@ impl Quotas {
     }
 }
 
-fn least_room(quotas: &[StorageSlot], usages: &ChunkedVec<Usage>) -> Option<QuotaRoom> {
-    quotas.iter().filter_map(|&quota| usages.get(quota)).map(Usage::room).reduce(QuotaRoom::least)
+fn least_room(quotas: &[StorageSlot], usages: &[Usage]) -> Option<QuotaRoom> {
+    quotas.iter().filter_map(|&quota| usages.get(quota as usize)).map(Usage::room).reduce(QuotaRoom::least)
 }
