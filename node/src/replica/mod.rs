@@ -226,7 +226,7 @@ impl Replica {
         spawn_local(actors::run(InventoryActor::new(core, inventory_deps)));
         spawn_local(actors::run(expiry_actor));
 
-        let shard_state_machine = ShardStateMachine::new(
+        let mut shard_state_machine = ShardStateMachine::new(
             shard,
             Arc::clone(&inbox),
             deps.snapshots.clone(),
@@ -235,6 +235,10 @@ impl Replica {
         )
         .with_max_state_machine_version(deps.config.max_state_machine_version);
         let state_machine_dropped = shard_state_machine.dropped_token();
+        if let Err(error) = shard_state_machine.replay(shard_log.clone()).await {
+            stop_actors_and_close_journal(shard, &inbox, &event_journal).await;
+            return Err(Error::RaftStartup { shard, reason: error.to_string() });
+        }
 
         let tombstone = slot.tombstone();
         // A tombstone means that this node was once removed from the shard. The replica must not start

@@ -33,6 +33,7 @@ mod segment;
 mod segment_allocator;
 mod segment_cleaner;
 mod segment_pool;
+mod segment_reader;
 mod shard_log;
 mod shard_state;
 mod shared_state;

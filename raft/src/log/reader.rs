@@ -98,7 +98,7 @@ impl RaftLogReader<RaftTypes> for ShardLog {
         self.read_entries(start, end, READ_BYTES_MAX).await
     }
 
-    /// Reads a few megabytes at a time, so the backlog of a lagging replica need not fit in memory.
+    /// Reads a few megabytes at a time. openraft collects the whole stream, but the replay at startup does not.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,

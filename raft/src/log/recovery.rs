@@ -6,12 +6,11 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::error::Error;
 use super::frame;
-use super::replay::{ReplayState, verified_frame_at};
+use super::replay::ReplayState;
 use super::segment::{self, PAGE_BYTES, Segment};
+use super::segment_reader::SegmentReader;
 use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
 use crate::disk::Disk;
 
@@ -82,30 +81,28 @@ struct SegmentScanner<'a> {
     torn_frame_position: Option<(u64, u32)>,
 }
 
-impl SegmentScanner<'_> {
+impl<'a> SegmentScanner<'a> {
     fn new(segments: &[Arc<Segment>]) -> SegmentScanner<'_> {
         SegmentScanner { segments, next_frame_offset: PAGE_BYTES, ..SegmentScanner::default() }
     }
 
     fn read_all(&mut self) -> Result<(), Error> {
-        let mut bytes = Bytes::new();
         for (index, segment) in self.segments.iter().enumerate() {
-            bytes = read_from_device(segment, bytes)?;
-            if verified_frame_at(segment, &bytes, PAGE_BYTES, self.replay_state.next_sequence).is_none() {
-                return self.check_log_ends_before_segment(index, bytes);
+            let mut reader = open_durable(segment)?;
+            if reader.frame_at(PAGE_BYTES, self.replay_state.next_sequence)?.is_none() {
+                return self.check_log_ends_before_segment(index, reader);
             }
             self.segment_index = index;
             self.next_frame_offset = PAGE_BYTES;
-            self.read_segment(segment, &bytes)?;
+            self.read_segment(&mut reader)?;
         }
         Ok(())
     }
 
     /// Replays a segment's frames up to the first offset that has no valid frame.
-    fn read_segment(&mut self, segment: &Arc<Segment>, bytes: &Bytes) -> Result<(), Error> {
-        while let Some(frame) =
-            verified_frame_at(segment, bytes, self.next_frame_offset, self.replay_state.next_sequence)
-        {
+    fn read_segment(&mut self, reader: &mut SegmentReader<'_>) -> Result<(), Error> {
+        let segment = reader.segment;
+        while let Some(frame) = reader.frame_at(self.next_frame_offset, self.replay_state.next_sequence)? {
             self.replay_state.apply(&frame)?;
             self.next_frame_offset += u32::try_from(frame.bytes.len()).expect("frame fits in its segment");
             self.end = Some(LogEnd {
@@ -116,7 +113,7 @@ impl SegmentScanner<'_> {
             });
             self.torn_frame_position = None;
         }
-        self.check_no_later_frame(segment, bytes, self.next_frame_offset)
+        self.check_no_later_frame(reader, self.next_frame_offset)
     }
 
     /// Checks that no frame at or after offset `from` has a higher sequence number than expected. If a header
@@ -124,14 +121,13 @@ impl SegmentScanner<'_> {
     ///
     /// Frame n + 1 is written only after frame n is synced, so a higher number means that synced data was
     /// lost. Only headers are checked, because the later frame's body may be corrupt too.
-    fn check_no_later_frame(&mut self, segment: &Segment, bytes: &Bytes, from: u32) -> Result<(), Error> {
-        let header = bytes
-            .get(from as usize..)
-            .and_then(|bytes| frame::FrameHeader::decode(bytes, segment.checksum_seed));
+    fn check_no_later_frame(&mut self, reader: &mut SegmentReader<'_>, from: u32) -> Result<(), Error> {
+        let segment = reader.segment;
+        let header = reader.header_at(from)?;
         if header.is_some_and(|header| header.sequence == self.expected_sequence()) {
             self.torn_frame_position.get_or_insert((segment.number, from));
         }
-        match self.first_later_frame(segment, bytes, from) {
+        match self.first_later_frame(reader, from)? {
             Some((offset, sequence)) => Err(self.corruption_error(format!(
                 "no valid frame at this offset, but {} contains later frame {sequence} at byte {offset}",
                 segment.path.display()
@@ -145,12 +141,19 @@ impl SegmentScanner<'_> {
         self.replay_state.next_sequence.unwrap_or(1)
     }
 
-    fn first_later_frame(&self, segment: &Segment, bytes: &Bytes, from: u32) -> Option<(u32, u64)> {
-        let expected = self.expected_sequence();
-        (from..segment.size_bytes).step_by(PAGE_BYTES as usize).find_map(|offset| {
-            let header = frame::FrameHeader::decode(&bytes[offset as usize..], segment.checksum_seed)?;
-            (header.sequence > expected).then_some((offset, header.sequence))
-        })
+    fn first_later_frame(
+        &self,
+        reader: &mut SegmentReader<'_>,
+        from: u32,
+    ) -> Result<Option<(u32, u64)>, Error> {
+        for offset in (from..reader.segment.size_bytes).step_by(PAGE_BYTES as usize) {
+            if let Some(header) = reader.header_at(offset)?
+                && header.sequence > self.expected_sequence()
+            {
+                return Ok(Some((offset, header.sequence)));
+            }
+        }
+        Ok(None)
     }
 
     fn corruption_error(&self, reason: String) -> Error {
@@ -158,8 +161,12 @@ impl SegmentScanner<'_> {
     }
 
     /// Checks that the log ends before the segment at `index`: no frame in it or in a newer segment may have
-    /// a higher sequence number than expected. `bytes` holds the contents of that segment.
-    fn check_log_ends_before_segment(&mut self, index: usize, mut bytes: Bytes) -> Result<(), Error> {
+    /// a higher sequence number than expected. `reader` reads that segment.
+    fn check_log_ends_before_segment(
+        &mut self,
+        index: usize,
+        mut reader: SegmentReader<'a>,
+    ) -> Result<(), Error> {
         let is_log_empty = self.replay_state.next_sequence.is_none();
         if is_log_empty && self.segments[0].number != 1 {
             return Err(
@@ -168,34 +175,25 @@ impl SegmentScanner<'_> {
         }
         for (checked_index, segment) in self.segments.iter().enumerate().skip(index) {
             if checked_index > index {
-                bytes = read_from_device(segment, bytes)?;
+                reader = open_durable(segment)?;
             }
-            let later_frame = self.first_later_frame(segment, &bytes, PAGE_BYTES);
+            let later_frame = self.first_later_frame(&mut reader, PAGE_BYTES)?;
             if checked_index == index && later_frame.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
                 // This segment has valid frame headers after an unreadable start, so report the corruption
                 // here instead of in the previous segment.
                 self.segment_index = index;
                 self.next_frame_offset = PAGE_BYTES;
             }
-            self.check_no_later_frame(segment, &bytes, PAGE_BYTES)?;
+            self.check_no_later_frame(&mut reader, PAGE_BYTES)?;
         }
         Ok(())
     }
 }
 
-/// Reads a whole segment from the device, bypassing the page cache. Reuses the buffer `reusable_buffer`,
-/// because the page faults of a new buffer would cost more than the read.
-///
 /// Recovery must read only durable data. The file is synced first, because a killed process may have left its
 /// last frame unsynced. Its cached pages are then dropped: after a failed sync, the kernel marks the
 /// unwritten pages as clean, so the cache may hold a frame that never reached the disk.
-fn read_from_device(segment: &Segment, reusable_buffer: Bytes) -> Result<Bytes, Error> {
-    let mut bytes = Vec::from(reusable_buffer);
-    if bytes.len() != segment.size_bytes as usize {
-        bytes = vec![0; segment.size_bytes as usize];
-    }
+fn open_durable(segment: &Arc<Segment>) -> Result<SegmentReader<'_>, Error> {
     segment.file.sync().map_err(Error::sync(&segment.path))?;
-    segment.file.drop_cache().map_err(Error::io("drop cached pages of", &segment.path))?;
-    segment.file.read_at(0, &mut bytes).map_err(Error::io("read", &segment.path))?;
-    Ok(bytes.into())
+    SegmentReader::open(segment)
 }

@@ -13,7 +13,7 @@ use primitives::ShardId;
 use super::error::Error;
 use super::frame;
 use super::record::WalRecord;
-use super::segment::{PAGE_BYTES, Segment};
+use super::segment::Segment;
 use super::shard_state::{EntryLocation, ShardLogState, SharedShardLogState};
 use super::written_metadata::WrittenLogMetadata;
 
@@ -219,26 +219,6 @@ impl EntryLocations {
         let pos = usize::try_from(index - self.first_index).expect("entry position fits in usize");
         self.locations[pos] = Some(location);
     }
-}
-
-/// Returns the frame at `offset` if it is intact and has the sequence number `expected_sequence` (any, if
-/// `None`). `bytes` must be the full contents of `segment`.
-pub(super) fn verified_frame_at<'a>(
-    segment: &'a Arc<Segment>,
-    bytes: &Bytes,
-    offset: u32,
-    expected_sequence: Option<u64>,
-) -> Option<VerifiedFrame<'a>> {
-    let rest = bytes.get(offset as usize..)?;
-    let header = frame::FrameHeader::decode(rest, segment.checksum_seed)?;
-    let len = usize::try_from(header.frame_bytes()).ok()?;
-    let is_intact = rest.get(..len).is_some_and(|frame| header.is_body_intact(frame, segment.checksum_seed));
-    let is_in_sequence = expected_sequence.is_none_or(|expected| expected == header.sequence);
-    let has_valid_position = header.is_first_in_segment == (offset == PAGE_BYTES);
-    (is_intact && is_in_sequence && has_valid_position).then(|| {
-        let bytes = bytes.slice(offset as usize..offset as usize + len);
-        VerifiedFrame { segment, offset, header, bytes }
-    })
 }
 
 fn to_u32(bytes: usize) -> u32 {

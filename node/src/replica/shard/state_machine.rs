@@ -7,11 +7,14 @@ use std::time::Duration;
 
 use engine::snapshot::{SnapshotLoader, StateSnapshot};
 use engine::{Batch, MAX_STATE_MACHINE_VERSION, ShardId};
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, StreamExt, TryStreamExt};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
-use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use openraft::storage::{
+    ApplyResponder, EntryResponder, RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine,
+};
 use raft::io_throttle::IoThrottle;
+use raft::log::ShardLog;
 use raft::snapshot::{self, SnapshotFile, SnapshotStore, SnapshotWriter};
 use raft::types::{Entry, LogId, RaftTypes, SnapshotMeta, StoredMembership};
 use raft::{blocking, fatal_exit};
@@ -87,6 +90,16 @@ impl ShardStateMachine {
     /// Raft's shutdown has returned.
     pub(crate) fn dropped_token(&self) -> CancellationToken {
         self.shutdown.clone()
+    }
+
+    /// Applies the entries that were committed before a restart. openraft would load 64 at a time, whatever their
+    /// size.
+    pub(crate) async fn replay(&mut self, mut log: ShardLog) -> io::Result<()> {
+        let Some(committed) = log.read_committed().await? else { return Ok(()) };
+        let first_index = self.last_applied.map_or(0, |applied| applied.index + 1);
+
+        let entries = log.entries_stream(first_index..=committed.index).await;
+        self.apply(entries.map_ok(|entry| (entry, None)).boxed()).await
     }
 
     async fn apply_pending(&mut self, pending: &mut Vec<PendingEntry>, payload_bytes: u64) -> io::Result<()> {
