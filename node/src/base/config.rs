@@ -94,7 +94,8 @@ pub struct RaftTiming {
     pub election_min: Duration,
     /// Upper bound of the election timeout. A follower grants no vote this soon after hearing from a leader.
     pub election_max: Duration,
-    /// Whether a leader that is silent for a few heartbeats is replaced before the election timeout.
+    /// Whether a leader that is silent for a few heartbeats is replaced before the election timeout. Slow syncs
+    /// then also extend that timeout.
     pub detects_silence: bool,
 }
 

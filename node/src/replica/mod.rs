@@ -248,7 +248,8 @@ impl Replica {
         let started = Raft::new(
             deps.config.node,
             Arc::new(raft_config),
-            NetworkFactory::<SnapshotFile>::new(deps.peers.clone(), shard.0, membership.clone()),
+            NetworkFactory::<SnapshotFile>::new(deps.peers.clone(), shard.0, membership.clone())
+                .with_log(shard_log.clone(), deps.config.timing.detects_silence),
             shard_log,
             shard_state_machine,
         )

@@ -1,6 +1,8 @@
 //! Opens and closes a node's write-ahead log and provides per-shard handles.
 
 use std::collections::VecDeque;
+use std::io;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -25,7 +27,19 @@ use crate::disk::Disk;
 
 /// A node's write-ahead log, shared by all of its shards. Dropping the log closes it like [`Log::close`], but
 /// blocks the thread.
-pub struct Log {
+pub struct Log(LogHandle);
+
+impl Deref for Log {
+    type Target = LogHandle;
+
+    fn deref(&self) -> &LogHandle {
+        &self.0
+    }
+}
+
+/// A handle for watching and maintaining the log. It does not keep the log open.
+#[derive(Clone)]
+pub struct LogHandle {
     pub(super) driver: Arc<WriterDriver>,
     pub(super) disk: Arc<dyn Disk>,
     pub(super) dir: PathBuf,
@@ -103,7 +117,7 @@ impl Log {
         let driver = Arc::new(WriterDriver::start(shared, writer, dir)?);
         #[cfg(feature = "simulation")]
         driver.spawn_deferred_writer();
-        Ok(Log { driver, disk, dir: dir.to_owned() })
+        Ok(Log(LogHandle { driver, disk, dir: dir.to_owned() }))
     }
 
     /// Returns the log of shard `id`. A new shard's log is empty. Only one openraft instance at a time may
@@ -116,6 +130,20 @@ impl Log {
         self.driver.log_state.options.entry_bytes_max()
     }
 
+    /// Writes and syncs the queued records and each shard's latest commit index, then stops the log's
+    /// threads. Later writes to its shards fail.
+    ///
+    /// A write failure is reported through [`Options::on_fatal`]. If the writes succeed, a marker file
+    /// records where the log ends. The next [`Log::open`] fails if the log ends elsewhere.
+    pub async fn close(self) {
+        let closing = blocking::run(move || drop(self));
+        if let Err(error) = closing.await {
+            tracing::error!("failed to close the log: {error}");
+        }
+    }
+}
+
+impl LogHandle {
     /// Subscribes to the error that currently prevents allocating the next segment, if any.
     ///
     /// While there is an error, allocation is retried every second and writes continue in the current
@@ -128,16 +156,13 @@ impl Log {
         self.driver.log_state.stats()
     }
 
-    /// Writes and syncs the queued records and each shard's latest commit index, then stops the log's
-    /// threads. Later writes to its shards fail.
+    /// Syncs a record that changes nothing, which renews [`Stats::latest_sync_time`].
     ///
-    /// A write failure is reported through [`Options::on_fatal`]. If the writes succeed, a marker file
-    /// records where the log ends. The next [`Log::open`] fails if the log ends elsewhere.
-    pub async fn close(self) {
-        let closing = blocking::run(move || drop(self));
-        if let Err(error) = closing.await {
-            tracing::error!("failed to close the log: {error}");
-        }
+    /// # Errors
+    /// Fails if the log is closed.
+    pub async fn measure_sync(&self) -> io::Result<()> {
+        let Some(shard) = self.driver.log_state.any_used_shard() else { return Ok(()) };
+        ShardLog { shard, writer_driver: Arc::clone(&self.driver) }.write_commit_index().await
     }
 }
 

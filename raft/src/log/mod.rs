@@ -46,7 +46,7 @@ mod writer_driver;
 mod written_metadata;
 
 pub use error::Error;
-pub use log::Log;
+pub use log::{Log, LogHandle};
 pub use options::{FatalErrorHook, Options, WriteMode};
 #[cfg(feature = "fuzzing")]
 pub(crate) use record::is_valid_body as is_record_body;

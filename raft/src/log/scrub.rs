@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::error::Error;
-use super::log::Log;
+use super::log::LogHandle;
 use super::shard_log::ShardLog;
 use super::write_queue::closed_error;
 use super::writer::Writer;
@@ -30,7 +30,7 @@ pub(super) struct Scrub {
     waiters: Vec<oneshot::Sender<()>>,
 }
 
-impl Log {
+impl LogHandle {
     /// Returns once no file of the log contains an entry that was removed before the call.
     ///
     /// # Errors

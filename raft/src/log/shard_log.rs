@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
@@ -45,6 +46,10 @@ impl ShardLog {
     /// Returns the id of the last entry, even if it is purged.
     pub fn last_log_id(&self) -> Option<LogId> {
         self.shard.lock_state().entry_range.last_log_id()
+    }
+
+    pub(crate) fn latest_sync_time(&self) -> Duration {
+        self.writer_driver.log_state.counters.latest_sync_time()
     }
 
     /// Durably removes everything but the vote, so that the log can start again at any index. No openraft

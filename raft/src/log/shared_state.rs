@@ -21,7 +21,7 @@ pub(super) struct SharedLogState {
     pub(super) options: Options,
     pub(super) queue: WriteQueue,
     pub(super) counters: Counters,
-    /// The callers of [`super::Log::scrub`] whose scrub has not started.
+    /// The callers of [`super::LogHandle::scrub`] whose scrub has not started.
     pub(super) scrub_requests: Mutex<Vec<oneshot::Sender<()>>>,
     shards: Mutex<BTreeMap<ShardId, Arc<SharedShardLogState>>>,
     cached_bytes: AtomicUsize,

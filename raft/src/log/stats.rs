@@ -28,6 +28,7 @@ pub struct Stats {
     pub entries_reread: u64,
     /// Time taken to write and sync each frame.
     pub sync_latency: HistogramSnapshot,
+    pub latest_sync_time: Duration,
     /// Segments that contain frames.
     pub segment_count: u64,
     /// Bytes of cached entries.
@@ -43,6 +44,7 @@ pub(super) struct Counters {
     entries_relocated: AtomicU64,
     entries_reread: AtomicU64,
     sync_latency: Histogram,
+    latest_sync_ms: AtomicU64,
     segment_count: AtomicU64,
 }
 
@@ -55,6 +57,7 @@ impl Default for Counters {
             entries_relocated: AtomicU64::default(),
             entries_reread: AtomicU64::default(),
             sync_latency: Histogram::new(SYNC_BUCKETS),
+            latest_sync_ms: AtomicU64::default(),
             segment_count: AtomicU64::default(),
         }
     }
@@ -66,6 +69,14 @@ impl Counters {
         self.records_written.fetch_add(record_count.into(), Relaxed);
         self.bytes_written.fetch_add(bytes as u64, Relaxed);
         self.sync_latency.record_duration(elapsed);
+    }
+
+    pub(super) fn set_latest_sync_time(&self, time: Duration) {
+        self.latest_sync_ms.store(u64::try_from(time.as_millis()).unwrap_or(u64::MAX), Relaxed);
+    }
+
+    pub(super) fn latest_sync_time(&self) -> Duration {
+        Duration::from_millis(self.latest_sync_ms.load(Relaxed))
     }
 
     pub(super) fn record_relocation(&self) {
@@ -88,6 +99,7 @@ impl Counters {
             entries_relocated: self.entries_relocated.load(Relaxed),
             entries_reread: self.entries_reread.load(Relaxed),
             sync_latency: self.sync_latency.snapshot(),
+            latest_sync_time: self.latest_sync_time(),
             segment_count: self.segment_count.load(Relaxed),
             cached_bytes,
             queued_bytes,

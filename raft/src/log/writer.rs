@@ -13,6 +13,7 @@ use primitives::ShardId;
 use super::error::Error;
 use super::frame;
 use super::frame_builder::{FrameBuilder, PendingEntryLocation};
+use super::options::WriteMode;
 use super::record::WalRecord;
 use super::scrub::Scrub;
 use super::segment::{PAGE_BYTES, Segment};
@@ -250,11 +251,13 @@ impl Writer {
         if must_sync() {
             segment.file.sync().map_err(Error::sync(&segment.path))?;
         }
-        self.shared.counters.record_frame(
-            self.frame_builder.record_count,
-            self.frame_builder.len(),
-            started_at.elapsed(),
-        );
+
+        let elapsed = started_at.elapsed();
+        self.shared.counters.record_frame(self.frame_builder.record_count, self.frame_builder.len(), elapsed);
+        // The node acts on this figure, so a simulation must not get it from the real clock.
+        if self.shared.options.write_mode == WriteMode::BackgroundThreads {
+            self.shared.counters.set_latest_sync_time(elapsed);
+        }
 
         self.next_frame_offset +=
             u32::try_from(self.frame_builder.len()).expect("frame fits in a segment of at most 1 GiB");
@@ -331,8 +334,8 @@ mod tests {
     use super::*;
     use crate::disk::SimDisk;
     use crate::io_throttle::IoThrottle;
+    use crate::log::Options;
     use crate::log::segment_allocator::tests::test_allocator;
-    use crate::log::{Options, WriteMode};
 
     #[test]
     fn segment_allocation_is_unthrottled_once_current_segment_is_three_quarters_full() {

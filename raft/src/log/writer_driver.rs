@@ -64,8 +64,11 @@ impl WriterDriver {
         tokio::spawn(async move {
             loop {
                 record_queued.notified().await;
-                tokio::time::sleep(crate::simulation::sync_delay().unwrap_or_default()).await;
+                let delay = crate::simulation::sync_delay().unwrap_or_default();
+                tokio::time::sleep(delay).await;
+
                 let Some(driver) = driver.upgrade() else { return };
+                driver.log_state.counters.set_latest_sync_time(delay);
                 driver.write_now();
             }
         });

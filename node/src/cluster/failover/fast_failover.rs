@@ -121,7 +121,9 @@ async fn monitor_silence(
 async fn is_silent_for_quorum(replica: &Replica, peers: &PeerPool, leader: NodeId) -> bool {
     let members = replica.membership.get();
     let mut agreeing = BTreeSet::from([*replica.raft.node_id()]);
-    let deadline = Instant::now() + Duration::from_millis(replica.raft.config().heartbeat_interval);
+    let round_trip = peers.round_trips().into_values().max().unwrap_or_default();
+    let deadline =
+        Instant::now() + round_trip + Duration::from_millis(replica.raft.config().heartbeat_interval);
     let ask = |node| async move {
         IsLeaderSilentCall::send(peers, node, replica.shard, &leader, deadline).await.ok()?.then_some(node)
     };

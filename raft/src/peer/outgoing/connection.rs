@@ -1,7 +1,7 @@
 //! An established outgoing connection to a peer: sends requests and matches responses to them.
 
 use std::slice;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -37,6 +37,9 @@ pub(super) struct PeerConnection {
     urgent_budget: InflightBudget,
     /// Number of ping intervals since the last frame from the peer.
     silent_interval_count: AtomicU32,
+    opened_at: Instant,
+    /// `u64::MAX` until the first pong.
+    round_trip_us: AtomicU64,
     counters: Arc<TrafficCounters>,
 }
 
@@ -83,6 +86,8 @@ impl PeerConnection {
             call_budget: InflightBudget::new(options.calls_in_flight_max, options.call_bytes_max),
             urgent_budget: InflightBudget::new(options.urgent_requests_max, usize::MAX),
             silent_interval_count: AtomicU32::new(0),
+            opened_at: Instant::now(),
+            round_trip_us: AtomicU64::new(u64::MAX),
             counters: counters.clone(),
         });
         on_ready(connection.clone());
@@ -110,6 +115,23 @@ impl PeerConnection {
         self.pending_requests.close_reason().is_none()
     }
 
+    pub(super) fn round_trip(&self) -> Option<Duration> {
+        let micros = self.round_trip_us.load(Ordering::Relaxed);
+        (micros != u64::MAX).then(|| Duration::from_micros(micros))
+    }
+
+    fn age_us(&self) -> u64 {
+        u64::try_from(self.opened_at.elapsed().as_micros()).unwrap_or(u64::MAX)
+    }
+
+    /// A pong repeats its ping's id, which is the time of sending. The estimate falls at once, but at most triples
+    /// with each sample, because one late pong usually means a busy node.
+    fn record_round_trip(&self, sent_at_us: u64) {
+        let sample = self.age_us().saturating_sub(sent_at_us);
+        let limit = self.round_trip_us.load(Ordering::Relaxed).max(1_000).saturating_mul(3);
+        self.round_trip_us.store(sample.min(limit), Ordering::Relaxed);
+    }
+
     async fn read_loop<R: AsyncRead + Unpin>(&self, mut reader: FrameReader<R>) -> Arc<str> {
         loop {
             match reader.next().await {
@@ -133,7 +155,10 @@ impl PeerConnection {
 
     fn receive(&self, frame: Frame) -> Result<(), Arc<str>> {
         let response = match frame.header.kind {
-            FrameKind::Pong => return Ok(()),
+            FrameKind::Pong => {
+                self.record_round_trip(frame.header.request_id);
+                return Ok(());
+            }
             FrameKind::Response => Ok(frame.body),
             FrameKind::Refusal => {
                 increment(&self.counters.refusals);
@@ -159,7 +184,7 @@ impl PeerConnection {
             self.send_queue.send_or_drop(
                 Priority::Urgent,
                 OutgoingFrame::new(
-                    FrameHeader::without_shard_or_deadline(FrameKind::Ping, 0),
+                    FrameHeader::without_shard_or_deadline(FrameKind::Ping, self.age_us()),
                     FrameBody::new(),
                 ),
             );

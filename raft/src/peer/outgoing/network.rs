@@ -14,13 +14,14 @@ use openraft::raft::{
     VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend, RPCTypes};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::append::{Follower, SentAppend};
 use super::append_stream;
 use super::connection::{OutgoingRequest, decode_response};
 use super::send_snapshot::{Snapshot, send_snapshot};
 use super::voter_instances::{send_voter_instances, voters_in_entries};
+use crate::log::ShardLog;
 use crate::members::SharedMembership;
 use crate::peer::stream::FrameBody;
 use crate::peer::{Error, FrameKind, PeerPool, SnapshotSource, wire};
@@ -28,37 +29,74 @@ use crate::types::{NodeId, RaftTypes, Vote};
 
 type RpcResult<T> = Result<T, RPCError<RaftTypes>>;
 
+/// openraft suggests three quarters of one interval, which a distant follower can never meet. The next heartbeat waits
+/// for this one, so the timeout must be shorter than the four intervals after which a leader counts as silent.
+const HEARTBEAT_TIMEOUT_INTERVALS: u32 = 3;
+/// A voter syncs before it responds. openraft counts a late vote, unless it has started another election.
+const VOTE_TIMEOUT_MIN: Duration = Duration::from_secs(10);
+/// The syncs of an election: the candidate's vote, a voter's, and the result on each.
+const SYNCS_PER_ELECTION: u32 = 4;
+/// Faster syncs fit into the default election timeout.
+const SLOW_SYNC_MIN: Duration = Duration::from_millis(50);
+/// Bounds the delay of an election after one very long sync.
+const PRE_VOTE_DELAY_MAX: Duration = Duration::from_secs(3);
+
 /// Creates openraft's network clients for one shard. `S` is the state machine's snapshot data type.
-#[derive(Debug)]
 pub struct NetworkFactory<S> {
     peers: PeerPool,
     shard: u16,
     membership: SharedMembership,
+    log: Option<ShardLog>,
+    adapts_election_timeout: bool,
     snapshot_type: PhantomData<fn(S)>,
 }
 
 impl<S: SnapshotSource> NetworkFactory<S> {
     /// Creates a factory for `shard` that uses the connections of `peers`.
     pub fn new(peers: PeerPool, shard: u16, membership: SharedMembership) -> Self {
-        Self { peers, shard, membership, snapshot_type: PhantomData }
+        Self {
+            peers,
+            shard,
+            membership,
+            log: None,
+            adapts_election_timeout: false,
+            snapshot_type: PhantomData,
+        }
+    }
+
+    /// Lets the clients allow for the condition of the local log. With `adapts_election_timeout`, slow syncs delay this
+    /// node's elections.
+    #[must_use]
+    pub fn with_log(self, log: ShardLog, adapts_election_timeout: bool) -> Self {
+        Self { log: Some(log), adapts_election_timeout, ..self }
     }
 
     fn client(&self, target: NodeId, node: &BasicNode, purpose: ClientPurpose) -> RaftClient<S> {
         self.peers.set_address_if_unknown(target, &node.addr);
         let peers = self.peers.clone();
         let membership = self.membership.clone();
-        RaftClient { peers, shard: self.shard, membership, target, purpose, snapshot_type: PhantomData }
+        RaftClient {
+            peers,
+            shard: self.shard,
+            membership,
+            target,
+            purpose,
+            log: self.log.clone(),
+            adapts_election_timeout: self.adapts_election_timeout,
+            snapshot_type: PhantomData,
+        }
     }
 }
 
 /// openraft client for one shard and target node. All clients of a target share one connection.
-#[derive(Debug)]
 pub struct RaftClient<S> {
     peers: PeerPool,
     shard: u16,
     membership: SharedMembership,
     target: NodeId,
     purpose: ClientPurpose,
+    log: Option<ShardLog>,
+    adapts_election_timeout: bool,
     snapshot_type: PhantomData<fn(S)>,
 }
 
@@ -108,9 +146,9 @@ impl<S: SnapshotSource> RaftClient<S> {
         kind: FrameKind,
         action: RPCTypes,
         message: M,
-        option: &RPCOption,
+        timeout: Duration,
     ) -> RpcResult<R> {
-        let result = self.request(kind, wire::encode(&message), option.soft_ttl()).await;
+        let result = self.request(kind, wire::encode(&message), timeout).await;
         let response = result.and_then(|body| decode_response(self.target, &body));
         response.map_err(|error| self.rpc_error(action, &error))
     }
@@ -144,7 +182,11 @@ impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
         append: AppendEntriesRequest<RaftTypes>,
         option: RPCOption,
     ) -> RpcResult<AppendResult<RaftTypes>> {
-        let response = self.send_single_append(append, option.soft_ttl()).await;
+        let timeout = match self.purpose {
+            ClientPurpose::Heartbeat => option.hard_ttl() * HEARTBEAT_TIMEOUT_INTERVALS,
+            ClientPurpose::Replicate => option.soft_ttl(),
+        };
+        let response = self.send_single_append(append, timeout).await;
         response.map_err(|error| self.rpc_error(RPCTypes::AppendEntries, &error))
     }
 
@@ -176,8 +218,9 @@ impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
         option: RPCOption,
     ) -> RpcResult<VoteResponse<RaftTypes>> {
         let request = wire::VoteRequest::from(request);
-        let response: wire::VoteResponse =
-            self.rpc(FrameKind::Vote, RPCTypes::Vote, request, &option).await?;
+        let response: wire::VoteResponse = self
+            .rpc(FrameKind::Vote, RPCTypes::Vote, request, option.soft_ttl().max(VOTE_TIMEOUT_MIN))
+            .await?;
         Ok(response.into())
     }
 
@@ -186,9 +229,17 @@ impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
         request: VoteRequest<RaftTypes>,
         option: RPCOption,
     ) -> RpcResult<VoteResponse<RaftTypes>> {
+        // openraft's election timeout is fixed, and this extends it. A node with a faster disk then wins. If all disks
+        // are slow, an election can finish before the next one starts.
+        let sync_time = self.log.as_ref().map_or(Duration::ZERO, ShardLog::latest_sync_time);
+        if self.adapts_election_timeout && sync_time >= SLOW_SYNC_MIN {
+            sleep((sync_time * SYNCS_PER_ELECTION).min(PRE_VOTE_DELAY_MAX)).await;
+        }
+
         let request = wire::VoteRequest::from(request);
-        let response: wire::VoteResponse =
-            self.rpc(FrameKind::PreVote, RPCTypes::Vote, request, &option).await?;
+        let response: wire::VoteResponse = self
+            .rpc(FrameKind::PreVote, RPCTypes::Vote, request, option.soft_ttl().max(VOTE_TIMEOUT_MIN))
+            .await?;
         Ok(response.into())
     }
 
@@ -212,7 +263,7 @@ impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
     ) -> RpcResult<TransferLeaderResponse<RaftTypes>> {
         let request = wire::TransferLeader::from(request);
         let response: wire::TransferLeaderReply =
-            self.rpc(FrameKind::TransferLeader, RPCTypes::TransferLeader, request, &option).await?;
+            self.rpc(FrameKind::TransferLeader, RPCTypes::TransferLeader, request, option.hard_ttl()).await?;
         Ok(response.into())
     }
 

@@ -91,6 +91,13 @@ impl Peer {
         matches!(&*self.status.borrow(), ConnectionStatus::Up(connection) if connection.is_open())
     }
 
+    pub(super) fn round_trip(&self) -> Option<Duration> {
+        match &*self.status.borrow() {
+            ConnectionStatus::Up(connection) if connection.is_open() => connection.round_trip(),
+            _ => None,
+        }
+    }
+
     /// Returns the connection, waiting until `deadline` while the status is `Connecting`.
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::runtime::Handle;
@@ -148,6 +149,11 @@ impl PeerPool {
     /// Returns the currently connected nodes. A node is not connected until it is first dialled.
     pub fn connected_nodes(&self) -> Vec<NodeId> {
         lock(&self.inner.peers).iter().filter(|(_, peer)| peer.is_up()).map(|(&node, _)| node).collect()
+    }
+
+    /// Returns the round trip to each connected node that has answered a ping.
+    pub fn round_trips(&self) -> BTreeMap<NodeId, Duration> {
+        lock(&self.inner.peers).iter().filter_map(|(&node, peer)| Some((node, peer.round_trip()?))).collect()
     }
 
     /// Subscribes to refused connection attempts. A refusal indicates that the peer's process is gone.
