@@ -24,7 +24,7 @@ use crate::cluster::audit::replica_report::{ReplicaReportCall, ReplicaReportPage
 use crate::cluster::audit::{consistency_check, log_loss_check, replica_report};
 use crate::cluster::failover::disk_problem_handover::{DiskShortageReceiver, is_journal_failing};
 use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
-use crate::cluster::failover::leadership::CanLeadCall;
+use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::failover::silence::SilentLeaders;
 use crate::cluster::journal_repair::{self, EventJournalCall};
 use crate::cluster::membership::coordinator::{
@@ -138,6 +138,10 @@ impl NodePeerRequestHandler {
                 IsLeaderSilentCall::respond(&self.silent_leaders.borrow().contains(&leader))
             }
             CanLeadCall::KIND => CanLeadCall::respond(&self.can_accept_leadership()),
+            StoppingCall::KIND => {
+                self.peers.expect_stop(from);
+                StoppingCall::respond(&())
+            }
             RequestLaneStockCall::KIND => self.stock_lanes.handle_call(&body).await,
             AttemptCountsCall::KIND => self.attempt_counts.handle_call(),
             MemoryShortageCall::KIND => self.memory_room.handle_call(&self.replicas, &body),

@@ -55,6 +55,22 @@ async fn node_fails_readiness_before_closing_and_logs_stop_last() {
 }
 
 #[tokio::test]
+async fn peers_log_no_warning_about_a_clean_stop() {
+    let mut cluster = Cluster::start(ClusterSettings::with_exclusive_machine_use()).await;
+    let mut probe = AvailabilityProbe::start(&cluster).await;
+    let warning_counts = |cluster: &mut Cluster| {
+        [2, 3].map(|node| ["WARN", "ERROR"].map(|level| cluster.node(node).count_in_log(level)))
+    };
+    let counts_before = warning_counts(&mut cluster);
+
+    cluster.stop(1).await;
+    cluster.node(2).wait_for_log("peer has shut down").await;
+    probe.assert_recovers(Instant::now()).await;
+    cluster.start_and_wait(&[1]).await;
+    assert_eq!(warning_counts(&mut cluster), counts_before);
+}
+
+#[tokio::test]
 async fn last_node_stops_without_waiting_for_leadership_transfer() {
     let mut cluster = Cluster::start(ClusterSettings::with_exclusive_machine_use()).await;
     let api = cluster.api.clone();

@@ -29,8 +29,7 @@ const BALANCE_INTERVAL: Duration = Duration::from_millis(500);
 const HEALTHY_CHECKS_MIN: u32 = 6;
 /// Maximum lag of a transfer target, in entries. The target catches up before it is elected.
 const TRANSFER_LAG_MAX: u64 = 64;
-/// Timeout for asking a peer whether it can accept leadership.
-const CAN_LEAD_CALL_TIMEOUT: Duration = Duration::from_millis(400);
+const CALL_TIMEOUT: Duration = Duration::from_millis(400);
 /// Timeout for transferring all shards at shutdown.
 const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// openraft sends a transfer request once, and abandons the transfer after an election timeout.
@@ -38,6 +37,9 @@ const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 // Checks whether the node can accept a leadership transfer: it has disk space and is not shutting down.
 call!(pub(crate) CanLeadCall = 7: () => bool);
+
+// Announces that the caller is shutting down.
+call!(pub(crate) StoppingCall = 44: () => ());
 
 /// Publishes each Raft group's leader and membership.
 pub(crate) async fn watch_raft_groups(replicas: Replicas) {
@@ -105,7 +107,7 @@ async fn balance_shard_leader(replica: Arc<Replica>, cluster_view: &ClusterView,
 /// Asks `node` whether it can accept leadership. Returns `true` if the node runs an older release that does
 /// not know this RPC.
 pub(crate) async fn can_lead(peers: &PeerPool, node: NodeId) -> bool {
-    match CanLeadCall::send(peers, node, ANY_SHARD, &(), Instant::now() + CAN_LEAD_CALL_TIMEOUT).await {
+    match CanLeadCall::send(peers, node, ANY_SHARD, &(), Instant::now() + CALL_TIMEOUT).await {
         Ok(can_lead) => can_lead,
         Err(error) => matches!(error, Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }),
     }
@@ -163,6 +165,12 @@ pub(crate) async fn transfer_all_leaderships(replicas: &Replicas, peers: &PeerPo
         }
     });
     join_all(transfers).await;
+}
+
+pub(crate) async fn announce_stop(peers: &PeerPool) {
+    let deadline = Instant::now() + CALL_TIMEOUT;
+    let announce = |node| StoppingCall::send(peers, node, ANY_SHARD, &(), deadline);
+    join_all(peers.connected_nodes().into_iter().map(announce)).await;
 }
 
 async fn hand_over(replica: &Replica, peers: &PeerPool) {

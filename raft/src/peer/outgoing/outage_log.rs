@@ -35,11 +35,8 @@ impl OutageLog {
         let node = self.node;
         match &mut self.current_outage {
             None => {
-                self.limiter.reset();
-                self.limiter.try_acquire();
                 tracing::warn!(node, "peer is unreachable, retrying until it responds: {reason}");
-                self.current_outage =
-                    Some(PeerOutage { started_at: Instant::now(), reason: reason.to_owned() });
+                self.start_outage(reason);
             }
             Some(outage) if outage.reason != reason => {
                 let Some(suppressed) = self.limiter.try_acquire() else { return false };
@@ -55,6 +52,18 @@ impl OutageLog {
             Some(_) => return false,
         }
         true
+    }
+
+    /// Records the end of a connection that the peer had announced.
+    pub(super) fn on_stop(&mut self) {
+        tracing::info!(node = self.node, "peer has shut down");
+        self.start_outage("");
+    }
+
+    fn start_outage(&mut self, reason: &str) {
+        self.limiter.reset();
+        self.limiter.try_acquire();
+        self.current_outage = Some(PeerOutage { started_at: Instant::now(), reason: reason.to_owned() });
     }
 
     pub(super) fn on_connect(&mut self, address: &str) {

@@ -44,6 +44,8 @@ pub(super) struct Peer {
     address: watch::Sender<Arc<str>>,
     status: watch::Sender<ConnectionStatus>,
     is_started: AtomicBool,
+    /// Whether the peer has announced a stop since it was last connected.
+    pub(super) is_stopping: AtomicBool,
     removed: CancellationToken,
 }
 
@@ -54,6 +56,7 @@ impl Peer {
             address: watch::Sender::new(address.into()),
             status: watch::Sender::new(ConnectionStatus::Connecting),
             is_started: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
             removed: CancellationToken::new(),
         }
     }
@@ -196,19 +199,26 @@ impl Peer {
                     });
                 }
                 let reason = error.to_string();
-                outage_log.on_failure(&reason);
+                if !(error.is_connection_refused() && self.is_stopping.load(Ordering::Relaxed)) {
+                    outage_log.on_failure(&reason);
+                }
                 return reason.into();
             }
         };
 
         increment(&counters.connects);
         outage_log.on_connect(address);
+        self.is_stopping.store(false, Ordering::Relaxed);
 
         let on_ready = |connection| {
             self.status.send_replace(ConnectionStatus::Up(connection));
         };
         let reason = PeerConnection::run(established, options, counters.clone(), on_ready).await;
-        outage_log.on_failure(&reason);
+        if self.is_stopping.load(Ordering::Relaxed) {
+            outage_log.on_stop();
+        } else {
+            outage_log.on_failure(&reason);
+        }
         reason
     }
 

@@ -156,6 +156,13 @@ impl PeerPool {
         lock(&self.inner.peers).iter().filter_map(|(&node, peer)| Some((node, peer.round_trip()?))).collect()
     }
 
+    /// Records that `node` is about to stop, so that losing its connection is no cause for a warning.
+    pub fn expect_stop(&self, node: NodeId) {
+        if let Some(peer) = lock(&self.inner.peers).get(&node) {
+            peer.is_stopping.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Subscribes to refused connection attempts. A refusal indicates that the peer's process is gone.
     pub fn watch_refused_dials(&self) -> watch::Receiver<RefusedDialTimes> {
         self.inner.refused_dials.subscribe()
