@@ -176,7 +176,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         if self.is_draining.load(Ordering::Acquire) {
             return Err("this node is shutting down".into());
         }
-        if let Some(reason) = self.node.disk_shortage() {
+        if let Some(reason) = self.node.health.disk_shortage() {
             return Err(format!("cannot allocate the next log segment; check the free disk space: {reason}"));
         }
         if let Some(reason) = self.node.readiness.stale_reads_reason() {

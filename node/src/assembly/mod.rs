@@ -26,8 +26,8 @@ use tokio_util::task::TaskTracker;
 use crate::backup::Backups;
 use crate::base::config::Config;
 use crate::base::randomness_beacon::{BeaconFetchStats, RandomnessBeacon};
-use crate::cluster::failover::disk_problem_handover::DiskShortageReceiver;
 use crate::cluster::failover::leadership;
+use crate::cluster::health::Health;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::memory_shortage::MemoryRoom;
 use crate::cluster::reservation_attempt_counts::AttemptCountsReader;
@@ -61,6 +61,7 @@ pub struct Node {
     pub router: ShardRouter,
     pub cluster_view: ClusterView,
     pub membership: MembershipCoordinator,
+    pub health: Health,
     pub memory_room: MemoryRoom,
     pub attempt_counts: AttemptCountsReader,
     pub remote_cache: RemoteShardCache,
@@ -77,7 +78,6 @@ pub struct Node {
     pub(crate) peer_registry: PeerRegistry,
     pub(crate) peer_server: PeerServer,
     pub(crate) raft_log: Log,
-    pub(crate) disk_shortage: DiskShortageReceiver,
     /// The task that opens and deletes replicas.
     pub(crate) replica_lifecycle_task: JoinHandle<()>,
     /// Cancelled at the start of shutdown, so that no replica opens afterwards.
@@ -102,12 +102,6 @@ impl Node {
         self.raft_log.stats()
     }
 
-    /// Returns the reason why the next Raft log segment cannot be allocated, if any. While disk space is
-    /// short, the node transfers leadership where possible. The node exits when the current segment is full.
-    pub fn disk_shortage(&self) -> Option<Arc<str>> {
-        self.disk_shortage.borrow().clone()
-    }
-
     /// Waits until a peer reports that this node was replaced or is registered with a different data
     /// directory, and returns the reason. The node's data is then invalid, so the process must exit.
     pub async fn wait_for_eviction(&self) -> String {
@@ -127,7 +121,7 @@ impl Node {
         self.draining_token.cancel();
         self.replica_lifecycle_stop.cancel();
         tokio::select! {
-            () = leadership::transfer_all_leaderships(&self.replicas, &self.peers) => {}
+            () = leadership::transfer_all_leaderships(&self.replicas, &self.peers, &self.health) => {}
             () = self.wait_until_isolated() => tracing::info!("skipping leadership transfer: no peer is connected"),
         }
         leadership::announce_stop(&self.peers).await;

@@ -13,7 +13,6 @@ use raft::snapshot::{SnapshotStore, SnapshotWriter};
 use raft::types::{LogId, NodeId, SnapshotMeta, Vote};
 use telemetry::traces::{Span, TraceParent};
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 use crate::base::config::Config;
 use crate::base::peer_call::Call;
@@ -22,10 +21,10 @@ use crate::cluster::audit::consistency_check::StateHashesCall;
 use crate::cluster::audit::log_loss_check::MatchIndexCall;
 use crate::cluster::audit::replica_report::{ReplicaReportCall, ReplicaReportPageCall};
 use crate::cluster::audit::{consistency_check, log_loss_check, replica_report};
-use crate::cluster::failover::disk_problem_handover::{DiskShortageReceiver, is_journal_failing};
 use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::failover::silence::SilentLeaders;
+use crate::cluster::health::{Health, HealthCall};
 use crate::cluster::journal_repair::{self, EventJournalCall};
 use crate::cluster::membership::coordinator::{
     AdvanceReplicaMoveCall, MembershipCoordinator, ReplicaMoveProgressCall,
@@ -78,20 +77,12 @@ pub(crate) struct NodePeerRequestHandler {
     pub(crate) remote_reads: RemoteReadState,
     pub(crate) memory_room: MemoryRoom,
     pub(crate) silent_leaders: SilentLeaders,
-    pub(crate) disk_shortage: DiskShortageReceiver,
-    /// Cancelled when a graceful shutdown starts.
-    pub(crate) draining: CancellationToken,
+    pub(crate) health: Health,
 }
 
 impl NodePeerRequestHandler {
     fn replica(&self, shard: u16) -> Option<Arc<Replica>> {
         self.replicas.get(ShardId(shard))
-    }
-
-    fn can_accept_leadership(&self) -> bool {
-        self.disk_shortage.borrow().is_none()
-            && !self.draining.is_cancelled()
-            && !is_journal_failing(&self.replicas)
     }
 
     /// Returns the highest log index of `shard` that `node` has acknowledged to this node, with the Raft term
@@ -137,7 +128,8 @@ impl NodePeerRequestHandler {
                 let leader = IsLeaderSilentCall::request(&body)?;
                 IsLeaderSilentCall::respond(&self.silent_leaders.borrow().contains(&leader))
             }
-            CanLeadCall::KIND => CanLeadCall::respond(&self.can_accept_leadership()),
+            CanLeadCall::KIND => CanLeadCall::respond(&self.health.can_lead()),
+            HealthCall::KIND => HealthCall::respond(&self.health.own_report()),
             StoppingCall::KIND => {
                 self.peers.expect_stop(from);
                 StoppingCall::respond(&())

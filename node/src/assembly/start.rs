@@ -8,11 +8,11 @@ use futures_util::future::{LocalBoxFuture, join_all, try_join};
 use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::Disk;
 use raft::fatal_exit::abort_on_panic;
-use raft::log::{self, Log};
+use raft::log::{self, Log, LogHandle};
 use raft::peer::{self, Listener, PeerPool, PeerRegistry, PeerServer};
 use raft::snapshot::SnapshotStore;
 use raft::types::NodeId;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -23,9 +23,9 @@ use crate::backup::Backups;
 use crate::base::config::{Config, NodeEnvironment};
 use crate::base::error::Error;
 use crate::cluster::audit::{consistency_check, log_loss_check};
-use crate::cluster::failover::disk_problem_handover::DiskSpaceMonitor;
 use crate::cluster::failover::silence::SilentLeaders;
-use crate::cluster::failover::{fast_failover, leadership, silence};
+use crate::cluster::failover::{balancing, fast_failover, leadership, silence};
+use crate::cluster::health::Health;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::membership::{bootstrap, eviction, state_machine_upgrade};
 use crate::cluster::memory_shortage;
@@ -201,16 +201,11 @@ impl Node {
             return Err(error);
         }
 
-        let disk_monitor = DiskSpaceMonitor {
-            raft_log_shortage: raft_log.watch_allocation_error(),
-            shortage_sender: watch::Sender::new(None),
-        };
-        let disk_shortage = disk_monitor.shortage_sender.subscribe();
-
         let background_tasks = TaskTracker::new();
         let stop_token = CancellationToken::new();
         let draining_token = stop_token.child_token();
         let replica_lifecycle_stop = stop_token.child_token();
+        let health = Health::new(cluster_view.clone(), LogHandle::clone(&raft_log), draining_token.clone());
 
         let remote_cache = RemoteShardCache::new(
             &config,
@@ -223,7 +218,8 @@ impl Node {
 
         let config = Arc::new(config);
         let remote_reads = RemoteReadState::new(&config, peers.clone(), cluster_view.clone());
-        let (read_monitor, readiness) = ReadMonitor::new(cluster_view.clone(), remote_cache.clone());
+        let (read_monitor, readiness) =
+            ReadMonitor::new(cluster_view.clone(), remote_cache.clone(), health.clone());
         let events = EventReader {
             max_age: config.journal_retention.max_age,
             replicas: replicas.clone(),
@@ -292,8 +288,7 @@ impl Node {
             remote_reads: remote_reads.clone(),
             memory_room: memory_room.clone(),
             silent_leaders: silent_leaders.clone(),
-            disk_shortage: disk_monitor.shortage_sender.subscribe(),
-            draining: draining_token.clone(),
+            health: health.clone(),
         };
 
         let peer_server =
@@ -315,7 +310,7 @@ impl Node {
             peer_registry,
             peer_server,
             raft_log,
-            disk_shortage,
+            health,
             events,
             orders,
             backups,
@@ -337,21 +332,13 @@ impl Node {
             data_dir,
         };
 
-        node.spawn_tasks(
-            disk,
-            disk_monitor,
-            silent_leaders,
-            read_monitor,
-            lane_requests,
-            draw_entries_per_command,
-        );
+        node.spawn_tasks(disk, silent_leaders, read_monitor, lane_requests, draw_entries_per_command);
         Ok(node)
     }
 
     fn spawn_tasks(
         &self,
         disk: Arc<dyn Disk>,
-        disk_monitor: DiskSpaceMonitor,
         silent_leaders: SilentLeaders,
         read_monitor: ReadMonitor,
         lane_requests: mpsc::Receiver<PendingUnitsRequest>,
@@ -367,7 +354,7 @@ impl Node {
 
         self.spawn(leadership::watch_raft_groups(replicas()));
         self.spawn(cluster_view().run());
-        let balancing = leadership::balance_leaders(replicas(), cluster_view(), peers());
+        let balancing = balancing::run(cluster_view(), self.health.clone());
         self.track(draining().run_until_cancelled_owned(balancing).map(drop));
 
         if config.timing.detects_silence {
@@ -382,7 +369,7 @@ impl Node {
             ));
         }
         self.spawn(fast_failover::run_fast_failover(replicas(), peers(), silent_leaders, draining()));
-        self.track(disk_monitor.run(replicas(), peers(), stop()));
+        self.spawn(self.health.clone().run());
 
         self.spawn(consistency_check::run(replicas(), peers(), divergence_marker()));
         self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker()));

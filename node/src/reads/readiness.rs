@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use crate::cluster::health::Health;
 use crate::cluster::membership::status::PeerStatus;
 use crate::cluster::membership::{bootstrap, eviction, status};
 use crate::cluster::view::{ClusterView, Inner};
@@ -64,6 +65,7 @@ struct ShardProgress {
 pub(crate) struct ReadMonitor {
     cluster_view: ClusterView,
     remote_cache: RemoteShardCache,
+    health: Health,
     reason: watch::Sender<Option<String>>,
     frozen_after: Duration,
     /// The peers that were last asked for their status, and when.
@@ -72,13 +74,18 @@ pub(crate) struct ReadMonitor {
 }
 
 impl ReadMonitor {
-    pub(crate) fn new(cluster_view: ClusterView, remote_cache: RemoteShardCache) -> (ReadMonitor, Readiness) {
+    pub(crate) fn new(
+        cluster_view: ClusterView,
+        remote_cache: RemoteShardCache,
+        health: Health,
+    ) -> (ReadMonitor, Readiness) {
         let reason = watch::Sender::new(Some(NO_LEADER.to_owned()));
         let readiness = Readiness { cluster_view: cluster_view.clone(), reason: reason.subscribe() };
         let monitor = ReadMonitor {
             frozen_after: FROZEN_AFTER_MIN.max(cluster_view.config.timing.election_max * 3),
             cluster_view,
             remote_cache,
+            health,
             reason,
             last_survey: None,
             statuses: Vec::new(),
@@ -97,13 +104,19 @@ impl ReadMonitor {
     async fn check(&mut self, shards: &mut [ShardProgress]) -> Option<String> {
         let mut silent = Vec::new();
         let mut stalled = None;
+        let is_left_behind = self.health.is_left_behind();
         for (slot, progress) in self.cluster_view.replicas.slots().iter().zip(&mut *shards) {
-            self.observe(slot, progress);
+            self.observe(slot, progress, is_left_behind);
             if progress.silent_for.is_none_or(|silence| silence >= self.frozen_after) {
                 silent.push(slot.shard);
             } else if progress.stalled_for >= self.frozen_after {
                 stalled = Some(slot.shard);
             }
+        }
+        if is_left_behind {
+            return Some(
+                "this node's reads are frozen: its log is waiting for the disk; check the disk".to_owned(),
+            );
         }
         if let Some(shard) = stalled {
             return Some(format!(
@@ -119,7 +132,7 @@ impl ReadMonitor {
         broken_link.or_else(|| (silent.len() == shards.len()).then(|| NO_LEADER.to_owned()))
     }
 
-    fn observe(&self, slot: &ReplicaSlot, progress: &mut ShardProgress) {
+    fn observe(&self, slot: &ReplicaSlot, progress: &mut ShardProgress, is_left_behind: bool) {
         let replica = slot.replica().filter(|_| slot.is_serving());
         let (is_in_contact, is_stalled) = if let Some(replica) = &replica {
             let (committed, applied) = {
@@ -149,7 +162,7 @@ impl ReadMonitor {
             // Nodes that copy the shard from this replica then turn to another one.
             let is_frozen =
                 progress.silent_for.unwrap_or_default().max(progress.stalled_for) >= self.frozen_after;
-            replica.local_read_state.is_frozen.store(is_frozen, Ordering::Relaxed);
+            replica.local_read_state.is_frozen.store(is_frozen || is_left_behind, Ordering::Relaxed);
         }
     }
 

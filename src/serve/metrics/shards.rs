@@ -156,7 +156,11 @@ pub(super) fn write_storage_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     writer.write_counter("flashsale_log_reread_entries", help, stats.entries_reread)?;
     writer.write_gauge("flashsale_log_segments", "Log segments that contain frames", stats.segment_count)?;
     let help = "1 while there is not enough disk space for the next log segment";
-    writer.write_gauge("flashsale_log_short_of_room", help, u64::from(node.disk_shortage().is_some()))?;
+    writer.write_gauge(
+        "flashsale_log_short_of_room",
+        help,
+        u64::from(node.health.disk_shortage().is_some()),
+    )?;
     // If `statvfs` fails, omit the disk metrics instead of failing the scrape.
     let Ok(disk) = rustix::fs::statvfs(&node.config.data_dir) else { return Ok(()) };
     let help = "Bytes available to this node on the data directory's file system";

@@ -20,7 +20,8 @@ use crate::cluster::audit::replica_report::{
     AuditResult, ReplicaReport, ReplicaReportCall, ReplicaReportPageCall, ReportRequest, ReportResponse,
 };
 use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
-use crate::cluster::failover::leadership::CanLeadCall;
+use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
+use crate::cluster::health::{DiskHealth, DiskProblem, HealthCall, HealthReport};
 use crate::cluster::membership::replace::{ReplacementHistoryCall, ReplacementStepCall};
 use crate::cluster::membership::replica_change::{MembershipChangeRequest, NewNodeState, ReplicaChangeStage};
 use crate::cluster::membership::state_machine_upgrade::StateMachineVersionCall;
@@ -139,6 +140,9 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("answer with a page of a recount", audit_result().products),
         call::<StateHashesCall>("call: hashes", vec![90_001_u64, 90_000, 89_984]),
         FrameSample::response("answer with hashes", vec![(90_000_u64, u64::MAX), (89_984, 7)]),
+        empty_call::<StoppingCall>("call: stopping"),
+        empty_call::<HealthCall>("call: health"),
+        FrameSample::response("answer about health", health_report()),
         empty_call::<CanLeadCall>("call: room"),
         FrameSample::response("answer about room", true),
         empty_call::<StateMachineVersionCall>("call: rules"),
@@ -369,4 +373,21 @@ fn forward_response(leader_info: Option<LeaderInfoResponse>) -> ForwardResponse 
         LeaderReply::Unknown,
     ];
     ForwardResponse { leader_info, replies }
+}
+
+fn health_report() -> HealthReport {
+    let millis = std::time::Duration::from_millis;
+    let disk = DiskHealth {
+        problem: Some(DiskProblem::SlowLog),
+        usual_delay: millis(400),
+        worst_delay: millis(1_500),
+        log_wait: millis(250),
+        is_settled: false,
+    };
+    HealthReport {
+        disk,
+        is_stopping: true,
+        round_trips: [(2, millis(80))].into(),
+        linked_nodes: Some([1, 2].into()),
+    }
 }

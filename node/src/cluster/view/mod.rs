@@ -32,6 +32,7 @@ use self::store::{ClusterViewStore, StoredClusterView};
 use crate::base::config::Config;
 use crate::cluster::membership::layout::ClusterLayout;
 use crate::replica::replicas::{ReplicaSlot, Replicas};
+use crate::replica::shard::request::LeaderTerm;
 
 /// This node's knowledge of the cluster. Clones share it.
 #[derive(Clone)]
@@ -155,6 +156,11 @@ impl ClusterView {
         self.connect(&addresses);
         self.report_feed.send_modify(|feed| feed.set_layout(layout));
         self.change_notifier.send_replace(());
+    }
+
+    /// Returns the leader of the highest term that any node has reported.
+    pub(crate) fn reported_leader(&self, shard: ShardId) -> Option<LeaderTerm> {
+        self.merged_view().shard(shard).leader
     }
 
     /// Returns the voter that should lead `shard`, or `None` while that node has yet to become a voter.

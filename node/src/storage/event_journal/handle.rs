@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use engine::{Event, EventBlock, ShardId};
@@ -40,6 +41,8 @@ const READ_BYTES_TARGET: usize = 1 << 20;
 pub(crate) struct Journal {
     pub(crate) store: Arc<JournalStore>,
     flush_delay: Duration,
+    /// Counts the starts and ends of the background writer's flushes, so it is odd during one.
+    flush_steps: Arc<AtomicU64>,
     closed: CancellationToken,
 }
 
@@ -56,7 +59,12 @@ impl Journal {
 
     pub(super) fn new(store: JournalStore, shard_count: u16) -> Journal {
         let flush_delay = FLUSH_DELAY_MIN.max(FLUSH_DELAY_PER_SHARD * u32::from(shard_count));
-        Journal { store: Arc::new(store), flush_delay, closed: CancellationToken::new() }
+        Journal {
+            store: Arc::new(store),
+            flush_delay,
+            flush_steps: Arc::default(),
+            closed: CancellationToken::new(),
+        }
     }
 
     /// Moves the new events of `engine` to the write queue. Call this after every change to `engine`. Does
@@ -121,6 +129,11 @@ impl Journal {
         self.store.index().is_write_failing
     }
 
+    /// Returns a number that identifies the background writer's current flush, if there is one.
+    pub(crate) fn running_flush(&self) -> Option<u64> {
+        Some(self.flush_steps.load(Ordering::Relaxed)).filter(|steps| steps % 2 == 1)
+    }
+
     fn queued_bytes(&self) -> usize {
         self.store.index().queued_bytes()
     }
@@ -137,9 +150,12 @@ impl Journal {
                 }
             };
             let _large_or_old = timeout(self.flush_delay, large_enough).await;
+
+            self.flush_steps.fetch_add(1, Ordering::Relaxed);
             while self.sync().await.is_err() {
                 sleep(RETRY_INTERVAL).await;
             }
+            self.flush_steps.fetch_add(1, Ordering::Relaxed);
         }
     }
 

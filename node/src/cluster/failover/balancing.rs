@@ -1,0 +1,258 @@
+//! Moves each leadership to a node with a better disk, to one that more nodes reach, or to the preferred one (ADR 37).
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::members::Members;
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{info, warn};
+
+use super::leadership::{can_lead, follower_lag, transfer_leadership};
+use crate::cluster::health::{DiskProblem, Health, HealthReport};
+use crate::cluster::view::ClusterView;
+use crate::replica::Replica;
+use crate::replica::shard::inbox::InternalWork;
+use crate::replica::shard::message::ShardMessage;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How many checks in a row must choose the same node, unless the leader's disk has a problem. This outlasts the
+/// reports' age, and keeps leadership away from a flapping node.
+const AGREEING_CHECKS_MIN: u32 = 6;
+/// Maximum lag of a transfer target, in entries. The shard is unavailable until the target has caught up.
+const TRANSFER_LAG_MAX: u64 = 64;
+/// The pause after a failed transfer to a node. It doubles with each further failure.
+const BACKOFF_MIN: Duration = Duration::from_secs(2);
+const BACKOFF_MAX: Duration = Duration::from_secs(300);
+/// A leader whose disk has a problem has less to lose by trying again.
+const URGENT_BACKOFF_MAX: Duration = Duration::from_secs(4);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reason {
+    Disk,
+    Links,
+    Preferred,
+}
+
+pub(crate) async fn run(cluster_view: ClusterView, health: Health) {
+    let balance = |replica| {
+        Balancer { replica, cluster_view: &cluster_view, health: &health, failures: BTreeMap::new() }.run()
+    };
+    cluster_view.replicas.run_for_each(balance).await;
+}
+
+struct Balancer<'a> {
+    replica: Arc<Replica>,
+    cluster_view: &'a ClusterView,
+    health: &'a Health,
+    /// The time and the backoff of the last transfer to each node, if it failed.
+    failures: BTreeMap<NodeId, (Instant, Duration)>,
+}
+
+impl Balancer<'_> {
+    async fn run(mut self) {
+        let mut last_choice = None;
+        let mut agreeing_checks = 0;
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let is_outdated = self.health.is_left_behind() && self.follow_later_leader();
+            let choice = if self.replica.raft.is_leader() && !is_outdated { self.choose() } else { None };
+            agreeing_checks = if choice.is_some() && choice == last_choice { agreeing_checks + 1 } else { 1 };
+            last_choice = choice;
+
+            let Some((node, reason)) = choice else { continue };
+            if reason == Reason::Disk
+                || (agreeing_checks >= AGREEING_CHECKS_MIN && can_lead(&self.cluster_view.peers, node).await)
+            {
+                last_choice = None;
+                self.transfer(node, reason).await;
+            }
+        }
+    }
+
+    /// Raft syncs a new term before it reports it. While that hangs, requests go to the leader that the peers report.
+    /// Returns whether there is one.
+    fn follow_later_leader(&self) -> bool {
+        let replica = &self.replica;
+        let term = replica.raft.metrics().borrow_watched().current_term;
+        let Some(leader) =
+            self.cluster_view.reported_leader(replica.shard).filter(|leader| leader.term > term)
+        else {
+            return false;
+        };
+
+        if replica.leader_id_sender.send_if_modified(|known| known.replace(leader.node) != Some(leader.node))
+        {
+            replica.inbox.push_work(InternalWork::Message(ShardMessage::LocalLeaderChanged(None)));
+        }
+        true
+    }
+
+    fn choose(&self) -> Option<(NodeId, Reason)> {
+        let raft = &self.replica.raft;
+        let own = self.health.own_report();
+        let backoff_max = if own.disk.problem.is_some() { URGENT_BACKOFF_MAX } else { BACKOFF_MAX };
+        let is_available = |node: &NodeId| {
+            own.round_trips.contains_key(node)
+                && follower_lag(raft, *node).is_some_and(|lag| lag <= TRANSFER_LAG_MAX)
+                && self
+                    .failures
+                    .get(node)
+                    .is_none_or(|&(at, backoff)| at.elapsed() >= backoff.min(backoff_max))
+        };
+        let mut candidates = self.replica.membership.failover_order(*raft.node_id(), self.replica.shard.0);
+        candidates.retain(is_available);
+
+        let situation = Situation {
+            leader: *raft.node_id(),
+            own,
+            peers: self.health.peer_reports(),
+            members: self.replica.membership.get(),
+            preferred: self.cluster_view.preferred_leader(self.replica.shard),
+        };
+        situation.choose(&candidates)
+    }
+
+    async fn transfer(&mut self, node: NodeId, reason: Reason) {
+        let Replica { shard, raft, .. } = &*self.replica;
+        let target = match reason {
+            Reason::Disk => "a node with a healthier disk",
+            Reason::Links => "a node that more nodes can reach",
+            Reason::Preferred => "the preferred leader",
+        };
+        info!(%shard, to = node, "transferring leadership to {target}");
+
+        let transferred = async {
+            transfer_leadership(raft, node).await;
+            while self.cluster_view.reported_leader(*shard).is_none_or(|leader| leader.node != node) {
+                sleep(CHECK_INTERVAL / 10).await;
+            }
+        };
+        let result =
+            timeout(Duration::from_millis(3 * raft.config().election_timeout_max), transferred).await;
+
+        let last_failure = self.failures.remove(&node);
+        if result.is_err() {
+            let backoff = last_failure.map_or(BACKOFF_MIN, |(_, backoff)| (2 * backoff).min(BACKOFF_MAX));
+            warn!(%shard, to = node, ?backoff, "leadership transfer failed; check that node's disk and network");
+            self.failures.insert(node, (Instant::now(), backoff));
+        }
+    }
+}
+
+/// What the leader of a shard knows.
+struct Situation {
+    leader: NodeId,
+    own: HealthReport,
+    peers: BTreeMap<NodeId, HealthReport>,
+    members: Members,
+    preferred: Option<NodeId>,
+}
+
+impl Situation {
+    /// Of equally good candidates, the first wins.
+    fn choose(&self, candidates: &[NodeId]) -> Option<(NodeId, Reason)> {
+        let choices = candidates.iter().filter_map(|&node| Some((node, self.reason_for(node)?)));
+        choices.min_by_key(|(node, _)| {
+            let peer = &self.peers[node];
+            (peer.disk.problem.is_some(), Reverse(self.compare_links(peer)), self.preferred != Some(*node))
+        })
+    }
+
+    fn reason_for(&self, node: NodeId) -> Option<Reason> {
+        let peer = self.peers.get(&node).filter(|peer| !peer.is_stopping)?;
+        if self.own.disk.problem.is_some() {
+            let is_better = peer.disk.is_better_than(&self.own.disk) && self.has_working_quorum(peer);
+            return is_better.then_some(Reason::Disk);
+        }
+        if peer.disk.problem.is_some() || self.members.is_joint() {
+            return None;
+        }
+
+        match self.compare_links(peer) {
+            Ordering::Greater => Some(Reason::Links),
+            Ordering::Equal if self.preferred == Some(node) => Some(Reason::Preferred),
+            _ => None,
+        }
+    }
+
+    fn compare_links(&self, peer: &HealthReport) -> Ordering {
+        let both = peer.linked_nodes.as_ref().zip(self.own.linked_nodes.as_ref());
+        both.map_or(Ordering::Equal, |(peer, own)| peer.len().cmp(&own.len()))
+    }
+
+    /// Returns whether `target` could commit without a log that is as slow as this node's disk.
+    fn has_working_quorum(&self, target: &HealthReport) -> bool {
+        let has_working_log = |node: &NodeId| {
+            let report = if *node == self.leader { Some(&self.own) } else { self.peers.get(node) };
+            report.is_none_or(|HealthReport { disk, .. }| {
+                disk.is_better_than(&self.own.disk)
+                    || (disk.problem != Some(DiskProblem::SlowLog) && disk.log_wait.is_zero())
+            })
+        };
+        let linked = target.linked_nodes.clone().unwrap_or_else(|| self.members.all_voters());
+        self.members.is_quorum(&BTreeSet::from_iter(linked.into_iter().filter(has_working_log)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::health::DiskHealth;
+
+    /// Returns the choice of `leader` among three nodes, of which node 1 is preferred.
+    fn choice(leader: NodeId, sync_ms: [u64; 3], cut_links: &[[NodeId; 2]]) -> Option<(NodeId, Reason)> {
+        let is_linked = |a: NodeId, b: NodeId| !cut_links.contains(&[a.min(b), a.max(b)]);
+        let report = |(node, millis)| {
+            let delay = Duration::from_millis(millis);
+            let problem = (millis >= 100).then_some(DiskProblem::SlowLog);
+            let disk =
+                DiskHealth { problem, usual_delay: delay, worst_delay: delay, ..DiskHealth::default() };
+            let linked_nodes = Some((1..=3).filter(|&other| is_linked(node, other)).collect());
+            (node, HealthReport { disk, linked_nodes, ..HealthReport::default() })
+        };
+        let mut peers = BTreeMap::from_iter((1..).zip(sync_ms).map(report));
+        peers.retain(|&node, _| is_linked(leader, node));
+
+        let own = peers.remove(&leader)?;
+        let members = Members::from_config((1..=3).map(|node| (node, String::new())).collect());
+        Situation { leader, own, peers, members, preferred: Some(1) }.choose(&[1, 2, 3])
+    }
+
+    #[test]
+    fn disks_count_before_links_and_links_before_the_preference() {
+        assert_eq!(choice(2, [1; 3], &[]), Some((1, Reason::Preferred)));
+        assert_eq!(choice(1, [400, 1, 1], &[]), Some((2, Reason::Disk)));
+        assert_eq!(choice(1, [9_000, 400, 1], &[]), Some((3, Reason::Disk)));
+        assert_eq!(choice(1, [1; 3], &[[1, 2]]), Some((3, Reason::Links)));
+        assert_eq!(choice(1, [1, 1, 400], &[[1, 2]]), None);
+    }
+
+    #[test]
+    fn slow_leader_stays_if_every_quorum_is_as_slow() {
+        assert_eq!(choice(1, [400; 3], &[]), None);
+        assert_eq!(choice(1, [400, 400, 1], &[]), None);
+        assert_eq!(choice(1, [400, 1, 1], &[[2, 3]]), None);
+    }
+
+    #[test]
+    fn leadership_never_circles() {
+        let times = [1, 90, 400, 9_000];
+        for number in 0..64 {
+            let sync_ms = [times[number % 4], times[number / 4 % 4], times[number / 16]];
+            for cut_links in [&[][..], &[[1, 2]], &[[1, 3]], &[[2, 3]]] {
+                let next = |leader: &NodeId| choice(*leader, sync_ms, cut_links).map(|(node, _)| node);
+                for first in 1..=3 {
+                    assert_eq!(
+                        std::iter::successors(Some(first), next).nth(3),
+                        None,
+                        "{sync_ms:?} {cut_links:?}"
+                    );
+                }
+            }
+        }
+    }
+}

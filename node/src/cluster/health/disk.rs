@@ -1,0 +1,252 @@
+//! Measures how long this node's log, journals and state machines keep their work waiting.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use engine::ShardId;
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::{sleep, timeout};
+use tracing::{error, info, warn};
+
+use super::Health;
+
+/// Waits are counted in ticks, so that a pause of the process is not blamed on the disk.
+const TICK: Duration = Duration::from_millis(250);
+const WINDOW_TICKS: usize = 12;
+/// The best ticks of a window, which do not count toward the usual delay.
+const IGNORED_TICKS: usize = 2;
+const SLOW_DELAY_MIN: Duration = Duration::from_millis(100);
+/// The delay of a disk that fails instead of waiting.
+const FAILING_DELAY: Duration = Duration::from_secs(86_400);
+/// A smaller difference between two disks is not worth an election.
+const BETTER_FACTOR: u32 = 4;
+/// How long a disk must work before leaderships return. It doubles with each relapse.
+const PROBATION_MIN: Duration = Duration::from_secs(5);
+const PROBATION_MAX: Duration = Duration::from_secs(320);
+/// Shorter shortages are ignored, because the log often frees an old segment a moment later and reuses it.
+const SHORTAGE_DEBOUNCE: Duration = Duration::from_millis(250);
+/// How long space must be available before a shortage is over.
+const SHORTAGE_RECOVERY: Duration = Duration::from_secs(10);
+
+/// Of several with the same delay, the last is reported, because it can cause the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub enum DiskProblem {
+    SlowApply,
+    SlowJournal,
+    SlowLog,
+    FailingJournal,
+    Full,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct DiskHealth {
+    pub problem: Option<DiskProblem>,
+    /// The delay that nearly all of the last three seconds reached.
+    pub(crate) usual_delay: Duration,
+    /// The longest delay in that time.
+    pub(crate) worst_delay: Duration,
+    /// How long the log's current write has taken. Raft can neither vote nor acknowledge meanwhile.
+    pub(crate) log_wait: Duration,
+    /// Whether the disk is fast now, and has had no problem recently.
+    pub(crate) is_settled: bool,
+}
+
+impl DiskHealth {
+    /// Compares this disk at its worst with the other as it usually is, so that noise cannot reverse the result.
+    pub(crate) fn is_better_than(&self, other: &DiskHealth) -> bool {
+        other.problem.is_some() && self.worst_delay.saturating_mul(BETTER_FACTOR) < other.usual_delay
+    }
+
+    pub fn describe_problem(&self) -> Option<String> {
+        let millis = self.worst_delay.as_millis();
+        Some(match self.problem? {
+            DiskProblem::SlowApply => format!("committed entries have waited {millis} ms to be applied"),
+            DiskProblem::SlowJournal => format!("the event journal has waited {millis} ms for the disk"),
+            DiskProblem::SlowLog => format!("the log has waited {millis} ms for the disk"),
+            DiskProblem::FailingJournal => "the event journal cannot be written".to_owned(),
+            DiskProblem::Full => "the next log segment cannot be allocated".to_owned(),
+        })
+    }
+}
+
+type Sample = (Duration, DiskProblem);
+
+/// How long each kind of work has stayed at its position.
+type Waits = BTreeMap<(DiskProblem, Option<ShardId>), (u64, Duration)>;
+
+impl Health {
+    pub(super) async fn watch_disk(&self) {
+        let mut waits = Waits::new();
+        let mut history = History::default();
+        loop {
+            let mut disk = history.add(self.sample(&mut waits));
+            disk.log_wait =
+                waits.get(&(DiskProblem::SlowLog, None)).map_or(Duration::ZERO, |(_, wait)| *wait);
+
+            let before = std::mem::replace(&mut self.state().disk, disk);
+            match (before.problem, disk.describe_problem()) {
+                (None, Some(problem)) => warn!(
+                    "this node is degraded: {problem}; it gives its leaderships to healthier nodes, if there are any; \
+                     check its disk"
+                ),
+                (Some(_), None) => info!("this node is no longer degraded"),
+                _ => {}
+            }
+
+            sleep(TICK).await;
+        }
+    }
+
+    /// Returns the longest current delay, and its cause.
+    fn sample(&self, waits: &mut Waits) -> Sample {
+        let before = std::mem::take(waits);
+        let mut record = |work, position: Option<u64>| {
+            let Some(position) = position else { return };
+            let unmoved = before.get(&work).filter(|(known, _)| *known == position);
+            waits.insert(work, (position, unmoved.map_or(Duration::ZERO, |(_, wait)| *wait + TICK)));
+        };
+
+        let log = self.log.stats();
+        let mut worst = (log.latest_sync_time, DiskProblem::SlowLog);
+        record((DiskProblem::SlowLog, None), (log.queued_bytes > 0).then_some(log.frames_written));
+
+        for replica in self.cluster_view.replicas.open_replicas() {
+            let shard = Some(replica.shard);
+            record((DiskProblem::SlowJournal, shard), replica.event_journal.running_flush());
+            if replica.event_journal.is_write_failing() {
+                worst = (FAILING_DELAY, DiskProblem::FailingJournal);
+            }
+
+            let applied = replica.stats.applied_index();
+            let committed = replica.raft.metrics().borrow_watched().local_committed;
+            // Entries that the log lacks arrive in a snapshot, which takes its time.
+            let stored =
+                self.cluster_view.replicas.slot(replica.shard).and_then(|slot| slot.log.last_log_id());
+            let has_work = committed.min(stored).is_some_and(|last| last.index > applied);
+            record((DiskProblem::SlowApply, shard), has_work.then_some(applied));
+        }
+
+        if self.disk_shortage().is_some() {
+            return (FAILING_DELAY, DiskProblem::Full);
+        }
+        waits.iter().map(|(&(problem, _), &(_, wait))| (wait, problem)).fold(worst, Sample::max)
+    }
+
+    /// An idle log would otherwise be judged by its last sync forever.
+    pub(super) async fn remeasure_slow_syncs(&self) {
+        loop {
+            sleep(TICK).await;
+            let is_slow = self.log.stats().latest_sync_time >= SLOW_DELAY_MIN;
+            if is_slow && self.disk_shortage().is_none() && self.log.measure_sync().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Publishes each shortage of space that lasts.
+    pub(super) async fn watch_space(&self) {
+        let mut errors = self.log.watch_allocation_error();
+        loop {
+            let Ok(Some(reason)) = errors.wait_for(Option::is_some).await.map(|error| error.clone()) else {
+                return;
+            };
+            if timeout(SHORTAGE_DEBOUNCE, errors.wait_for(Option::is_none)).await.is_ok() {
+                continue;
+            }
+
+            error!(
+                "cannot allocate the next log segment: {reason}; if the disk is full, free some space; until \
+                 allocation succeeds, this node transfers leadership where possible, and it will exit when \
+                 the current segment is full"
+            );
+            self.state().shortage = Some(reason);
+
+            while errors.wait_for(Option::is_none).await.is_ok() {
+                if timeout(SHORTAGE_RECOVERY, errors.wait_for(Option::is_some)).await.is_err() {
+                    break;
+                }
+            }
+            self.state().shortage = None;
+            info!("disk space for the log is available again; this node accepts leadership again");
+        }
+    }
+}
+
+#[derive(Default)]
+struct History {
+    samples: VecDeque<Sample>,
+    since_problem: Duration,
+    probation: Duration,
+}
+
+impl History {
+    fn add(&mut self, latest: Sample) -> DiskHealth {
+        self.samples.push_front(latest);
+        self.samples.resize(WINDOW_TICKS, (Duration::ZERO, DiskProblem::SlowLog));
+        let mut sorted = Vec::from(self.samples.clone());
+        sorted.sort_unstable();
+
+        let (latest_delay, _) = latest;
+        let (usual_delay, cause) = if latest_delay == FAILING_DELAY { latest } else { sorted[IGNORED_TICKS] };
+        let problem = (usual_delay >= SLOW_DELAY_MIN).then_some(cause);
+        self.update_probation(problem.is_some());
+
+        DiskHealth {
+            problem,
+            usual_delay,
+            worst_delay: sorted[WINDOW_TICKS - 1].0,
+            log_wait: Duration::ZERO,
+            is_settled: self.since_problem > self.probation && latest_delay < SLOW_DELAY_MIN,
+        }
+    }
+
+    fn update_probation(&mut self, has_problem: bool) {
+        if has_problem && self.since_problem >= self.probation {
+            let is_relapse = self.since_problem < 2 * PROBATION_MAX;
+            let probation = if is_relapse { 2 * self.probation } else { Duration::ZERO };
+            self.probation = probation.clamp(PROBATION_MIN, PROBATION_MAX);
+        }
+        self.since_problem = if has_problem { Duration::ZERO } else { self.since_problem + TICK };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(history: &mut History, ticks: usize, delay_ms: u64) -> DiskHealth {
+        let mut health = DiskHealth::default();
+        for _ in 0..ticks {
+            health = history.add((Duration::from_millis(delay_ms), DiskProblem::SlowLog));
+        }
+        health
+    }
+
+    #[test]
+    fn only_a_lasting_delay_is_a_problem() {
+        let mut history = History::default();
+        assert_eq!(after(&mut history, 8, 2_000).problem, None);
+        assert!(after(&mut history, WINDOW_TICKS, 1).is_settled);
+        assert_eq!(after(&mut history, 10, 400).problem, Some(DiskProblem::SlowLog));
+    }
+
+    #[test]
+    fn similar_disks_are_not_better_than_each_other() {
+        let disk = |delay_ms| after(&mut History::default(), WINDOW_TICKS, delay_ms);
+        assert!(disk(1).is_better_than(&disk(400)));
+        assert!(disk(400).is_better_than(&disk(5_000)));
+        assert!(!disk(90).is_better_than(&disk(300)));
+        assert!(!disk(1).is_better_than(&disk(90)));
+    }
+
+    #[test]
+    fn each_relapse_doubles_the_probation() {
+        let mut history = History::default();
+        for seconds in [5, 10, 20] {
+            after(&mut history, WINDOW_TICKS, 400);
+            assert!(!after(&mut history, 4 * seconds, 1).is_settled);
+            assert!(after(&mut history, 4, 1).is_settled);
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Tracks how well each node's disk and links work, so that leaderships can avoid a sick node (ADR 37).
+
+mod disk;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use futures_util::future::join_all;
+use raft::log::LogHandle;
+use raft::peer::{Error, PeerRefusal};
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+pub use self::disk::{DiskHealth, DiskProblem};
+use crate::base::peer_call::{ANY_SHARD, Call, call};
+use crate::cluster::failover::leadership;
+use crate::cluster::view::ClusterView;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+/// With a longer delay, the node's replicas are too far behind to serve reads.
+const STUCK_AFTER: Duration = Duration::from_secs(2);
+
+call!(pub(crate) HealthCall = 43: () => HealthReport);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct HealthReport {
+    pub disk: DiskHealth,
+    pub(crate) is_stopping: bool,
+    /// To each peer that the node has connected to.
+    pub round_trips: BTreeMap<NodeId, Duration>,
+    /// The node itself, and the members with which it has connections in both directions. `None` if unknown.
+    pub(crate) linked_nodes: Option<BTreeSet<NodeId>>,
+}
+
+/// The health of this node, and what its peers last reported. Clones share it.
+#[derive(Clone)]
+pub struct Health {
+    cluster_view: ClusterView,
+    log: LogHandle,
+    draining: CancellationToken,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+struct State {
+    disk: DiskHealth,
+    shortage: Option<Arc<str>>,
+    peer_reports: BTreeMap<NodeId, HealthReport>,
+}
+
+impl Health {
+    pub(crate) fn new(cluster_view: ClusterView, log: LogHandle, draining: CancellationToken) -> Health {
+        Health { cluster_view, log, draining, state: Arc::default() }
+    }
+
+    pub(crate) async fn run(self) {
+        tokio::join!(self.watch_disk(), self.watch_space(), self.remeasure_slow_syncs(), self.poll_peers());
+    }
+
+    pub fn disk(&self) -> DiskHealth {
+        self.state().disk
+    }
+
+    /// Returns why the next log segment cannot be allocated, if so. The node exits when the current one is full.
+    pub fn disk_shortage(&self) -> Option<Arc<str>> {
+        self.state().shortage.clone()
+    }
+
+    pub(crate) fn can_lead(&self) -> bool {
+        self.disk().is_settled && !self.draining.is_cancelled()
+    }
+
+    /// Returns whether the log is stuck while another replica's works. Raft's own state may then stand still.
+    pub(crate) fn is_left_behind(&self) -> bool {
+        let disk = self.disk();
+        if disk.problem.is_none() || disk.log_wait.max(self.log.stats().latest_sync_time) < STUCK_AFTER {
+            return false;
+        }
+
+        let replicas = self.cluster_view.replicas.open_replicas();
+        let is_voter = |node| replicas.iter().any(|replica| replica.membership.get().is_voter(node));
+        self.peer_reports().iter().any(|(&node, peer)| is_voter(node) && peer.disk.is_better_than(&disk))
+    }
+
+    pub(crate) fn own_report(&self) -> HealthReport {
+        let own_id = self.cluster_view.config.node;
+        let round_trips = self.cluster_view.peers.round_trips();
+        let mut linked = self.cluster_view.nodes();
+
+        let state = self.state();
+        // A late report is no sign of a broken link.
+        let reaches_back = |node: &NodeId| {
+            let report = state.peer_reports.get(node).filter(|report| report.linked_nodes.is_some());
+            report.is_none_or(|report| report.round_trips.contains_key(&own_id))
+        };
+        linked.retain(|node| *node == own_id || (round_trips.contains_key(node) && reaches_back(node)));
+
+        HealthReport {
+            disk: state.disk,
+            is_stopping: self.draining.is_cancelled(),
+            round_trips,
+            linked_nodes: Some(linked),
+        }
+    }
+
+    /// Returns the results of the last poll.
+    pub(crate) fn peer_reports(&self) -> BTreeMap<NodeId, HealthReport> {
+        self.state().peer_reports.clone()
+    }
+
+    /// Returns a new report of each node that responds, including this one.
+    pub async fn fetch_reports(&self) -> BTreeMap<NodeId, HealthReport> {
+        let mut reports = self.fetch_peer_reports().await;
+        reports.insert(self.cluster_view.config.node, self.own_report());
+        reports
+    }
+
+    async fn poll_peers(&self) {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            // Only a node that can lead needs the reports.
+            if !self.cluster_view.replicas.open_replicas().is_empty() {
+                let reports = self.fetch_peer_reports().await;
+                self.state().peer_reports = reports;
+            }
+        }
+    }
+
+    async fn fetch_peer_reports(&self) -> BTreeMap<NodeId, HealthReport> {
+        let nodes = self.cluster_view.peers.connected_nodes();
+        let fetches =
+            nodes.into_iter().map(|node| async move { Some((node, self.fetch_report(node).await?)) });
+        join_all(fetches).await.into_iter().flatten().collect()
+    }
+
+    async fn fetch_report(&self, node: NodeId) -> Option<HealthReport> {
+        let peers = &self.cluster_view.peers;
+        match HealthCall::send(peers, node, ANY_SHARD, &(), Instant::now() + POLL_TIMEOUT).await {
+            // Releases up to 0.4.0 only say whether they can lead.
+            Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => {
+                leadership::can_lead(peers, node).await.then(HealthReport::default)
+            }
+            result => result.ok(),
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
