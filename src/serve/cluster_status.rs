@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use api_model::{
     ClusterChange, ClusterChangeStatus, ClusterStatus, MemberRole, MemberStatus, MoveStage, NewNode,
-    NodeRole, NodeStatus, ReplicaStatus, ShardMove, ShardStatus,
+    NodeRole, NodeStatus, ReplicaStatus, RoundTrip, ShardMove, ShardStatus,
 };
 use engine::{CommandResult, Query, ShardId, ShardResponse};
 use futures_util::future::join_all;
@@ -26,8 +26,13 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         .map(ShardId)
         .map(|shard| async move { (shard, node.cluster_view.replica_reports(shard, false, None).await) });
     let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.membership.cluster_layout());
-    let (reports, topology, layout, paused_shards) =
-        tokio::join!(join_all(report_fetches), node.cluster_view.topology(), layout, paused_shards(node));
+    let (reports, topology, layout, paused_shards, health) = tokio::join!(
+        join_all(report_fetches),
+        node.cluster_view.topology(),
+        layout,
+        paused_shards(node),
+        node.health.fetch_reports()
+    );
     let (layout, progress) = layout.ok().and_then(Result::ok).unzip();
     let pids: BTreeMap<u64, u32> = reports
         .iter()
@@ -73,6 +78,14 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             }
             .into(),
             zone,
+            degraded: health.get(&id).and_then(|report| report.disk.describe_problem()),
+            round_trips: health.get(&id).map(|report| {
+                report
+                    .round_trips
+                    .iter()
+                    .map(|(&node, &time)| RoundTrip { node, micros: to_micros(time) })
+                    .collect()
+            }),
         }
     });
     let shards = reports
@@ -98,10 +111,15 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             .map(|layout| layout.replica_count)
             .or_else(voter_count)
             .unwrap_or(config.replica_count),
+        round_trip_limit_micros: Some(to_micros(config.timing.heartbeat * 3 / 2)),
         change: progress
             .filter(|progress| !progress.is_done)
             .and_then(|progress| Some(change_status(progress.change.clone()?, progress))),
     }
+}
+
+fn to_micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
 /// A shard never pauses again, so its leader is asked only if this node has no replica that has resumed.

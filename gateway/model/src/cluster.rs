@@ -41,6 +41,10 @@ pub struct ClusterStatus {
     #[serde(default)]
     #[schema(required)]
     pub replicas: u16,
+    /// The longest round trip between nodes at which leaders are stable with the configured heartbeat, in
+    /// microseconds.
+    #[schema(value_type = u64)]
+    pub round_trip_limit_micros: Option<u64>,
     /// The cluster change in progress, such as adding a node, if any.
     pub change: Option<ClusterChangeStatus>,
 }
@@ -67,6 +71,19 @@ pub struct NodeStatus {
     pub role: Word<NodeRole>,
     /// The node's zone, if it has one.
     pub zone: Option<String>,
+    /// Why the node avoids leading shards, if its disk is slow, stuck or failing.
+    pub degraded: Option<String>,
+    /// The round trip to each node that this node is connected to. Null if the node did not report them.
+    pub round_trips: Option<Vec<RoundTrip>>,
+}
+
+/// The round trip from one node to another.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RoundTrip {
+    /// The ID of the other node.
+    pub node: u64,
+    /// The time in microseconds.
+    pub micros: u64,
 }
 
 /// The role of a node in the cluster.

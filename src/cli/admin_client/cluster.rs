@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api_model::{ClusterStatus, MemberRole, MemberStatus, NodeRole, NodeStatus, ReplicaStatus, ShardStatus};
+use api_model::{
+    ClusterStatus, MemberRole, MemberStatus, NodeRole, NodeStatus, ReplicaStatus, RoundTrip, ShardStatus,
+};
 use clap::Subcommand;
 use config::NO_FAILOVER_WARNING;
 use futures_util::StreamExt;
@@ -141,7 +143,8 @@ fn has_reachable_quorum(shard: &ShardStatus) -> bool {
 }
 
 fn format_status(cluster: ClusterStatus) -> String {
-    let mut node_table = Table::new(["node", "", "http", "peer", "role", "zone", "replicas", "leads"]);
+    let mut node_table =
+        Table::new(["node", "", "http", "peer", "role", "zone", "replicas", "leads", "round trip"]);
     for node in &cluster.nodes {
         let reachable = if node.reachable { "reachable" } else { "not reachable" };
         let role = if node.role.is_empty() { "storage" } else { &node.role };
@@ -158,6 +161,7 @@ fn format_status(cluster: ClusterStatus) -> String {
             &zone,
             &replica_count,
             &led_shard_count,
+            &longest_round_trip(node).map_or("-".to_owned(), |trip| format_micros(trip.micros)),
         ]);
     }
     let mut shard_table = Table::new(["shard", "members", "leader", "term", "applied by node"]);
@@ -196,7 +200,50 @@ fn format_status(cluster: ClusterStatus) -> String {
         }));
     }
     sections.extend(cluster_warnings(&cluster));
+    sections.extend(cluster.nodes.iter().flat_map(|node| health_warnings(node, &cluster)));
     sections.join("\n\n")
+}
+
+fn longest_round_trip(node: &NodeStatus) -> Option<&RoundTrip> {
+    node.round_trips.iter().flatten().max_by_key(|trip| trip.micros)
+}
+
+fn format_micros(micros: u64) -> String {
+    format!("{}.{} ms", micros / 1_000, micros % 1_000 / 100)
+}
+
+/// Returns a warning for a sick disk, a slow link and each broken link of `node`.
+fn health_warnings(node: &NodeStatus, cluster: &ClusterStatus) -> Vec<String> {
+    let id = node.id;
+    let mut lines = Vec::new();
+    if let Some(problem) = &node.degraded {
+        lines.push(format!(
+            "warning: node {id} is degraded: {problem}; see docs/operate/alerts.md#degraded-node"
+        ));
+    }
+
+    if let Some((trip, limit)) = longest_round_trip(node).zip(cluster.round_trip_limit_micros)
+        && trip.micros > limit / 2
+    {
+        lines.push(format!(
+            "warning: the round trip from node {id} to node {} takes {}, which slows requests; above {}, leaders can \
+             be unstable; check the network, or see docs/operate/scaling.md#run-in-several-regions",
+            trip.node,
+            format_micros(trip.micros),
+            format_micros(limit)
+        ));
+    }
+
+    let Some(trips) = &node.round_trips else { return lines };
+    for other in cluster.nodes.iter().filter(|other| other.reachable && other.id != id) {
+        if trips.iter().all(|trip| trip.node != other.id) {
+            lines.push(format!(
+                "warning: node {id} is not connected to node {}; check the network between them",
+                other.id
+            ));
+        }
+    }
+    lines
 }
 
 /// Returns a warning for each unreachable node, and for each problem with how replicas are spread over the
@@ -376,10 +423,13 @@ mod tests {
                 role: serde_json::from_value(if id == 3 { role } else { "storage" }.into()).expect("a word"),
                 pid: None,
                 zone: Some(zone.to_owned()),
+                degraded: None,
+                round_trips: None,
             };
             let (nodes, shards) = ((1..).zip(zones).map(node).collect(), vec![shard(Some(1), &[0, 0, 0])]);
             cluster_warnings(&ClusterStatus {
                 replicas: 3,
+                round_trip_limit_micros: None,
                 open_buyers_exposed: false,
                 scheduled_backups: false,
                 payment_provider: None,

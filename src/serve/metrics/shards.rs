@@ -161,6 +161,8 @@ pub(super) fn write_storage_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
         help,
         u64::from(node.health.disk_shortage().is_some()),
     )?;
+    let help = "1 while the log, an event journal or a state machine is slow, stuck or failing";
+    writer.write_gauge("flashsale_node_degraded", help, u64::from(node.health.disk().problem.is_some()))?;
     // If `statvfs` fails, omit the disk metrics instead of failing the scrape.
     let Ok(disk) = rustix::fs::statvfs(&node.config.data_dir) else { return Ok(()) };
     let help = "Bytes available to this node on the data directory's file system";

@@ -51,9 +51,12 @@ impl ClusterAdmin for FakeBackend {
                 pid: None,
                 role: NodeRole::Storage.into(),
                 zone: None,
+                degraded: None,
+                round_trips: None,
             }],
             shards: Vec::new(),
             replicas: 1,
+            round_trip_limit_micros: Some(150_000),
             change: None,
         }
     }

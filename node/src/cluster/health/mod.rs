@@ -112,9 +112,10 @@ impl Health {
         self.state().peer_reports.clone()
     }
 
-    /// Returns a new report of each node that responds, including this one.
+    /// Returns a new report of this node, and of each peer that responds and supports them.
     pub async fn fetch_reports(&self) -> BTreeMap<NodeId, HealthReport> {
         let mut reports = self.fetch_peer_reports().await;
+        reports.retain(|_, report| report.linked_nodes.is_some());
         reports.insert(self.cluster_view.config.node, self.own_report());
         reports
     }
