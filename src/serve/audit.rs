@@ -77,7 +77,16 @@ fn build_report(shard_reports: &[ShardReports]) -> AuditReport {
         nodes.into_iter().partition(|&node| shard_reports.iter().any(|shard| shard.is_voter_unreached(node)));
     let ok = violations.is_empty();
     let payments = sum_payments(shard_reports);
-    AuditReport { ok, violations, reached, not_reached, products, shards, payments }
+    AuditReport {
+        ok,
+        violations,
+        repaired_files: Vec::new(),
+        reached,
+        not_reached,
+        products,
+        shards,
+        payments,
+    }
 }
 
 /// Sums the payment totals and alarms over the shards. Uses each shard's replica with the highest applied

@@ -12,6 +12,11 @@ pub struct AuditReport {
     pub ok: bool,
     /// A human-readable description of each inconsistency.
     pub violations: Vec<String>,
+    /// The damaged snapshots and log segments that the nodes have replaced since they started. One that is not
+    /// replaced yet is a violation. An audit of one product leaves both out.
+    #[serde(default)]
+    #[schema(required)]
+    pub repaired_files: Vec<String>,
     /// IDs of the nodes whose replicas were all audited. The report covers these nodes.
     pub reached: Vec<u64>,
     /// IDs of the nodes with at least one replica that could not be audited.

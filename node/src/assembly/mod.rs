@@ -33,6 +33,7 @@ use crate::cluster::memory_shortage::MemoryRoom;
 use crate::cluster::reservation_attempt_counts::AttemptCountsReader;
 use crate::cluster::view::ClusterView;
 use crate::jobs::delivery::Delivery;
+use crate::jobs::file_repair::FileRepair;
 use crate::jobs::lanes::LaneClient;
 use crate::reads::events::EventReader;
 use crate::reads::orders::Orders;
@@ -62,6 +63,7 @@ pub struct Node {
     pub cluster_view: ClusterView,
     pub membership: MembershipCoordinator,
     pub health: Health,
+    pub file_repair: FileRepair,
     pub memory_room: MemoryRoom,
     pub attempt_counts: AttemptCountsReader,
     pub remote_cache: RemoteShardCache,

@@ -40,6 +40,7 @@ use crate::cluster::view::ClusterView;
 use crate::cluster::view::peer_polling::PollClusterViewCall;
 use crate::cluster::view::shard_rpc::ConfirmedMembersCall;
 use crate::jobs::delivery::{Delivery, DeliveryStatusCall};
+use crate::jobs::file_repair::{CheckFilesCall, FileRepair};
 use crate::reads::draw_proof_cache::DrawProofCall;
 use crate::reads::remote::{RemoteReadCall, RemoteReadState};
 use crate::reads::remote_cache::RemoteShardCache;
@@ -78,6 +79,7 @@ pub(crate) struct NodePeerRequestHandler {
     pub(crate) memory_room: MemoryRoom,
     pub(crate) silent_leaders: SilentLeaders,
     pub(crate) health: Health,
+    pub(crate) file_repair: FileRepair,
 }
 
 impl NodePeerRequestHandler {
@@ -130,6 +132,7 @@ impl NodePeerRequestHandler {
             }
             CanLeadCall::KIND => CanLeadCall::respond(&self.health.can_lead()),
             HealthCall::KIND => HealthCall::respond(&self.health.own_report()),
+            CheckFilesCall::KIND => CheckFilesCall::respond(&self.file_repair.check().await),
             StoppingCall::KIND => {
                 self.peers.expect_stop(from);
                 StoppingCall::respond(&())

@@ -35,6 +35,7 @@ use crate::cluster::view::ClusterView;
 use crate::jobs::access::AccessTaskRunner;
 use crate::jobs::archive::ArchiveContext;
 use crate::jobs::delivery::Delivery;
+use crate::jobs::file_repair::FileRepair;
 use crate::jobs::journal;
 use crate::jobs::lanes::{LaneClient, LaneDispatcher};
 use crate::reads::events::EventReader;
@@ -270,6 +271,8 @@ impl Node {
             replica_move_stages: Arc::default(),
         };
 
+        let file_repair =
+            FileRepair::new(cluster_view.clone(), LogHandle::clone(&raft_log), snapshot_store.clone());
         let silent_leaders = SilentLeaders::default();
         let handler = NodePeerRequestHandler {
             membership: membership.clone(),
@@ -289,6 +292,7 @@ impl Node {
             memory_room: memory_room.clone(),
             silent_leaders: silent_leaders.clone(),
             health: health.clone(),
+            file_repair: file_repair.clone(),
         };
 
         let peer_server =
@@ -311,6 +315,7 @@ impl Node {
             peer_server,
             raft_log,
             health,
+            file_repair,
             events,
             orders,
             backups,
@@ -370,6 +375,7 @@ impl Node {
         }
         self.spawn(fast_failover::run_fast_failover(replicas(), peers(), silent_leaders, draining()));
         self.spawn(self.health.clone().run());
+        self.spawn(self.file_repair.clone().run());
 
         self.spawn(consistency_check::run(replicas(), peers(), divergence_marker()));
         self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker()));

@@ -16,6 +16,7 @@ use engine::archive::ArchiveFileId;
 use engine::{Shard, ShardId};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::blocking;
+use raft::io_throttle::IoThrottle;
 use raft::snapshot::{SnapshotFile, SnapshotStore};
 use tokio::time::Instant;
 
@@ -145,9 +146,35 @@ impl Backups {
             }
             tokio::time::sleep(SNAPSHOT_POLL_INTERVAL).await;
         }
-        let snapshot_store = self.snapshot_store.clone();
-        let snapshot = blocking::run(move || snapshot_store.current(shard)).await;
-        let snapshot = snapshot.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
+
+        // An older file may have been damaged since it was written. The node then replaces it.
+        let mut needs_check = triggered_at.is_none();
+        loop {
+            let snapshot = self.current_snapshot(shard, std::mem::take(&mut needs_check)).await?;
+            match snapshot.damage() {
+                None => return Ok(snapshot),
+                Some(damage) if Instant::now() >= deadline => {
+                    return Err(BackupSnapshotError::Unreadable(damage));
+                }
+                Some(_) => tokio::time::sleep(SNAPSHOT_POLL_INTERVAL).await,
+            }
+        }
+    }
+
+    async fn current_snapshot(
+        &self,
+        shard: ShardId,
+        needs_check: bool,
+    ) -> Result<SnapshotFile, BackupSnapshotError> {
+        let store = self.snapshot_store.clone();
+        let snapshot = blocking::run(move || {
+            if needs_check {
+                store.verify(shard, &mut IoThrottle::new(store.throttle_bypass()));
+            }
+            store.current(shard)
+        });
+
+        let snapshot = snapshot.await.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
         let snapshot = snapshot.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
         snapshot.ok_or(BackupSnapshotError::Timeout)
     }

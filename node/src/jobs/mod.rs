@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod archive;
 pub mod delivery;
+pub mod file_repair;
 pub(crate) mod journal;
 pub(crate) mod lanes;
 pub mod payments;

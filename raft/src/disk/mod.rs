@@ -121,6 +121,12 @@ pub trait File: Send + Sync {
     }
 }
 
+/// Returns whether a failed read means that the file's data is lost. A lack of descriptors, for example, does not.
+pub(crate) fn is_damage(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof)
+        || error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error())
+}
+
 /// Returns `true` if `error` indicates a lack of disk space, in which case a retry may succeed.
 pub(crate) fn is_out_of_space(error: &io::Error) -> bool {
     use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};

@@ -77,10 +77,9 @@ fn read_bytes(location: &EntryLocation, offset: u32, len: u32) -> io::Result<Byt
     let segment = &location.segment;
     let mut buffer = vec![0; len as usize];
     segment.file.read_at(offset.into(), &mut buffer).map_err(|error| {
-        io::Error::new(
-            error.kind(),
-            format!("cannot read {} at byte {offset}: {error}", segment.path.display()),
-        )
+        let message = format!("cannot read {} at byte {offset}: {error}", segment.path.display());
+        segment.damage.get_or_init(|| message.clone());
+        io::Error::new(error.kind(), message)
     })?;
     Ok(buffer.into())
 }
@@ -88,6 +87,7 @@ fn read_bytes(location: &EntryLocation, offset: u32, len: u32) -> io::Result<Byt
 fn decode_entry(shard: ShardId, index: u64, location: &EntryLocation, record: &Bytes) -> io::Result<Entry> {
     let corrupt = |reason: String| {
         let error = location.segment.corruption_error(location.offset, reason);
+        location.segment.mark_damaged(&error);
         io::Error::new(io::ErrorKind::InvalidData, error.to_string())
     };
     match WalRecord::decode(record, location.segment.checksum_seed).map_err(corrupt)? {

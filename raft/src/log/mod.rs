@@ -40,6 +40,7 @@ mod shared_state;
 mod shutdown_marker;
 mod stats;
 mod stopped;
+mod verification;
 mod write_queue;
 mod writer;
 mod writer_driver;

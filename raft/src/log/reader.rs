@@ -94,8 +94,14 @@ impl RaftLogReader<RaftTypes> for ShardLog {
         Ok(self.shard.lock_state().vote)
     }
 
+    /// Only replication calls this. An error would stop the group, so a failed read returns no entries, which openraft
+    /// tolerates. The follower gets a snapshot once the node has purged the damaged segment.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read_entries(start, end, READ_BYTES_MAX).await
+        let entries = self.read_entries(start, end, READ_BYTES_MAX).await;
+        if entries.is_err() {
+            self.shard.lock_state().unreadable_from = Some(start);
+        }
+        Ok(entries.unwrap_or_default())
     }
 
     /// Reads a few megabytes at a time. openraft collects the whole stream, but the replay at startup does not.

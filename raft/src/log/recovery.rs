@@ -5,6 +5,7 @@
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::error::Error;
 use super::frame;
@@ -113,6 +114,8 @@ impl<'a> SegmentScanner<'a> {
             });
             self.torn_frame_position = None;
         }
+
+        segment.frames_end.store(self.next_frame_offset, Ordering::Release);
         self.check_no_later_frame(reader, self.next_frame_offset)
     }
 

@@ -1,7 +1,8 @@
 //! Segment files of the write-ahead log: a header page followed by frames (batches of records).
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+use std::sync::{Arc, OnceLock};
 
 use super::error::Error;
 use crate::disk::{Disk, File};
@@ -26,6 +27,10 @@ pub(super) struct Segment {
     pub(super) checksum_seed: u32,
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,
+    /// The offset just past the last synced frame.
+    pub(super) frames_end: AtomicU32,
+    /// Set once the file turns out to be damaged.
+    pub(super) damage: OnceLock<String>,
 }
 
 /// The header in the first page of a segment.
@@ -90,6 +95,8 @@ impl Segment {
             checksum_seed: header.checksum_seed(),
             path,
             file,
+            frames_end: AtomicU32::new(PAGE_BYTES),
+            damage: OnceLock::new(),
         }
     }
 
@@ -115,6 +122,16 @@ impl Segment {
             return Err(corrupt(format!("file is {len} bytes, expected {}", header.size_bytes)));
         }
         Ok(Segment::new(header, path, file))
+    }
+
+    pub(super) fn mark_damaged(&self, error: &Error) {
+        self.damage.get_or_init(|| match error {
+            // Its usual advice is for a node that cannot start.
+            Error::Corrupt { path, offset, reason } => {
+                format!("{} is corrupt at byte {offset}: {reason}", path.display())
+            }
+            other => other.to_string(),
+        });
     }
 
     pub(super) fn corruption_error(&self, offset: u32, reason: impl Into<String>) -> Error {

@@ -158,6 +158,16 @@ impl SegmentAllocator {
     /// cannot leave a gap in the segment numbers.
     pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
         let path = segment.path.clone();
+        if segment.damage.get().is_some() {
+            return match self.disk.remove(&path) {
+                // The damage may be that the file is gone.
+                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                    Err(Error::io("remove", &path)(error))
+                }
+                _ => self.sync_dir(),
+            };
+        }
+
         // Reuse the file only if no reader still holds the segment.
         match Arc::into_inner(segment).filter(|segment| segment.number >= self.first_recyclable_number) {
             Some(segment) if self.spare_file.is_none() && segment.size_bytes == self.segment_bytes => {

@@ -85,14 +85,7 @@ fn load_entry(shard: &SharedShardLogState, index: u64, segment: &Segment) -> Opt
     let source = shard.lock_state().find_in_segment(index, segment.number)?;
     match source {
         EntrySource::Cached(entry) => Some(entry),
-        EntrySource::Stored(index, location) => match entry_loading::read_entry(shard.id, index, &location) {
-            Ok(entry) => Some(entry),
-            Err(error) => {
-                // Logging is enough: the entry is not copied, so its segment stays on disk. The same error is
-                // returned when the entry is next read or the log is reopened.
-                tracing::error!("cannot relocate log entry during segment cleaning: {error}");
-                None
-            }
-        },
+        // A failed read marks the segment as damaged. It stays until the node has purged the entry.
+        EntrySource::Stored(index, location) => entry_loading::read_entry(shard.id, index, &location).ok(),
     }
 }

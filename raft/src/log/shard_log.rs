@@ -48,6 +48,11 @@ impl ShardLog {
         self.shard.lock_state().entry_range.last_log_id()
     }
 
+    /// Returns whether damage keeps the entries after `prev` from being sent to a follower.
+    pub(crate) fn is_unreadable_after(&self, prev: Option<LogId>) -> bool {
+        self.shard.lock_state().unreadable_from == Some(prev.map_or(0, |prev| prev.index + 1))
+    }
+
     pub(crate) fn latest_sync_time(&self) -> Duration {
         self.writer_driver.log_state.counters.latest_sync_time()
     }

@@ -30,6 +30,8 @@ pub(super) struct ShardLogState {
     pub(super) entry_range: EntryRange,
     /// The latest membership entry appended since the node started, even if it has since been removed.
     pub(super) latest_membership: Option<LogId>,
+    /// The first index of the last read for a follower that failed, until entries are removed.
+    pub(super) unreadable_from: Option<u64>,
     /// One slot for each entry in `entry_range`.
     slots: VecDeque<EntrySlot>,
     /// The most recent entries in `entry_range`.
@@ -133,6 +135,7 @@ impl ShardLogState {
 
     /// Drops trailing slots and any cached entries that are outside `entry_range`.
     fn trim_to_entry_range(&mut self) {
+        self.unreadable_from = None;
         let len = usize::try_from(self.entry_range.next_index - self.entry_range.first_index)
             .expect("entry count fits in usize");
         self.slots.truncate(len);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 
 use primitives::ShardId;
 use tokio::sync::{oneshot, watch};
@@ -12,6 +12,7 @@ use tokio::sync::{oneshot, watch};
 use super::error::Error;
 use super::options::Options;
 use super::record::WalRecord;
+use super::segment::Segment;
 use super::shard_state::{ShardLogState, SharedShardLogState};
 use super::stats::{Counters, Stats};
 use super::write_queue::{WriteQueue, WriteRequest};
@@ -23,6 +24,8 @@ pub(super) struct SharedLogState {
     pub(super) counters: Counters,
     /// The callers of [`super::LogHandle::scrub`] whose scrub has not started.
     pub(super) scrub_requests: Mutex<Vec<oneshot::Sender<()>>>,
+    /// The segments in use. They are held weakly, so that the writer can recycle their files.
+    pub(super) segments: Mutex<Vec<Weak<Segment>>>,
     shards: Mutex<BTreeMap<ShardId, Arc<SharedShardLogState>>>,
     cached_bytes: AtomicUsize,
     has_failed: AtomicBool,
@@ -39,11 +42,17 @@ impl SharedLogState {
             options,
             counters: Counters::default(),
             scrub_requests: Mutex::default(),
+            segments: Mutex::default(),
             shards: Mutex::new(shards),
             cached_bytes: AtomicUsize::new(0),
             has_failed: AtomicBool::new(false),
             allocation_error: watch::Sender::new(None),
         })
+    }
+
+    pub(super) fn publish_segments(&self, segments: &VecDeque<Arc<Segment>>) {
+        self.counters.set_segment_count(segments.len());
+        *lock(&self.segments) = segments.iter().map(Arc::downgrade).collect();
     }
 
     /// Returns shard `id`, creating an empty one if needed.

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use primitives::ShardId;
@@ -63,7 +64,7 @@ impl Writer {
     ) -> Writer {
         let ResumeState { segments, next_frame_offset, next_sequence, log_end, written_metadata_by_shard } =
             resume_state;
-        shared.counters.set_segment_count(segments.len());
+        shared.publish_segments(&segments);
         let frame_builder = FrameBuilder::default();
         let is_cleaning_oldest_segment = false;
         Writer {
@@ -186,7 +187,7 @@ impl Writer {
         let segment = self.segment_pool.next_segment()?;
         self.segments.push_back(Arc::new(segment));
         self.next_frame_offset = PAGE_BYTES;
-        self.shared.counters.set_segment_count(self.segments.len());
+        self.shared.publish_segments(&self.segments);
         self.update_is_cleaning();
         self.start_frame()
     }
@@ -268,6 +269,7 @@ impl Writer {
             frame_checksum,
         });
         self.next_sequence += 1;
+        segment.frames_end.store(self.next_frame_offset, Ordering::Release);
 
         self.publish_synced_frame(&segment);
         self.segment_pool
@@ -312,9 +314,9 @@ impl Writer {
         while let Some(oldest) =
             self.segments.pop_front_if(|oldest| oldest.number < oldest_needed.min(current))
         {
+            self.shared.publish_segments(&self.segments);
             self.segment_pool.free(oldest)?;
         }
-        self.shared.counters.set_segment_count(self.segments.len());
         self.update_is_cleaning();
         Ok(())
     }

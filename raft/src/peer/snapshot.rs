@@ -27,8 +27,13 @@ pub trait SnapshotSink: Sized + Send + 'static {
 
 impl SnapshotSource for SnapshotFile {
     async fn read_at(&self, offset: u64, bytes_max: usize) -> io::Result<Bytes> {
+        if let Some(damage) = self.damage() {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, damage));
+        }
+
         let file = self.clone();
-        Ok(blocking::run(move || SnapshotFile::read_at(&file, offset, bytes_max)).await??)
+        let bytes = blocking::run(move || SnapshotFile::read_at(&file, offset, bytes_max)).await?;
+        Ok(bytes.inspect_err(|error| self.mark_damaged(error))?)
     }
 }
 

@@ -18,7 +18,7 @@ use crate::disk::{Disk, File};
 const TEMP_SUFFIX: &str = ".unfinished";
 
 pub(super) struct SnapshotDirectory {
-    disk: Arc<dyn Disk>,
+    pub(super) disk: Arc<dyn Disk>,
     path: PathBuf,
     /// Current snapshots that have been verified or written since the directory was opened.
     current_snapshots: Mutex<BTreeMap<ShardId, SnapshotFile>>,
@@ -66,6 +66,10 @@ impl SnapshotDirectory {
             Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    pub(super) fn open_snapshots(&self) -> BTreeMap<ShardId, SnapshotFile> {
+        lock(&self.current_snapshots).clone()
     }
 
     /// Makes the synced file at `path` the current snapshot. Returns `false` and changes nothing if a newer

@@ -3,7 +3,7 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::{Bytes, BytesMut};
 use primitives::ShardId;
@@ -12,13 +12,15 @@ use super::error::Error;
 use super::file_format::{
     self, CHECKSUM_BYTES, CHUNK_BYTES, FOOTER_BYTES, FileFormatError, HEADER_PREFIX_BYTES,
 };
-use crate::disk::{Disk, File};
+use crate::disk::{self, Disk, File};
+use crate::io_throttle::IoThrottle;
 use crate::types::SnapshotMeta;
 
 /// A complete snapshot, open for reading. Clones share the file, which stays readable while any clone exists.
 #[derive(Clone)]
 pub struct SnapshotFile {
     inner: Arc<SnapshotFileInner>,
+    damage: Arc<OnceLock<String>>,
 }
 
 pub(super) struct SnapshotFileInner {
@@ -34,7 +36,7 @@ pub(super) struct SnapshotFileInner {
 
 impl SnapshotFile {
     pub(super) fn new(inner: SnapshotFileInner) -> SnapshotFile {
-        SnapshotFile { inner: Arc::new(inner) }
+        SnapshotFile { inner: Arc::new(inner), damage: Arc::default() }
     }
 
     pub fn meta(&self) -> &SnapshotMeta {
@@ -96,22 +98,49 @@ impl SnapshotFile {
     /// # Errors
     /// Fails on an I/O error or corruption. The error names the file and, for corruption, the offset.
     pub fn open(disk: &dyn Disk, path: &Path, shard: ShardId) -> Result<SnapshotFile, Error> {
-        let file = disk.open(path).map_err(Error::io("open", path))?;
-        let file_len = file.len().map_err(Error::io("stat", path))?;
-        let inner = SnapshotFileInner::open(file, path, shard, file_len)?;
-        inner.verify_chunks()?;
+        let inner = SnapshotFileInner::open(disk, path, shard)?;
+        inner.verify_chunks(&mut || ())?;
         Ok(SnapshotFile::new(inner))
+    }
+
+    /// Describes the damage that a check or a transfer has found, if any.
+    pub fn damage(&self) -> Option<String> {
+        self.damage.get().cloned()
+    }
+
+    pub(crate) fn mark_damaged(&self, error: &Error) {
+        self.damage.get_or_init(|| match error {
+            // Its usual advice is for a node that cannot start.
+            Error::Corrupt { path, offset, reason } => {
+                format!("{} is corrupt at byte {offset}: {reason}", path.display())
+            }
+            other => other.to_string(),
+        });
+    }
+
+    /// Reads the file from the device by its name, as a restart would, and records any damage.
+    pub(super) fn verify(&self, disk: &dyn Disk, shard: ShardId, throttle: &mut IoThrottle) {
+        let SnapshotFileInner { file, path, .. } = &*self.inner;
+        let result = file
+            .drop_cache()
+            .map_err(Error::io("drop cached pages of", path))
+            .and_then(|()| SnapshotFileInner::open(disk, path, shard))
+            .and_then(|reopened| reopened.verify_chunks(&mut || throttle.pause()));
+
+        match result {
+            Err(Error::Io { source, .. }) if !disk::is_damage(&source) => {}
+            Err(error) => self.mark_damaged(&error),
+            Ok(()) => {}
+        }
     }
 }
 
 impl SnapshotFileInner {
     /// Reads and validates the header and footer.
-    fn open(
-        file: Arc<dyn File>,
-        path: &Path,
-        shard: ShardId,
-        file_len: u64,
-    ) -> Result<SnapshotFileInner, Error> {
+    fn open(disk: &dyn Disk, path: &Path, shard: ShardId) -> Result<SnapshotFileInner, Error> {
+        let file = disk.open(path).map_err(Error::io("open", path))?;
+        let file_len = file.len().map_err(Error::io("stat", path))?;
+
         let layout_error_at =
             |offset: u64| move |invalid: FileFormatError| from_layout_error(path, offset, invalid);
         let corrupt = |offset, reason| from_layout_error(path, offset, FileFormatError::Corrupt(reason));
@@ -151,11 +180,12 @@ impl SnapshotFileInner {
         Ok(SnapshotFileInner { file, path: path.to_owned(), meta, header_crc, chunks_offset, content_bytes })
     }
 
-    fn verify_chunks(&self) -> Result<(), Error> {
+    fn verify_chunks(&self, pause: &mut dyn FnMut()) -> Result<(), Error> {
         let mut total_crc = self.header_crc;
         for number in 0..self.content_bytes.div_ceil(CHUNK_BYTES as u64) {
             let (_, checksum) = self.read_chunk(number)?;
             total_crc = crc32c::crc32c_append(total_crc, &checksum);
+            pause();
         }
         let footer_offset = self.chunks_offset
             + file_format::len_with_checksums(self.content_bytes).expect("stored size fits in u64");

@@ -10,7 +10,7 @@ use super::error::Error;
 use super::file::SnapshotFile;
 use super::writer::SnapshotWriter;
 use crate::disk::Disk;
-use crate::io_throttle::ThrottleBypass;
+use crate::io_throttle::{IoThrottle, ThrottleBypass};
 use crate::types::SnapshotMeta;
 
 /// A node's snapshots, with at most one current file per shard. Clones share the store.
@@ -56,6 +56,19 @@ impl SnapshotStore {
     /// log entries that it covers have been purged.
     pub fn current(&self, shard: ShardId) -> Result<Option<SnapshotFile>, Error> {
         self.directory.current_snapshot(shard)
+    }
+
+    /// Reads the current snapshot of `shard` again, with blocking I/O. [`SnapshotStore::damage`] has the result.
+    pub fn verify(&self, shard: ShardId, throttle: &mut IoThrottle) {
+        if let Ok(Some(file)) = self.current(shard) {
+            file.verify(&*self.directory.disk, shard, throttle);
+        }
+    }
+
+    /// Describes each current snapshot that is known to be damaged. Blocks while one is being replaced.
+    pub fn damage(&self) -> Vec<(ShardId, String)> {
+        let snapshots = self.directory.open_snapshots().into_iter();
+        snapshots.filter_map(|(shard, file)| Some((shard, file.damage()?))).collect()
     }
 
     /// Durably removes the snapshot of `shard`. Snapshots of that shard that are being written will fail to

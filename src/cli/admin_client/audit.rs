@@ -46,6 +46,12 @@ fn format_report(report: &AuditReport) -> String {
 
 fn format_summary(report: &AuditReport) -> String {
     let mut lines = report.violations.clone();
+    lines.extend(
+        report
+            .repaired_files
+            .iter()
+            .map(|file| format!("warning: {file}; the file was replaced; check the disk")),
+    );
     let reached = format_nodes(&report.reached);
     let not_reached = format_nodes(&report.not_reached);
     match (report.ok, report.not_reached.is_empty()) {
@@ -169,6 +175,7 @@ mod tests {
             shards: Vec::new(),
             ok,
             violations: violations.iter().map(|violation| (*violation).to_owned()).collect(),
+            repaired_files: Vec::new(),
             reached: reached.to_vec(),
             not_reached: not_reached.to_vec(),
             products: Vec::new(),

@@ -25,8 +25,30 @@ const RECOUNTS_MAX: u32 = 3;
 const LANE_REREAD_TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENT_LANE_CHECKS_MAX: usize = 16;
 
-/// Audits one product, or all products.
+/// Audits one product, or all products and the nodes' files.
 pub(crate) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport {
+    if product.is_some() {
+        return audit_state(node, product).await;
+    }
+
+    let (mut report, findings) = tokio::join!(audit_state(node, None), node.file_repair.check_all_nodes());
+    for (id, files) in findings {
+        for file in files {
+            let finding = format!("node {id}: {}", file.description);
+            if file.is_repaired {
+                report.repaired_files.push(finding);
+            } else {
+                report.ok = false;
+                report
+                    .violations
+                    .push(format!("{finding}; the node is replacing the file, so do not restart it yet"));
+            }
+        }
+    }
+    report
+}
+
+async fn audit_state(node: &Node, product: Option<&ProductId>) -> AuditReport {
     let shard_count = node.config.shard_count;
     let shard_reports = match product {
         None => audit_shards(node, (0..shard_count).map(ShardId).collect(), None).await,

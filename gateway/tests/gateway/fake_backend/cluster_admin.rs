@@ -189,6 +189,7 @@ impl ClusterAdmin for FakeBackend {
         AuditReport {
             ok: true,
             violations: Vec::new(),
+            repaired_files: Vec::new(),
             reached: vec![1],
             not_reached: Vec::new(),
             products: audits.iter().map(product_audit).collect(),

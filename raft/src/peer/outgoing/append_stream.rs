@@ -14,6 +14,7 @@ use super::append::{Follower, SentAppend};
 use super::append_coalescing::{COALESCE_DELAY, can_delay_commit_index, can_delay_entries};
 use super::connection::{OutgoingRequest, PeerConnection, SentRequest};
 use super::voter_instances::{send_voter_instances, voters_in_entries};
+use crate::log::ShardLog;
 use crate::peer::instance_registry::RegistryChanges;
 use crate::peer::stream::body_size_bytes;
 use crate::peer::{Error, FrameKind, Options, PeerPool, wire};
@@ -23,6 +24,7 @@ use crate::types::{LogId, NodeId, RaftTypes};
 pub(super) async fn open<'s, I, E>(
     peers: &PeerPool,
     follower: Follower,
+    log: Option<ShardLog>,
     input: I,
     map_error: E,
 ) -> Result<BoxStream<'s, Result<AppendResult<RaftTypes>, RPCError<RaftTypes>>>, Error>
@@ -44,6 +46,7 @@ where
         voters: BTreeSet::from_iter(follower.membership.get().all_voters()),
         registry_changes: options.peer_registry.subscribe(),
         follower,
+        log,
         stream_id: peers.next_stream_id(),
         delay_entries_until: None,
         last_response_at: Instant::now(),
@@ -71,6 +74,7 @@ struct AppendStream<I> {
     /// Signals when the voters' instance ids may need sending, so that most appends skip that check.
     registry_changes: RegistryChanges,
     follower: Follower,
+    log: Option<ShardLog>,
     /// Id sent with every append of this stream. After an append fails, the follower refuses the later
     /// appends with the same id.
     stream_id: u64,
@@ -167,6 +171,16 @@ where
     }
 
     async fn try_send(&mut self, mut append: AppendEntriesRequest<RaftTypes>) -> Result<(), Error> {
+        // openraft does not purge entries that a stream still wants to send.
+        if append.entries.is_empty()
+            && self.log.as_ref().is_some_and(|log| log.is_unreadable_after(append.prev_log_id))
+        {
+            return Err(Error::Unreachable {
+                node: self.follower.node,
+                reason: "the local log is damaged".into(),
+            });
+        }
+
         let (sent_append, is_complete) =
             SentAppend::trim_to_frame(&mut append, &self.follower, &self.options)?;
         if !is_complete {

@@ -207,7 +207,8 @@ impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
             let to_rpc_error = move |error: &Error| {
                 error.to_rpc_error(peers.options().node, target, RPCTypes::AppendEntries)
             };
-            let stream = append_stream::open(peers, self.follower(), input, to_rpc_error).await;
+            let stream =
+                append_stream::open(peers, self.follower(), self.log.clone(), input, to_rpc_error).await;
             stream.map_err(|open_error| to_rpc_error(&open_error))
         })
     }

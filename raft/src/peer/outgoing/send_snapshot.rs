@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::errors::{RPCError, StreamingError};
+use openraft::RPCTypes;
+use openraft::errors::{RPCError, StreamingError, Unreachable};
 use openraft::raft::SnapshotResponse;
-use openraft::{ErrorSubject, ErrorVerb, RPCTypes, StorageError};
 use tokio::time::Instant;
 
 use super::connection::{OutgoingRequest, PeerConnection, decode_response};
@@ -30,18 +30,19 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
     let map_error = |error: Error| to_streaming_error(options.node, node, &error);
     let chunk_timeout = options.snapshot_chunk_timeout.max(timeout_min);
     let chunk_bytes = options.snapshot_chunk_bytes.min(options.frame_bytes_max / 2);
+    let read_at = |offset| snapshot.snapshot.read_at(offset, chunk_bytes);
+
+    // Reading first spares the receiver the retries of a file that is known to be damaged.
+    let mut bytes = read_at(0).await.map_err(to_retryable_error)?;
     let mut transfer = OutgoingSnapshot::start(peers, node, shard, vote, &snapshot.meta, chunk_timeout)
         .await
         .map_err(map_error)?;
     let mut offset = 0;
-    loop {
-        let bytes = snapshot.snapshot.read_at(offset, chunk_bytes).await.map_err(to_storage_error)?;
-        if bytes.is_empty() {
-            break;
-        }
+    while !bytes.is_empty() {
         let next_offset = offset + bytes.len() as u64;
         transfer.send_chunk(offset, bytes, chunk_timeout).await.map_err(map_error)?;
         offset = next_offset;
+        bytes = read_at(offset).await.map_err(to_retryable_error)?;
     }
     let vote = transfer.finish(options.snapshot_install_timeout.max(timeout_min)).await.map_err(map_error)?;
     Ok(SnapshotResponse { vote })
@@ -115,9 +116,9 @@ impl Drop for OutgoingSnapshot {
     }
 }
 
-fn to_storage_error(error: std::io::Error) -> StreamingError<RaftTypes> {
-    let error = StorageError::from_io_error(ErrorSubject::Snapshot(None), ErrorVerb::Read, error);
-    StreamingError::StorageError(error)
+/// A storage error would stop the group. After this one, openraft tries again, with the file that has replaced this one.
+fn to_retryable_error(error: std::io::Error) -> StreamingError<RaftTypes> {
+    Unreachable::new(&error).into()
 }
 
 fn to_streaming_error(from: NodeId, to: NodeId, error: &Error) -> StreamingError<RaftTypes> {

@@ -1,0 +1,237 @@
+//! Checks the snapshots and the log in the background, and replaces damaged files from the state in memory.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use engine::ShardId;
+use futures_util::future::{join, join_all};
+use openraft::async_runtime::watch::WatchReceiver;
+use raft::blocking;
+use raft::io_throttle::IoThrottle;
+use raft::log::LogHandle;
+use raft::snapshot::SnapshotStore;
+use raft::types::NodeId;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{error, info, warn};
+
+use crate::base::peer_call::{ANY_SHARD, Call, call};
+use crate::cluster::view::ClusterView;
+use crate::replica::Replica;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(600);
+/// How long an audit waits for a new check. After that, it gets what is known so far.
+const AUDIT_WAIT: Duration = Duration::from_secs(2);
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const STEP_INTERVAL: Duration = Duration::from_millis(100);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(600);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+const REPAIRED_FILES_MAX: usize = 100;
+
+// Checks the node's files.
+call!(pub(crate) CheckFilesCall = 45: () => Vec<DamagedFile>);
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct DamagedFile {
+    /// Names the file and the damage.
+    pub description: String,
+    pub is_repaired: bool,
+}
+
+#[derive(Default)]
+struct Findings {
+    started_checks: u64,
+    finished_checks: u64,
+    found_count: u64,
+    /// Oldest first.
+    files: Vec<DamagedFile>,
+}
+
+/// Clones share their findings.
+#[derive(Clone)]
+pub struct FileRepair {
+    cluster_view: ClusterView,
+    log: LogHandle,
+    snapshots: SnapshotStore,
+    check_requested: Arc<Notify>,
+    findings: watch::Sender<Findings>,
+}
+
+impl FileRepair {
+    pub(crate) fn new(cluster_view: ClusterView, log: LogHandle, snapshots: SnapshotStore) -> FileRepair {
+        FileRepair {
+            cluster_view,
+            log,
+            snapshots,
+            check_requested: Arc::default(),
+            findings: watch::Sender::default(),
+        }
+    }
+
+    pub(crate) async fn run(self) {
+        join(self.keep_checking(), self.keep_repairing()).await;
+    }
+
+    /// Returns how many damaged files this node has found since it started.
+    pub fn found_count(&self) -> u64 {
+        self.findings.borrow().found_count
+    }
+
+    /// Starts a check, and returns what this node has found since it started.
+    pub async fn check(&self) -> Vec<DamagedFile> {
+        let mut findings = self.findings.subscribe();
+        let earlier_checks = findings.borrow().started_checks;
+        self.check_requested.notify_one();
+
+        drop(timeout(AUDIT_WAIT, findings.wait_for(|now| now.finished_checks > earlier_checks)).await);
+        self.findings.borrow().files.clone()
+    }
+
+    /// Runs [`FileRepair::check`] on every node that responds.
+    pub async fn check_all_nodes(&self) -> BTreeMap<NodeId, Vec<DamagedFile>> {
+        let deadline = Instant::now() + AUDIT_TIMEOUT;
+        let check = |node| async move {
+            if node == self.cluster_view.config.node {
+                return (node, self.check().await);
+            }
+            let files = CheckFilesCall::send(&self.cluster_view.peers, node, ANY_SHARD, &(), deadline).await;
+            (node, files.unwrap_or_default())
+        };
+        join_all(self.cluster_view.nodes().into_iter().map(check)).await.into_iter().collect()
+    }
+
+    async fn keep_checking(&self) {
+        loop {
+            let _requested_or_due = timeout(CHECK_INTERVAL, self.check_requested.notified()).await;
+            self.findings.send_modify(|findings| findings.started_checks += 1);
+
+            let log = self.log.clone();
+            let snapshots = self.snapshots.clone();
+            let shards = Vec::from_iter(
+                self.cluster_view.replicas.open_replicas().iter().map(|replica| replica.shard),
+            );
+            let checked = blocking::run(move || {
+                let mut throttle = IoThrottle::new(snapshots.throttle_bypass());
+                for shard in shards {
+                    snapshots.verify(shard, &mut throttle);
+                }
+                log.verify(&mut throttle);
+            });
+            if checked.await.is_err() {
+                return;
+            }
+
+            self.update_findings().await;
+            self.findings.send_modify(|findings| findings.finished_checks += 1);
+        }
+    }
+
+    /// Also collects the damage that other reads have met. Returns the shards whose snapshot is damaged.
+    async fn update_findings(&self) -> Vec<ShardId> {
+        let snapshots = self.snapshots.clone();
+        let Ok(damaged) = blocking::run(move || snapshots.damage()).await else { return Vec::new() };
+        let (shards, mut descriptions): (Vec<_>, Vec<_>) = damaged.into_iter().unzip();
+        descriptions.extend(self.log.damage());
+
+        self.findings.send_modify(|findings| findings.update(descriptions));
+        shards
+    }
+
+    async fn keep_repairing(&self) {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let result = timeout(REPAIR_TIMEOUT, self.repair()).await;
+            if let Err(error) = result.map_err(io::Error::from).flatten() {
+                warn!("cannot replace a damaged file yet; do not restart this node: {error}");
+                sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    async fn repair(&self) -> io::Result<()> {
+        let replicas = &self.cluster_view.replicas;
+        let shards = self.update_findings().await;
+        for replica in shards.into_iter().filter_map(|shard| replicas.get(shard)) {
+            replica.while_open(self.rewrite_snapshot(&replica)).await.transpose()?;
+        }
+        if self.log.damage().is_empty() {
+            return Ok(());
+        }
+
+        // The shards share the segments.
+        for replica in replicas.open_replicas() {
+            replica.while_open(purge_applied_entries(&replica)).await.transpose()?;
+        }
+        self.log.scrub().await
+    }
+
+    async fn rewrite_snapshot(&self, replica: &Replica) -> io::Result<()> {
+        // A joining replica may be waiting for the file.
+        let _bypass = self.snapshots.throttle_bypass().engage();
+        let mut trigger = SnapshotRequests::default();
+        while self.update_findings().await.contains(&replica.shard) {
+            trigger.request_and_pause(replica).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn purge_applied_entries(replica: &Replica) -> io::Result<()> {
+    let metrics = replica.raft.metrics();
+    let Some(applied) = metrics.borrow_watched().last_applied else { return Ok(()) };
+    let mut trigger = SnapshotRequests::default();
+    while metrics.borrow_watched().snapshot < Some(applied) {
+        trigger.request_and_pause(replica).await?;
+    }
+
+    replica.raft.trigger().purge_log(applied.index).await.map_err(io::Error::other)?;
+    while metrics.borrow_watched().purged < Some(applied) {
+        sleep(STEP_INTERVAL).await;
+    }
+    Ok(())
+}
+
+/// Raft ignores a request during another snapshot, and a full disk postpones one, so requests are repeated.
+#[derive(Default)]
+struct SnapshotRequests {
+    pause: Duration,
+}
+
+impl SnapshotRequests {
+    async fn request_and_pause(&mut self, replica: &Replica) -> io::Result<()> {
+        replica.raft.trigger().snapshot().await.map_err(io::Error::other)?;
+        self.pause = (2 * self.pause).clamp(STEP_INTERVAL, RETRY_DELAY);
+        sleep(self.pause).await;
+        Ok(())
+    }
+}
+
+impl Findings {
+    fn update(&mut self, mut damaged: Vec<String>) {
+        for file in self.files.iter_mut().filter(|file| !file.is_repaired) {
+            file.is_repaired = !damaged.contains(&file.description);
+            damaged.retain(|description| *description != file.description);
+            if file.is_repaired {
+                info!("replaced a damaged file: {}", file.description);
+            }
+        }
+
+        for description in damaged {
+            error!(
+                "{description}; replacing the file from memory, so do not restart this node yet; check its disk"
+            );
+            self.found_count += 1;
+            self.files.push(DamagedFile { description, is_repaired: false });
+        }
+
+        while self.files.len() > REPAIRED_FILES_MAX
+            && let Some(oldest) = self.files.iter().position(|file| file.is_repaired)
+        {
+            self.files.remove(oldest);
+        }
+    }
+}
