@@ -16,6 +16,8 @@ const KEY: &str = "shop.messages";
 const ENGLISH: &str = include_str!("../../web/messages/en.json");
 const GERMAN: &str = include_str!("../../web/messages/de.json");
 const TEXT_BYTES_MAX: usize = 4_096;
+/// Longer than any known key. Comparing a huge one with all of them would take seconds.
+const KEY_BYTES_MAX: usize = 200;
 
 pub(super) fn read(settings: &RawSettings) -> Result<BTreeMap<Language, Messages>, Error> {
     let english = built_in(ENGLISH);
@@ -94,6 +96,9 @@ struct TextChecker<'a>(&'a Messages);
 
 impl TextChecker<'_> {
     fn check(&self, key: &str, text: &str) -> Result<(), String> {
+        if key.len() > KEY_BYTES_MAX {
+            return Err(format!("unknown key of {} bytes", key.len()));
+        }
         let Some(english) = self.0.get(key) else {
             let nearest = self.0.keys().min_by_key(|known| strsim::damerau_levenshtein(known, key));
             return Err(format!(
@@ -170,6 +175,7 @@ mod tests {
             (r#"{"pay.button": " "}"#, "remove it"),
             (r#"{"mail.format.time": "%!"}"#, "strftime"),
             (r#"{"pay": {"button": "x"}}"#, "expected a string"),
+            (&format!(r#"{{"{}": "x"}}"#, "k".repeat(1_000_000)), "unknown key of 1000000 bytes"),
         ] {
             let error = parse(json, &built_in(ENGLISH)).expect_err(json);
             assert!(error.contains(cause), "{error}");

@@ -388,7 +388,8 @@ pub(super) fn may_hold_secrets(key: &str) -> bool {
 
 /// Returns the known section or setting with the smallest edit distance to `key`.
 pub(super) fn nearest_key(key: &str) -> String {
-    let key_pattern = wildcard_key(key);
+    // No known key is this long, and comparing a huge one would take seconds.
+    let key_pattern: String = wildcard_key(key).chars().take(200).collect();
     let depth = key_pattern.split('.').count();
     let candidates = SETTINGS.iter().flat_map(|setting| key_prefixes(setting.key));
     let distance = |known: &str| {

@@ -24,6 +24,9 @@ use crate::http::limits::ClientAddr;
 use crate::http::list_query::QueryParams;
 use crate::http::problem::Problem;
 
+/// An upload that declares more is refused at once, because discarding it would take until the deadline.
+const DISCARDED_UPLOAD_BYTES_MAX: u64 = 128 << 20;
+
 /// The state that the route table gives a handler.
 #[derive(Clone)]
 pub(crate) struct RouteGuard {
@@ -181,7 +184,9 @@ impl ApiRequest {
         match body::read(&mut self.body, BodyLimits { bytes_max, deadline: self.deadline }).await {
             Err(problem) if problem.http_status() == StatusCode::PAYLOAD_TOO_LARGE => {
                 self.deadline = Instant::now() + self.guard.context.request_timeout;
-                self.discard_body().await;
+                if self.body.size_hint().lower() <= DISCARDED_UPLOAD_BYTES_MAX {
+                    self.discard_body().await;
+                }
                 Err(problem.with_detail(too_large.to_owned()))
             }
             result => result,
