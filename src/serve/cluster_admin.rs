@@ -2,9 +2,9 @@
 //! downloads and the readiness check.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use api_model::{
     AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, CutShardSnapshot,
@@ -24,6 +24,9 @@ use tokio::sync::Semaphore;
 
 use super::{audit, cluster_status};
 
+/// How long a starting node waits for all shards. A lost shard or an unfinished upgrade must not keep it unready.
+const WARM_UP_MAX: Duration = Duration::from_secs(3);
+
 /// The [`ClusterAdmin`] implementation backed by this node.
 pub(super) struct NodeClusterAdmin {
     pub(super) node: Arc<Node>,
@@ -39,6 +42,24 @@ pub(super) struct NodeClusterAdmin {
     pub(super) is_draining: Arc<AtomicBool>,
     /// Whether this node has ever been ready.
     pub(super) was_ready: AtomicBool,
+    /// When the node first passed all other checks of readiness.
+    pub(super) warming_since: OnceLock<Instant>,
+    pub(super) sign_in_tokens: Option<gateway::SignInTokens>,
+}
+
+impl NodeClusterAdmin {
+    /// Returns whether the node has what any request can need: each shard's leader, secret and newest rules.
+    fn is_warm(&self) -> bool {
+        let Node { config, replicas, product_cache, .. } = &*self.node;
+        let are_shards_loaded = replicas.shard_stats().all(|(shard, stats)| {
+            stats.active_state_machine_version() >= config.max_state_machine_version
+                && product_cache.knows_secret(shard)
+        });
+
+        are_shards_loaded
+            && replicas.leaders().all(|(_, leader)| leader.is_some())
+            && self.sign_in_tokens.as_ref().is_none_or(gateway::SignInTokens::has_key)
+    }
 }
 
 #[async_trait]
@@ -197,6 +218,12 @@ impl ClusterAdmin for NodeClusterAdmin {
         }
         if !self.was_ready.load(Ordering::Acquire) && !self.node.remote_cache.is_remote_cache_loaded() {
             return Err("this node is loading the products of the shards that it does not hold".into());
+        }
+        if !self.was_ready.load(Ordering::Acquire)
+            && !self.is_warm()
+            && self.warming_since.get_or_init(Instant::now).elapsed() < WARM_UP_MAX
+        {
+            return Err("this node is starting, and waits a moment for its last shards".into());
         }
         // At startup, stay unready just after a process pause, such as a VM suspend. New requests are then
         // backdated to the start of the pause, and a leader that was elected since could reject them as too

@@ -292,6 +292,8 @@ fn build_backend(
         audit_permit: Semaphore::new(1),
         is_draining: Arc::clone(is_draining),
         was_ready: AtomicBool::new(false),
+        warming_since: std::sync::OnceLock::new(),
+        sign_in_tokens: config.auth.email.as_ref().map(|email| email.tokens.clone()),
     };
     Backend {
         shard_client: Arc::new(shard_client::NodeShardClient {

@@ -69,6 +69,10 @@ impl SignInTokens {
         self.0.key.get_or_init(|| hmac::Key::new(hmac::HMAC_SHA256, key));
     }
 
+    pub fn has_key(&self) -> bool {
+        self.0.key.get().is_some()
+    }
+
     /// Call this once every node folds the tags of country domains. An older token for such an address must then be
     /// replaced, because a sign-in or a list may give its buyer another id.
     pub fn fold_country_domains(&self) {

@@ -178,6 +178,10 @@ impl ProductCache {
         self.summary(shard).hash_key.map(|secret| derive_key_from_secret(&secret, purpose))
     }
 
+    pub fn knows_secret(&self, shard: ShardId) -> bool {
+        self.summary(shard).hash_key.is_some()
+    }
+
     /// See [`engine::Shard::restore_id`].
     pub fn restore_id(&self, shard: ShardId) -> u64 {
         *self.summary(shard).restore_id
