@@ -47,6 +47,8 @@ struct Findings {
     started_checks: u64,
     finished_checks: u64,
     found_count: u64,
+    /// A segment leaves the log before its file is removed, so it counts as repaired only after the scrub.
+    is_scrubbing: bool,
     /// Oldest first.
     files: Vec<DamagedFile>,
 }
@@ -145,6 +147,7 @@ impl FileRepair {
         loop {
             sleep(POLL_INTERVAL).await;
             let result = timeout(REPAIR_TIMEOUT, self.repair()).await;
+            self.findings.send_modify(|findings| findings.is_scrubbing = false);
             if let Err(error) = result.map_err(io::Error::from).flatten() {
                 warn!("cannot replace a damaged file yet; do not restart this node: {error}");
                 sleep(RETRY_DELAY).await;
@@ -166,6 +169,8 @@ impl FileRepair {
         for replica in replicas.open_replicas() {
             replica.while_open(purge_applied_entries(&replica)).await.transpose()?;
         }
+
+        self.findings.send_modify(|findings| findings.is_scrubbing = true);
         self.log.scrub().await
     }
 
@@ -213,7 +218,7 @@ impl SnapshotRequests {
 impl Findings {
     fn update(&mut self, mut damaged: Vec<String>) {
         for file in self.files.iter_mut().filter(|file| !file.is_repaired) {
-            file.is_repaired = !damaged.contains(&file.description);
+            file.is_repaired = !self.is_scrubbing && !damaged.contains(&file.description);
             damaged.retain(|description| *description != file.description);
             if file.is_repaired {
                 info!("replaced a damaged file: {}", file.description);

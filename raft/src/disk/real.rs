@@ -58,6 +58,8 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        #[cfg(feature = "injected-bugs")]
+        delay_sync();
         fs::File::open(dir)?.sync_all()
     }
 
@@ -102,6 +104,8 @@ impl File for RealFile {
     }
 
     fn sync(&self) -> io::Result<()> {
+        #[cfg(feature = "injected-bugs")]
+        delay_sync();
         self.file.sync_data()
     }
 
@@ -111,6 +115,18 @@ impl File for RealFile {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
+    }
+}
+
+/// Waits for the milliseconds in the file that `FLASHSALE_INJECTED_SYNC_DELAY` names. A test can change them meanwhile.
+#[cfg(feature = "injected-bugs")]
+fn delay_sync() {
+    let Some(path) = std::env::var_os("FLASHSALE_INJECTED_SYNC_DELAY") else { return };
+    let delay_ms = || fs::read_to_string(&path).ok()?.trim().parse().ok();
+
+    let started_at = std::time::Instant::now();
+    while Some(started_at.elapsed().as_millis()) < delay_ms() {
+        std::thread::sleep(std::time::Duration::from_millis(10));
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tests damaged data files. A node with a corrupt or missing file refuses to start and reports the file and
-//! offset, while the other two nodes keep serving. A torn final write is discarded.
+//! offset, while the other two nodes keep serving. A torn final write is discarded. A running node replaces a
+//! damaged file.
 
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -8,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use cluster::invariants::check_cluster_state;
 use cluster::{
-    AvailabilityProbe, BuyerLoad, CliOutput, Cluster, ClusterSettings, LoadProfile, Product, shard_of,
-    wait_until,
+    AvailabilityProbe, BuyerLoad, CliOutput, Cluster, ClusterSettings, LoadProfile, NodeRole, Product,
+    shard_of, wait_until,
 };
 use engine::ShardId;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
@@ -29,15 +30,7 @@ async fn node_with_corrupt_file_refuses_to_start() {
     let profile = LoadProfile { buyer_count: 2, ..LoadProfile::default() };
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 1_000_000), profile).await;
     // A node notices a missing snapshot only if it has purged entries.
-    wait_until("every node has purged its log", Duration::from_secs(90), || async {
-        cluster.api.pad_log(1, "shoe").await;
-        let shard = cluster.api.shard(1, shard_of("shoe")).await;
-        shard.is_some_and(|shard| {
-            let retained = node::Config::DEFAULT_RETAINED_ENTRY_COUNT;
-            shard.replicas.iter().filter(|replica| replica.snapshot_index > retained).count() == 3
-        })
-    })
-    .await;
+    wait_until_logs_are_purged(&cluster).await;
 
     let victim = cluster.leader_of("shoe").await;
     cluster.node(victim).wait_for_log("purge log").await;
@@ -73,6 +66,91 @@ async fn node_with_corrupt_file_refuses_to_start() {
     load.wait_for_reserved_units(1).await;
     cluster.start_and_wait(&[victim]).await;
     load.stop().await;
+}
+
+async fn wait_until_logs_are_purged(cluster: &Cluster) {
+    wait_until("every node has purged its log", Duration::from_secs(90), || async {
+        cluster.api.pad_log(1, "shoe").await;
+        let shard = cluster.api.shard(1, shard_of("shoe")).await;
+        shard.is_some_and(|shard| {
+            let retained = node::Config::DEFAULT_RETAINED_ENTRY_COUNT;
+            shard.replicas.iter().filter(|replica| replica.snapshot_index > retained).count() == 3
+        })
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
+async fn leader_with_a_damaged_snapshot_still_fills_a_replacement() {
+    let mut cluster =
+        Cluster::start(ClusterSettings { spare_nodes: &[4], ..ClusterSettings::with_small_log() }).await;
+    cluster.api.put_product(&Product::new("shoe", 5)).await;
+    wait_until_logs_are_purged(&cluster).await;
+    let leader = cluster.leader_of("shoe").await;
+    cluster.node(leader).wait_for_log("purge log").await;
+
+    let snapshot = cluster.data_dir(leader).join(format!("snapshots/shard-{:05}.snapshot", shard_of("shoe")));
+    flip_bit(&snapshot, std::fs::metadata(&snapshot).expect("file exists").len() / 2);
+    let [lost, _] = cluster.other_nodes(leader);
+    cluster.kill(&[lost]);
+    cluster.api.client.replace_member(lost, 4);
+    cluster.start_joining_nodes(&[4], NodeRole::Storage).await;
+
+    let command = format!("cluster replace --old {lost} --new 4 --peer {}", cluster.ports.peer_address(4));
+    cluster.run_cli(&[leader], &command).await.assert_success();
+    assert_repaired(&mut cluster, leader, &snapshot).await;
+}
+
+#[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
+async fn leader_with_a_damaged_log_still_updates_a_follower() {
+    let mut cluster = Cluster::prepare(ClusterSettings { shard_count: 1, ..ClusterSettings::light_load() });
+    cluster.set_env("FLASHSALE__STORAGE__CACHE_BYTES", "1048576");
+    cluster.start_all().await;
+    let leader = cluster.leader_among(0, &[1]).await;
+    cluster.kill(&[3]);
+    cluster.api.put_product(&Product::new("only-on-disk", 5)).await;
+    for _ in 0..150 {
+        cluster.api.pad_log(leader, "only-on-disk").await;
+    }
+
+    let segment = files_with_suffix(&cluster.data_dir(leader).join("log"), ".log").remove(0);
+    let bytes = std::fs::read(&segment).expect("file exists");
+    let offset = bytes.windows(12).position(|text| text == b"only-on-disk").expect("the log has the entry");
+    flip_bit(&segment, offset as u64);
+
+    cluster.start_node(3);
+    cluster.node(3).wait_for_log("installed the leader's snapshot").await;
+    assert_repaired(&mut cluster, leader, &segment).await;
+}
+
+#[tokio::test]
+async fn audit_finds_a_damaged_log_and_a_single_node_replaces_it() {
+    let settings = ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() };
+    let mut cluster = Cluster::start(settings).await;
+    cluster.api.put_product(&Product::new("shoe", 5)).await;
+    let segment = files_with_suffix(&cluster.data_dir(1).join("log"), ".log").remove(0);
+    flip_bit(&segment, CORRUPT_BYTE_OFFSET);
+
+    cluster.api.fetch_audit(1).await.expect("an audit");
+    assert_repaired(&mut cluster, 1, &segment).await;
+    assert_eq!(cluster.api.fetch_stock(1, "shoe").await.expect("the product exists")["total"], 5);
+}
+
+/// Asserts that `node` replaces `file`, reports that, and starts again after a crash.
+async fn assert_repaired(cluster: &mut Cluster, node: u64, file: &Path) {
+    cluster.node(node).wait_for_log("replaced a damaged file").await;
+    let audit = cluster.run_cli(&[node], "audit").await;
+    audit.assert_success();
+    assert!(
+        audit.stdout.contains(&format!("node {node}: {} is corrupt", file.display())),
+        "{}",
+        audit.stdout
+    );
+
+    cluster.kill(&[node]);
+    cluster.start_and_wait(&[node]).await;
 }
 
 /// Corrupts one byte, expects the node to refuse to start, and restores the byte. Returns the offset that the

@@ -41,6 +41,11 @@ async fn gateway_leaves_a_replica_that_hears_no_leader() {
     let leader = cluster.leader_of("shoe").await;
     // The gateway polls one of the followers, or turns to one when it loses the leader.
     cluster.set_link(4, leader, LinkState::Disconnected);
+    // Otherwise a follower would reach more nodes than the leader, and take over.
+    let [one, other] = cluster.other_nodes(leader);
+    cluster.set_links_between(one, other, LinkState::Disconnected);
+    cluster.set_link(one, 4, LinkState::Disconnected);
+    cluster.set_link(other, 4, LinkState::Disconnected);
     for (held, follower) in (1..).zip(cluster.other_nodes(leader)) {
         cluster.set_link(leader, follower, LinkState::Disconnected);
         let request = ReservationRequest::new("shoe", format!("buyer-{held}"), "key").to_api_request();

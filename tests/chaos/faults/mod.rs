@@ -14,6 +14,7 @@ mod hold_polling;
 mod idempotency_key_reuse;
 mod leader_paused;
 mod lost_data_directory;
+mod sick_machines;
 mod stale_nodes;
 mod startup_errors;
 mod state_divergence;

@@ -1,4 +1,4 @@
-//! Injects process, network and clock faults into a test cluster, and finds the leaders of its shards.
+//! Injects process, network, disk and clock faults into a test cluster, and finds the leaders of its shards.
 
 use std::path::PathBuf;
 use std::process::ExitStatus;
@@ -106,6 +106,14 @@ impl Cluster {
         self.timeline.record(format!("start {node}, expecting it to exit"));
         let config = self.config_path();
         self.node(node).run_until_exit(&config).await
+    }
+
+    /// Delays each sync of a node, including one in progress. The first call must precede the node's start.
+    pub fn set_sync_delay(&mut self, node: u64, delay: Duration) {
+        self.timeline.record(format!("syncs of {node} take {delay:?}"));
+        let path = self.file_path(&format!("sync-delay-of-{node}"));
+        std::fs::write(&path, delay.as_millis().to_string()).expect("file is written");
+        self.node(node).set_env("FLASHSALE_INJECTED_SYNC_DELAY", path.display());
     }
 
     /// Gives every node an adjustable clock with offset zero. Call this before starting any node.

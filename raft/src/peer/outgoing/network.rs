@@ -37,7 +37,7 @@ const VOTE_TIMEOUT_MIN: Duration = Duration::from_secs(10);
 /// The syncs of an election: the candidate's vote, a voter's, and the result on each.
 const SYNCS_PER_ELECTION: u32 = 4;
 /// Faster syncs fit into the default election timeout.
-const SLOW_SYNC_MIN: Duration = Duration::from_millis(50);
+const SLOW_SYNC_MIN: Duration = Duration::from_millis(100);
 /// Bounds the delay of an election after one very long sync.
 const PRE_VOTE_DELAY_MAX: Duration = Duration::from_secs(3);
 
