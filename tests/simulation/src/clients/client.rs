@@ -81,7 +81,27 @@ impl SimClient {
 
     /// Sends `op` once to a random node, and records the request and its result in `env.history`.
     pub(super) async fn send(&self, shard: ShardId, op: &ShardOp) -> ClientResult {
-        let node = self.choose_node();
+        self.send_to(self.choose_node(), shard, op).await
+    }
+
+    /// Retries until `node` has created a new product on `shard`.
+    pub(super) async fn write_through(&self, node: u64, shard: ShardId) {
+        loop {
+            let id = format!("probe{}", self.rng.next_u64());
+            let product = super::catalog::random_product(&id, &self.rng, self.env.shard_count, false);
+            if product.shard != shard {
+                continue;
+            }
+
+            let op = ShardOp::Command(Command::PutProduct(product.put_command.into()), None);
+            if let ClientResult::Answered(CommandResult::Done { .. }) = self.send_to(node, shard, &op).await {
+                return;
+            }
+            self.sleep_random_ms(20, 40).await;
+        }
+    }
+
+    async fn send_to(&self, node: u64, shard: ShardId, op: &ShardOp) -> ClientResult {
         let record_id = self.env.history.record_invocation(shard, op);
         let history = Rc::clone(&self.env.history);
         let on_arrival = move || history.record_arrival(record_id);

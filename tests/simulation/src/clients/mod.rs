@@ -171,6 +171,21 @@ impl ClientDriver {
         pending_probe_count
     }
 
+    /// Like [`Self::start_probes`], but each probe creates a product, and only `nodes` are probed.
+    pub(crate) fn start_write_probes(&self, nodes: &[u64]) -> Rc<Cell<usize>> {
+        let pending_count = Rc::new(Cell::new(nodes.len() * usize::from(self.env.shard_count)));
+        for &node in nodes {
+            for shard in (0..self.env.shard_count).map(ShardId) {
+                let pending = Rc::clone(&pending_count);
+                self.spawn("write probe", |client| async move {
+                    client.write_through(node, shard).await;
+                    pending.set(pending.get() - 1);
+                });
+            }
+        }
+        pending_count
+    }
+
     pub(crate) fn stop_new_work(&self) {
         self.env.may_start_work.set(false);
     }

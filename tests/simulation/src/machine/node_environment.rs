@@ -25,6 +25,8 @@ pub(crate) struct MachineTiming {
     /// Minimum and maximum duration of a log write and its sync, in milliseconds.
     sync_latency_range_ms: Cell<(u64, u64)>,
     disk_stall_fault: RefCell<Option<FaultHandle>>,
+    /// No sync or blocking work finishes before this time.
+    hung_until_ms: Cell<u64>,
     /// Error of the wall clock, in milliseconds.
     wall_offset_ms: Cell<i64>,
     wall_clock_fault: RefCell<Option<FaultHandle>>,
@@ -41,6 +43,7 @@ impl MachineTiming {
         Rc::new(MachineTiming {
             sync_latency_range_ms: Cell::new(SYNC_LATENCY_RANGE_MS),
             disk_stall_fault: RefCell::default(),
+            hung_until_ms: Cell::new(0),
             wall_offset_ms: Cell::new(0),
             wall_clock_fault: RefCell::default(),
             rng,
@@ -51,6 +54,10 @@ impl MachineTiming {
     pub(crate) fn stall_disk(&self, sync_latency: (u64, u64), fault: FaultHandle) {
         self.sync_latency_range_ms.set(sync_latency);
         self.disk_stall_fault.replace(Some(fault));
+    }
+
+    pub(crate) fn hang_disk_until(&self, time_ms: u64) {
+        self.hung_until_ms.set(time_ms);
     }
 
     pub(crate) fn unstall_disk(&self) {
@@ -95,7 +102,8 @@ pub(crate) struct SimNodeEnvironment {
 
 impl SimNodeEnvironment {
     fn random_duration(&self, (min, max): (u64, u64)) -> Duration {
-        Duration::from_millis(self.timing.rng.in_range(min..=max))
+        let hang_ms = self.timing.hung_until_ms.get().saturating_sub(self.clock.now_ms());
+        Duration::from_millis(hang_ms + self.timing.rng.in_range(min..=max))
     }
 }
 

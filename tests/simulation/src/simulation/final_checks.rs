@@ -41,10 +41,7 @@ const CONVERGENCE_TIMEOUT_MS: u64 = 10_000;
 
 /// Waits for all activity to finish, then runs the final checks.
 pub(super) fn run(sim: &mut Simulation) {
-    let pending_probes = sim.clients.start_probes(sim.plan.shard_count);
-    run_until(sim, RECOVERY_TIMEOUT_MS, "recovery (I10): not every node served every shard", |_| {
-        pending_probes.get() == 0
-    });
+    wait_for_recovery(sim);
     // No more faults are injected, so holds must expire on time from now on.
     let now = sim.clock.now_ms();
     sim.checker.borrow_mut().expiry_check.healthy_since.get_or_insert(now);
@@ -90,6 +87,13 @@ pub(super) fn run(sim: &mut Simulation) {
     sim.op_history.check();
     let violation = vacuous_run_violation(sim);
     sim.checker.borrow_mut().report_violations(violation);
+}
+
+pub(super) fn wait_for_recovery(sim: &mut Simulation) {
+    let pending_probes = sim.clients.start_probes(sim.plan.shard_count);
+    run_until(sim, RECOVERY_TIMEOUT_MS, "recovery (I10): not every node served every shard", |_| {
+        pending_probes.get() == 0
+    });
 }
 
 /// Waits until every order of a cancelled sale is refunded or listed, and reports those that are not in time.

@@ -2,6 +2,7 @@
 //! time.
 
 mod final_checks;
+mod lasting_faults;
 mod nemesis;
 mod plan;
 mod replica_placement_checks;
@@ -45,6 +46,9 @@ pub(crate) fn run(seed: u64, node_count: u64, focus: Option<RunFocus>, is_verbos
     let mut nemesis = Nemesis::new(SimRng::new(seed).fork("nemesis"));
     let fault_phase_ms = sim.plan.fault_phase_ms;
     run_fault_phase(&mut sim, &mut nemesis, fault_phase_ms);
+    lasting_faults::run(&mut sim, &SimRng::new(seed).fork("lasting fault"));
+    heal_and_check(&mut sim, &mut nemesis);
+
     if let Some(phase) = sim.plan.archive_phase.filter(|_| sim.is_passing()) {
         run_archive_phase(&mut sim, &mut nemesis, phase);
     }
@@ -53,7 +57,7 @@ pub(crate) fn run(seed: u64, node_count: u64, focus: Option<RunFocus>, is_verbos
     build_report(&sim, seed)
 }
 
-/// Injects faults for `duration_ms`, then heals them and runs the final checks.
+/// Injects faults for `duration_ms`, then heals them.
 fn run_fault_phase(sim: &mut Simulation, nemesis: &mut Nemesis, duration_ms: u64) {
     let end = sim.clock.now_ms() + duration_ms;
     sim.event_receiver.set_faulty(true);
@@ -64,6 +68,10 @@ fn run_fault_phase(sim: &mut Simulation, nemesis: &mut Nemesis, duration_ms: u64
         nemesis.step(sim);
         sim.tick();
     }
+    nemesis.heal_all(sim);
+}
+
+fn heal_and_check(sim: &mut Simulation, nemesis: &mut Nemesis) {
     nemesis.heal_all(sim);
     if sim.is_passing() {
         final_checks::run(sim);
@@ -92,6 +100,7 @@ fn run_archive_phase(sim: &mut Simulation, nemesis: &mut Nemesis, phase: Archive
     nemesis.skip_time(sim, phase.outage.as_secs() * 1_000);
     sim.clients.start_after_sale(sale);
     run_fault_phase(sim, nemesis, phase.fault_phase_ms);
+    heal_and_check(sim, nemesis);
 }
 
 fn build_report(sim: &Simulation, seed: u64) -> RunReport {

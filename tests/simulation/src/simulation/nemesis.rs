@@ -373,6 +373,6 @@ impl Nemesis {
     }
 }
 
-fn ordered_node_pairs(nodes: &[u64]) -> impl Iterator<Item = (u64, u64)> {
+pub(super) fn ordered_node_pairs(nodes: &[u64]) -> impl Iterator<Item = (u64, u64)> {
     nodes.iter().flat_map(|&from| nodes.iter().map(move |&to| (from, to))).filter(|(from, to)| from != to)
 }
