@@ -254,6 +254,21 @@ groups:
           summary: "{{ $labels.job }}: a request handler panicked on {{ $labels.instance }}"
           runbook: docs/operate/alerts.md#handler-panics
 
+      - alert: FlashsaleNodeDegraded
+        expr: flashsale_node_degraded == 1
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} is slow, stuck or failing"
+          runbook: docs/operate/alerts.md#degraded-node
+
+      - alert: FlashsaleFileDamaged
+        expr: increase(flashsale_damaged_files_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} found a damaged file; run flashsale audit before restarting it"
+          runbook: docs/operate/recovery.md#damaged-files
+
       - alert: FlashsaleLogShortOfRoom
         expr: flashsale_log_short_of_room == 1
         labels: { severity: warning }

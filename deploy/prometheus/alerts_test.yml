@@ -376,6 +376,19 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleFilesShort", alertstate="firing", job="flashsale", instance="a", severity="info"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleFaults", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
 
+  - name: a degraded node and a damaged file; a short stall does not fire
+    interval: 15s
+    input_series:
+      - { series: 'flashsale_node_degraded{job="flashsale", instance="a"}', values: '0x20 1x20' }
+      - { series: 'flashsale_node_degraded{job="flashsale", instance="b"}', values: '0x27 1 0x10' }
+      - { series: 'flashsale_damaged_files_total{job="flashsale", instance="a"}', values: '0x20 1x20' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 7m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleNodeDegraded", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleFileDamaged", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
+
   - name: replica lag, frequent elections, forged events and a certificate that expires in six days
     interval: 15s
     input_series:
