@@ -260,13 +260,7 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn reads_what_a_proxy_may_send_one_byte_at_a_time() {
-        let request = RawRequest::from_browser("GET", "/", "", "");
-        let mut session = Session::new("http", "shop");
-        let [mut served, reset, unprocessed] = [(); 3].map(|()| session.send(&request));
-        session.output.clear();
-
+    fn sample_frames() -> Vec<u8> {
         let mut frames = Vec::new();
         write_frame(RST_STREAM, 0, 3, &[0; 4], &mut frames);
         write_frame(GOAWAY, 0, 0, b"\0\0\0\x03\0\0\0\0", &mut frames);
@@ -276,9 +270,39 @@ mod tests {
         write_frame(CONTINUATION, END_HEADERS, 1, b"09", &mut frames);
         write_frame(DATA, PADDED, 1, b"\x02{}\0\0", &mut frames);
         write_frame(HEADERS, END_HEADERS | END_STREAM, 1, b"\0\x01x\x03500", &mut frames);
+        frames
+    }
+
+    #[test]
+    fn no_changed_byte_causes_a_panic() {
+        let request = RawRequest::from_browser("GET", "/", "", "");
+        let mut frames = Vec::new();
+        write_frame(SETTINGS, 0, 0, b"\0\x01\0\0\x10\0", &mut frames);
+        write_frame(HEADERS, END_HEADERS, 5, b"\x3f\xe1\x1f\x48\x82\x64\x02\xbe", &mut frames);
+        frames.extend(sample_frames());
+
+        let mut rejection_count = 0;
+        for position in 0..frames.len() {
+            for byte in 0..=u8::MAX {
+                let mut session = Session::new("http", "shop");
+                let _responses = [(); 3].map(|()| session.send(&request));
+                let mut input = BytesMut::from(&frames[..]);
+                input[position] = byte;
+                rejection_count += usize::from(session.receive(&mut input).is_none());
+            }
+        }
+        assert!((1..frames.len() * 128).contains(&rejection_count), "{rejection_count}");
+    }
+
+    #[test]
+    fn reads_what_a_proxy_may_send_one_byte_at_a_time() {
+        let request = RawRequest::from_browser("GET", "/", "", "");
+        let mut session = Session::new("http", "shop");
+        let [mut served, reset, unprocessed] = [(); 3].map(|()| session.send(&request));
+        session.output.clear();
 
         let mut input = BytesMut::new();
-        for byte in frames {
+        for byte in sample_frames() {
             input.put_u8(byte);
             session.receive(&mut input).expect("valid frames");
         }
