@@ -174,6 +174,19 @@ async fn non_http_input_is_rejected() {
 }
 
 #[tokio::test]
+async fn huge_upload_is_refused_without_waiting_for_its_body() {
+    let request_timeout = Duration::from_secs(3_600);
+    let fixture = GatewayFixture::new(Config { request_timeout, ..test_config(BuyerAuth::Open) });
+    let server = TestServer::start(&fixture).await;
+
+    let request = format!(
+        "POST /v1/images HTTP/1.1\r\nHost: shop\r\nAuthorization: Bearer {ADMIN_TOKEN}\r\nContent-Length: 4294967296\r\n\r\n"
+    );
+    assert_eq!(server.connect().await.request(&request).await, 413);
+    server.stop().await;
+}
+
+#[tokio::test]
 async fn oversized_body_is_rejected_early() {
     let (_fixture, server) = start_default_server().await;
     let mut conn = server.connect().await;
