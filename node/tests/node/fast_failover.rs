@@ -133,6 +133,10 @@ async fn live_leader_survives_refused_connections_and_partition() {
         NodeEnvironment { transport, ..NodeEnvironment::real() }
     })
     .await;
+    // The leader would hand over to a node with better links, unless that is draining. Such a node still votes.
+    for follower in &cluster.followers {
+        follower.transfer_leadership().await;
+    }
     put_products(&cluster.leader, 0..10).await;
     cluster.wait_until_all_applied().await;
 

@@ -195,12 +195,12 @@ async fn cancelled_snapshot_is_discarded_by_receiver() {
 }
 
 #[tokio::test]
-async fn unreadable_snapshot_fails_with_storage_error_and_is_discarded() {
+async fn unreadable_snapshot_is_retryable_and_is_discarded() {
     let fixture = FollowerFixture::start().await;
     let mut network: RaftClient<UnreadableSnapshot> = fixture.raft_client_for_shard(HOSTED_SHARD).await;
     let snapshot = Snapshot { meta: snapshot_meta(), snapshot: UnreadableSnapshot };
     let sent = network.full_snapshot(leader_vote(TERM), snapshot, pending(), rpc_option()).await;
-    assert!(matches!(sent, Err(StreamingError::StorageError(_))), "{sent:?}");
+    assert!(matches!(sent, Err(StreamingError::Unreachable(_))), "{sent:?}");
     wait_until("the receiver discards the transfer", async || {
         fixture.follower_node.handler.snapshot_transfer_count() == 0
     })
