@@ -43,9 +43,15 @@ impl Shard {
     /// refusal that [depends on holds](crate::Refusal::depends_on_holds) must not reach a client.
     #[inline]
     pub fn has_overdue_holds(&self) -> bool {
+        self.has_holds_due_by(self.now)
+    }
+
+    /// Like [`Shard::has_overdue_holds`], for a time that the log may not have reached.
+    #[inline]
+    pub fn has_holds_due_by(&self, time: UnixMillis) -> bool {
         self.has(Feature::PacedExpiry)
             && !self.is_paused()
-            && self.timers.next_deadline().is_some_and(|deadline| deadline <= self.now)
+            && self.timers.next_deadline().is_some_and(|deadline| deadline <= time)
     }
 
     /// Returns `timers_max` if the rules let a batch leave due timers.

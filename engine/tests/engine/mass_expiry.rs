@@ -135,12 +135,13 @@ fn overdue_hold_causes_no_refusal_by_stock_limit_quota_or_code() {
 }
 
 #[test]
-fn unit_that_is_freed_meanwhile_stays_owed_to_the_waitlist() {
-    let setup = vec![put_product_with_waitlist("x", sale_terms(1, 1))];
-    let mut shard = crowded_shard(5, setup, vec![reserve_one_unit(1, "x", "ann")]);
+fn unit_that_is_freed_meanwhile_stays_owed_to_a_waiting_buyer_who_needs_more() {
+    let setup = vec![put_product_with_waitlist("x", sale_terms(2, 2))];
+    let mut shard =
+        crowded_shard(5, setup, vec![reserve_one_unit(1, "x", "ann"), reserve_one_unit(3, "x", "ann")]);
     let join = AccessCommand::Join(
         parse_valid("bob"),
-        JoinRequest::Waitlist { product: parse_valid("x"), quantity: 1 },
+        JoinRequest::Waitlist { product: parse_valid("x"), quantity: 2 },
     );
     apply(&mut shard, START_TIME, [Proposal::new(access_command(join))]).assert_all_succeeded();
 
@@ -150,4 +151,13 @@ fn unit_that_is_freed_meanwhile_stays_owed_to_the_waitlist() {
 
     work_off(&mut shard);
     assert!(shard.has_units_in_group(&parse_valid("bob"), &parse_valid("x")));
+}
+
+#[test]
+fn draw_freezes_its_products_on_time() {
+    let setup = vec![put_product("x", sale_terms(1, 1)), set_access_mode("x", draw_mode(DEADLINE))];
+    let mut shard = crowded_shard(5, setup, Vec::new());
+
+    let outcomes = apply(&mut shard, DEADLINE, [Proposal::new(put_product("x", sale_terms(2, 1)))]).outcomes;
+    assert!(matches!(outcomes[0], ApplyOutcome::Refused(Refusal::Conflict(_))), "{outcomes:?}");
 }

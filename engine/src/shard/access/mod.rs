@@ -26,7 +26,9 @@ use crate::state::access_list::{AccessEntry, AccessKind, AccessList, DrawRecord,
 use crate::state::access_store::{Access, ListSchedule, ProductGroupLists, StockSupply};
 use crate::state::admitted_filter::AdmittedFilter;
 use crate::state::{NO_SLOT, StorageSlot};
-use crate::types::access::{AccessConflict, AccessEvent, AccessListId, AccessModeKind, EntryStatus};
+use crate::types::access::{
+    AccessConflict, AccessEvent, AccessListId, AccessModeKind, DrawPhase, EntryStatus,
+};
 use crate::types::limits::{
     ACCESS_ENTRIES_MAX, ACCESS_ENTRIES_PER_SHARD, ACCESS_STEPS_MIN, ACCESS_STEPS_PER_BATCH,
     ACCESS_STEPS_PER_MS, RECORD_RETENTION,
@@ -73,7 +75,11 @@ impl Shard {
 
     /// Refuses to change a product's stock, price or limits while its draw is closed but not yet finished.
     pub(super) fn check_no_draw_in_progress(&self, product: StorageSlot) -> Result<(), Refusal> {
-        let phase = self.draw_of(product).map(|(_, draw)| draw.progress.phase);
+        let phase = self.draw_of(product).map(|(_, draw)| {
+            // The step that closes a draw waits for overdue holds.
+            let is_closing = self.has_overdue_holds() && draw.settings.closes_at <= self.now;
+            if is_closing { draw.progress.phase.max(DrawPhase::Closed) } else { draw.progress.phase }
+        });
         phase
             .filter(|phase| phase.freezes_products())
             .map_or(Ok(()), |phase| Err(conflict_refusal(AccessConflict::DrawPhase(phase))))

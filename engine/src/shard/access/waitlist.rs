@@ -27,6 +27,11 @@ impl Shard {
     /// equals the available stock, because free units are offered at once. It is lower only while offers are
     /// backlogged, since one batch of commands makes a limited number of them.
     pub(in crate::shard) fn unclaimed_units(&self, product: StorageSlot) -> u64 {
+        // Overdue holds return their units bit by bit, and together these may be enough for a waiting buyer.
+        if self.has_overdue_holds() && self.waitlisted_count(product) > 0 {
+            return 0;
+        }
+
         let record = self.products.at(product);
         let mut available = record.room().available;
         if let Some(quotas) = record.quota_room.filter(|_| available > 0) {
