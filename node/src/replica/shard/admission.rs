@@ -42,7 +42,7 @@ impl<R> LeaderState<R> {
         let request_count = requests.len();
         let backlog_before = self.backlog_len();
         self.current_arrived_at_us = arrived_at_us;
-        self.has_overdue_holds = engine.has_overdue_holds();
+        self.check_overdue_holds(engine, ctx.clock_reading);
         // Ignore the confirmation just after Raft failed to commit a batch, because this node may have been
         // deposed without knowing it. Also, that batch may still commit, although this node no longer tracks
         // its idempotency keys.

@@ -194,7 +194,7 @@ impl<R> ShardCore<R> {
         let (Some(leader), Some(applied)) = (&mut self.leader_state, self.last_applied) else {
             return Verdict::default();
         };
-        if self.engine.has_overdue_holds() {
+        if leader.check_overdue_holds(&self.engine, reading) {
             return Verdict::default();
         }
 
@@ -204,12 +204,12 @@ impl<R> ShardCore<R> {
     /// Decides attempts on the short path, if this node leads. The next message must be
     /// [`ShardMessage::ConfirmLeadership`], and the refusals hold only if that succeeds.
     pub fn refuse_attempts(&mut self, reading: ClockReading, requests: &[impl Refusable]) -> Refusals {
-        match &mut self.leader_state {
-            Some(leader) if !self.engine.has_overdue_holds() => {
-                leader.refuse_attempts(&self.engine, reading, requests)
-            }
-            _ => Vec::new(),
+        let Some(leader) = &mut self.leader_state else { return Vec::new() };
+        if leader.check_overdue_holds(&self.engine, reading) {
+            return Vec::new();
         }
+
+        leader.refuse_attempts(&self.engine, reading, requests)
     }
 
     /// Returns how long this node's own requests must wait, if followers were refusing attempts because of the `removed`

@@ -52,6 +52,8 @@ pub(super) struct LeaderState<R> {
     pub(super) is_leadership_confirmed: bool,
     /// [`Shard::has_overdue_holds`] in the state that decides the requests being processed.
     pub(super) has_overdue_holds: bool,
+    /// The time of this leader's first decision.
+    first_decided_at: Option<UnixMillis>,
     /// Whether the next [`LeaderState::flush`] proposes a batch even without commands. The batch's timestamp
     /// advances the shard's replicated time.
     pub(super) should_advance_time: bool,
@@ -92,6 +94,7 @@ impl<R> LeaderState<R> {
             current_arrived_at_us: 0,
             is_leadership_confirmed: false,
             has_overdue_holds: false,
+            first_decided_at: None,
             should_advance_time: false,
             memory_allowance: MemoryAllowance::new(u64::MAX),
             is_backing_off: false,
@@ -178,6 +181,14 @@ impl<R> LeaderState<R> {
             return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
         }
         self.unconfirmed_replies.push(PendingReply { waiter, reply });
+    }
+
+    /// Updates and returns `has_overdue_holds`. After an outage, holds are overdue before the first batch shows it.
+    pub(super) fn check_overdue_holds(&mut self, engine: &Shard, reading: ClockReading) -> bool {
+        self.first_decided_at = self.first_decided_at.or_else(|| self.now(reading));
+        let time = self.first_decided_at.map_or(engine.now(), |first| first.max(engine.now()));
+        self.has_overdue_holds = engine.has_holds_due_by(time);
+        self.has_overdue_holds
     }
 
     /// Returns whether an overdue hold may have caused `reply`. The request's node must then send it again.

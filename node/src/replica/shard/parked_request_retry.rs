@@ -27,7 +27,7 @@ impl<R> LeaderState<R> {
             return;
         }
 
-        self.has_overdue_holds = engine.has_overdue_holds();
+        self.check_overdue_holds(engine, ctx.clock_reading);
         let mut decided_arrival_times = Vec::new();
         let mut parked = std::mem::replace(&mut self.parked_requests, ParkedRequests::new(0));
         parked.update_queues(|product, queue| {

@@ -116,3 +116,21 @@ fn leader_sells_during_a_mass_expiry_and_refuses_nobody_for_an_overdue_hold() {
     assert!(matches!(shard.replies["sent again"], LeaderReply::Done { .. }), "its key was not fenced");
     assert_eq!(shard.available_units(), 1_000_000 - 3);
 }
+
+#[test]
+fn new_leader_refuses_nobody_for_a_hold_that_ended_during_the_outage() {
+    let mut shard = ShardHarness::leader_with_stock(1);
+    let upgrade = UpgradeStateMachine { version: engine::Feature::PacedExpiry.version() };
+    shard.submit_op("upgrade", ShardOp::Command(Command::UpgradeStateMachine(upgrade), None));
+    shard.reserve("first", "ann", "hold");
+    shard.flush();
+    shard.commit_all();
+
+    shard.handle_message(node::replica::shard::message::ShardMessage::LocalLeaderChanged(None));
+    shard.advance_ms(70_000);
+    shard.leader_term.term += 1;
+    shard.become_leader();
+
+    shard.reserve("second", "bob", "hold");
+    assert_eq!(shard.replies["second"], LeaderReply::NotExecuted(NotExecutedReason::Expired));
+}
