@@ -138,6 +138,8 @@ struct StockScan {
     units: u64,
     cursor: Option<ProductId>,
     units_before_cursor: u64,
+    /// The last group with a quota, and the units counted for its quotas.
+    quota_units: (String, u64),
 }
 
 impl StockScan {
@@ -147,15 +149,30 @@ impl StockScan {
         for product in &page {
             let opens_at = Duration::from_millis(product.terms.opens_at.max(product.created_at).0);
             if expects_burst(product.status, now.abs_diff(opens_at), had_recent_burst) {
-                self.units_before_cursor =
-                    self.units_before_cursor.saturating_add(local_units(node, product));
+                let mut units = local_units(node, product);
+                if let Some(room) = *product.quota_room {
+                    units = self.limit_to_quota(product.id.group(), room.available, units);
+                }
+                self.units_before_cursor = self.units_before_cursor.saturating_add(units);
             }
         }
 
         self.cursor = page.get(PRODUCTS_PER_PERIOD - 1).map(|product| product.id.clone());
         if self.cursor.is_none() {
             self.units = std::mem::take(&mut self.units_before_cursor);
+            self.quota_units = Default::default();
         }
+    }
+
+    /// A view does not name its quotas, so a group's products count as sharing the largest.
+    fn limit_to_quota(&mut self, group: &str, room: u64, units: u64) -> u64 {
+        if self.quota_units.0 != group {
+            self.quota_units = (group.to_owned(), 0);
+        }
+
+        let units = units.min(room.saturating_sub(self.quota_units.1));
+        self.quota_units.1 += units;
+        units
     }
 }
 
@@ -194,6 +211,12 @@ mod tests {
         ] {
             assert_eq!(wanted_step_count(units, used_mib << 20, limit_mib << 20), expected_mib);
         }
+    }
+
+    #[test]
+    fn shared_quota_counts_once() {
+        let mut scan = StockScan::default();
+        assert_eq!(["a", "a", "a", "b"].map(|group| scan.limit_to_quota(group, 100, 60)), [60, 40, 0, 60]);
     }
 
     #[test]
