@@ -81,6 +81,7 @@ fn build_report(shard_reports: &[ShardReports]) -> AuditReport {
         ok,
         violations,
         repaired_files: Vec::new(),
+        files_not_checked: Vec::new(),
         reached,
         not_reached,
         products,

@@ -17,6 +17,10 @@ pub struct AuditReport {
     #[serde(default)]
     #[schema(required)]
     pub repaired_files: Vec<String>,
+    /// IDs of the reached nodes that did not finish checking those files in time. A later audit has their findings.
+    #[serde(default)]
+    #[schema(required)]
+    pub files_not_checked: Vec<u64>,
     /// IDs of the nodes whose replicas were all audited. The report covers these nodes.
     pub reached: Vec<u64>,
     /// IDs of the nodes with at least one replica that could not be audited.

@@ -33,7 +33,14 @@ const RETRY_DELAY: Duration = Duration::from_secs(10);
 const REPAIRED_FILES_MAX: usize = 100;
 
 // Checks the node's files.
-call!(pub(crate) CheckFilesCall = 45: () => Vec<DamagedFile>);
+call!(pub(crate) CheckFilesCall = 45: () => FileCheck);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct FileCheck {
+    /// Whether the new check has finished.
+    pub is_complete: bool,
+    pub files: Vec<DamagedFile>,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct DamagedFile {
@@ -84,17 +91,18 @@ impl FileRepair {
     }
 
     /// Starts a check, and returns what this node has found since it started.
-    pub async fn check(&self) -> Vec<DamagedFile> {
+    pub async fn check(&self) -> FileCheck {
         let mut findings = self.findings.subscribe();
         let earlier_checks = findings.borrow().started_checks;
         self.check_requested.notify_one();
 
-        drop(timeout(AUDIT_WAIT, findings.wait_for(|now| now.finished_checks > earlier_checks)).await);
-        self.findings.borrow().files.clone()
+        let finished = findings.wait_for(|now| now.finished_checks > earlier_checks);
+        let is_complete = timeout(AUDIT_WAIT, finished).await.is_ok();
+        FileCheck { is_complete, files: self.findings.borrow().files.clone() }
     }
 
-    /// Runs [`FileRepair::check`] on every node that responds.
-    pub async fn check_all_nodes(&self) -> BTreeMap<NodeId, Vec<DamagedFile>> {
+    /// Runs [`FileRepair::check`] on every node.
+    pub async fn check_all_nodes(&self) -> BTreeMap<NodeId, FileCheck> {
         let deadline = Instant::now() + AUDIT_TIMEOUT;
         let check = |node| async move {
             if node == self.cluster_view.config.node {

@@ -1,6 +1,7 @@
 //! Creates and removes the write-ahead log's segment files. A new segment is either a zero-filled file or the
 //! reused file of a freed segment.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -158,35 +159,38 @@ impl SegmentAllocator {
     /// cannot leave a gap in the segment numbers.
     pub(super) fn free(&mut self, segment: Arc<Segment>) -> Result<(), Error> {
         let path = segment.path.clone();
-        if segment.damage.get().is_some() {
-            return match self.disk.remove(&path) {
-                // The damage may be that the file is gone.
-                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                    Err(Error::io("remove", &path)(error))
-                }
-                _ => self.sync_dir(),
-            };
-        }
+        let is_reusable = |segment: &Segment| {
+            self.spare_file.is_none()
+                && segment.number >= self.first_recyclable_number
+                && segment.size_bytes == self.segment_bytes
+                && segment.damage.get().is_none()
+        };
 
         // Reuse the file only if no reader still holds the segment.
-        match Arc::into_inner(segment).filter(|segment| segment.number >= self.first_recyclable_number) {
-            Some(segment) if self.spare_file.is_none() && segment.size_bytes == self.segment_bytes => {
-                self.disk
-                    .rename(&path, &self.dir.join(SPARE_FILE_NAME))
-                    .map_err(Error::io("rename", &path))?;
-                self.spare_file = Some(segment.file);
-            }
-            _ => self.disk.remove(&path).map_err(Error::io("remove", &path))?,
+        match Arc::into_inner(segment).filter(is_reusable) {
+            Some(segment) => match self.disk.rename(&path, &self.dir.join(SPARE_FILE_NAME)) {
+                Ok(()) => self.spare_file = Some(segment.file),
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                Err(error) => return Err(Error::io("rename", &path)(error)),
+            },
+            None => self.remove_if_present(&path)?,
         }
         self.sync_dir()
+    }
+
+    /// Someone else may have deleted the file, which is no reason to stop the log.
+    fn remove_if_present(&self, path: &Path) -> Result<(), Error> {
+        match self.disk.remove(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(Error::io("remove", path)),
+        }
     }
 
     /// Removes the spare file, and stops reusing the files of the segments before `number`.
     pub(super) fn retire_files_before(&mut self, number: u64) -> Result<(), Error> {
         self.first_recyclable_number = number;
         if self.spare_file.take().is_some() {
-            let path = self.dir.join(SPARE_FILE_NAME);
-            self.disk.remove(&path).map_err(Error::io("remove", path))?;
+            self.remove_if_present(&self.dir.join(SPARE_FILE_NAME))?;
         }
         self.sync_dir()
     }

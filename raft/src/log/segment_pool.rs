@@ -27,7 +27,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Provides new segments to the writer and recycles freed ones.
 pub(super) struct SegmentPool {
     /// Unused segments that were allocated before the process restarted.
-    preallocated: VecDeque<Segment>,
+    preallocated: VecDeque<Arc<Segment>>,
     dir: PathBuf,
     /// Handle that disables the throttle on the allocator's disk writes.
     throttle_bypass: ThrottleBypass,
@@ -40,7 +40,7 @@ enum SegmentSource {
     Inline(Box<SegmentAllocator>),
     Thread {
         requests: Option<Sender<AllocatorRequest>>,
-        segment_receiver: Receiver<Result<Segment, Error>>,
+        segment_receiver: Receiver<Result<Arc<Segment>, Error>>,
         thread: Option<JoinHandle<()>>,
     },
 }
@@ -61,6 +61,8 @@ impl SegmentPool {
         preallocated: VecDeque<Segment>,
         log_state: Arc<SharedLogState>,
     ) -> Result<SegmentPool, Error> {
+        let preallocated =
+            preallocated.into_iter().map(|segment| log_state.publish_preallocated(segment)).collect();
         let dir = allocator.dir().to_owned();
         let throttle_bypass = allocator.throttle_bypass().clone();
         if log_state.options.write_mode != WriteMode::BackgroundThreads {
@@ -103,7 +105,7 @@ impl SegmentPool {
     ///
     /// # Errors
     /// Fails if the disk is full or allocation fails for another reason.
-    pub(super) fn next_segment(&mut self) -> Result<Segment, Error> {
+    pub(super) fn next_segment(&mut self) -> Result<Arc<Segment>, Error> {
         let segment = match self.preallocated.pop_front() {
             Some(segment) => segment,
             None => self.wait_for_allocation()?,
@@ -115,10 +117,10 @@ impl SegmentPool {
         Ok(segment)
     }
 
-    fn wait_for_allocation(&mut self) -> Result<Segment, Error> {
+    fn wait_for_allocation(&mut self) -> Result<Arc<Segment>, Error> {
         let _bypass = self.throttle_bypass.engage();
         let received = match &mut self.source {
-            SegmentSource::Inline(allocator) => allocator.allocate(),
+            SegmentSource::Inline(allocator) => allocator.allocate().map(Arc::new),
             SegmentSource::Thread { requests, segment_receiver, .. } => match segment_receiver.try_recv() {
                 Err(TryRecvError::Empty) => {
                     // Ignore a failed send. It means that the thread has exited, so `recv` below returns an
@@ -211,7 +213,7 @@ impl Drop for SegmentPool {
 
 struct AllocatorThread {
     allocator: SegmentAllocator,
-    segment_sender: Sender<Result<Segment, Error>>,
+    segment_sender: Sender<Result<Arc<Segment>, Error>>,
     log_state: Arc<SharedLogState>,
     /// Whether a requested segment has not been delivered yet.
     has_pending_request: bool,
@@ -268,7 +270,7 @@ impl AllocatorThread {
                 Ok(())
             }
             result => {
-                let segment = result?;
+                let segment = self.log_state.publish_preallocated(result?);
                 self.has_pending_request = false;
                 self.log_state.set_allocation_error(None);
                 let _writer_dropped = self.segment_sender.send(Ok(segment));

@@ -24,7 +24,7 @@ pub(super) struct SharedLogState {
     pub(super) counters: Counters,
     /// The callers of [`super::LogHandle::scrub`] whose scrub has not started.
     pub(super) scrub_requests: Mutex<Vec<oneshot::Sender<()>>>,
-    /// The segments in use. They are held weakly, so that the writer can recycle their files.
+    /// The segments in use, and the preallocated ones. They are held weakly, so that the writer can recycle their files.
     pub(super) segments: Mutex<Vec<Weak<Segment>>>,
     shards: Mutex<BTreeMap<ShardId, Arc<SharedShardLogState>>>,
     cached_bytes: AtomicUsize,
@@ -52,7 +52,17 @@ impl SharedLogState {
 
     pub(super) fn publish_segments(&self, segments: &VecDeque<Arc<Segment>>) {
         self.counters.set_segment_count(segments.len());
-        *lock(&self.segments) = segments.iter().map(Arc::downgrade).collect();
+
+        let last_used = segments.back().map(|segment| segment.number);
+        let mut known = lock(&self.segments);
+        known.retain(|segment| segment.upgrade().is_some_and(|segment| Some(segment.number) > last_used));
+        known.extend(segments.iter().map(Arc::downgrade));
+    }
+
+    pub(super) fn publish_preallocated(&self, segment: Segment) -> Arc<Segment> {
+        let segment = Arc::new(segment);
+        lock(&self.segments).push(Arc::downgrade(&segment));
+        segment
     }
 
     /// Returns shard `id`, creating an empty one if needed.

@@ -24,7 +24,7 @@ impl LogHandle {
         }
     }
 
-    /// Describes each segment in use that a check or a read has found damaged. To get rid of one, purge its entries and
+    /// Describes each segment that a check or a read has found damaged. To get rid of one, purge its entries and
     /// call [`LogHandle::scrub`].
     pub fn damage(&self) -> Vec<String> {
         let segments = lock(&self.driver.log_state.segments);

@@ -185,7 +185,7 @@ impl Writer {
             });
         }
         let segment = self.segment_pool.next_segment()?;
-        self.segments.push_back(Arc::new(segment));
+        self.segments.push_back(segment);
         self.next_frame_offset = PAGE_BYTES;
         self.shared.publish_segments(&self.segments);
         self.update_is_cleaning();

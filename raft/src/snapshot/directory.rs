@@ -52,8 +52,14 @@ impl SnapshotDirectory {
     pub(super) fn create_temp(&self, shard: ShardId) -> Result<(Arc<dyn File>, PathBuf), Error> {
         let temp_id = self.next_temp_id.fetch_add(1, Relaxed);
         let path = self.path.join(format!("shard-{:05}.{temp_id}{TEMP_SUFFIX}", shard.0));
-        let file = self.disk.create(&path).map_err(Error::io("create", &path))?;
-        Ok((file, path))
+        let file = match self.disk.create(&path) {
+            // The node is replacing snapshots that were deleted with their directory.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.disk.create_dir(&self.path).and_then(|()| self.disk.create(&path))
+            }
+            created => created,
+        };
+        Ok((file.map_err(Error::io("create", &path))?, path))
     }
 
     /// Returns the current snapshot of `shard`, verifying the whole file on first access.

@@ -52,6 +52,13 @@ fn format_summary(report: &AuditReport) -> String {
             .iter()
             .map(|file| format!("warning: {file}; the file was replaced; check the disk")),
     );
+    if !report.files_not_checked.is_empty() {
+        let nodes = format_nodes(&report.files_not_checked);
+        lines.push(format!(
+            "{nodes} did not finish checking the snapshots and the log; a later audit lists any damage"
+        ));
+    }
+
     let reached = format_nodes(&report.reached);
     let not_reached = format_nodes(&report.not_reached);
     match (report.ok, report.not_reached.is_empty()) {
@@ -176,6 +183,7 @@ mod tests {
             ok,
             violations: violations.iter().map(|violation| (*violation).to_owned()).collect(),
             repaired_files: Vec::new(),
+            files_not_checked: Vec::new(),
             reached: reached.to_vec(),
             not_reached: not_reached.to_vec(),
             products: Vec::new(),

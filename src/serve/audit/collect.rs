@@ -32,8 +32,11 @@ pub(crate) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport
     }
 
     let (mut report, findings) = tokio::join!(audit_state(node, None), node.file_repair.check_all_nodes());
-    for (id, files) in findings {
-        for file in files {
+    for (id, check) in findings {
+        if !check.is_complete && report.reached.contains(&id) {
+            report.files_not_checked.push(id);
+        }
+        for file in check.files {
             let finding = format!("node {id}: {}", file.description);
             if file.is_repaired {
                 report.repaired_files.push(finding);

@@ -133,14 +133,27 @@ async fn audit_finds_a_damaged_log_and_a_single_node_replaces_it() {
     let segment = files_with_suffix(&cluster.data_dir(1).join("log"), ".log").remove(0);
     flip_bit(&segment, CORRUPT_BYTE_OFFSET);
 
-    cluster.api.fetch_audit(1).await.expect("an audit");
     assert_repaired(&mut cluster, 1, &segment).await;
+
+    // The last segment is allocated ahead of use.
+    let log_dir = cluster.data_dir(1).join("log");
+    let has_next = async || files_with_suffix(&log_dir, ".log").len() >= 2;
+    wait_until("the next segment exists", Duration::from_secs(30), has_next).await;
+    let next = files_with_suffix(&log_dir, ".log").pop().expect("a segment");
+    flip_bit(&next, 20);
+    std::fs::remove_dir_all(cluster.data_dir(1).join("snapshots")).expect("the repair wrote snapshots");
+    assert_repaired(&mut cluster, 1, &next).await;
     assert_eq!(cluster.api.fetch_stock(1, "shoe").await.expect("the product exists")["total"], 5);
 }
 
 /// Asserts that `node` replaces `file`, reports that, and starts again after a crash.
 async fn assert_repaired(cluster: &mut Cluster, node: u64, file: &Path) {
-    cluster.node(node).wait_for_log("replaced a damaged file").await;
+    wait_until("the file is replaced", Duration::from_secs(60), async || {
+        let Some(audit) = cluster.api.fetch_audit(node).await else { return false };
+        audit["ok"] == true && audit["repaired_files"].to_string().contains(&*file.to_string_lossy())
+    })
+    .await;
+
     let audit = cluster.run_cli(&[node], "audit").await;
     audit.assert_success();
     assert!(

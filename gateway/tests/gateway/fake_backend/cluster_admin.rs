@@ -190,6 +190,7 @@ impl ClusterAdmin for FakeBackend {
             ok: true,
             violations: Vec::new(),
             repaired_files: Vec::new(),
+            files_not_checked: Vec::new(),
             reached: vec![1],
             not_reached: Vec::new(),
             products: audits.iter().map(product_audit).collect(),

@@ -27,7 +27,7 @@ use crate::cluster::membership::replica_change::{MembershipChangeRequest, NewNod
 use crate::cluster::membership::state_machine_upgrade::StateMachineVersionCall;
 use crate::cluster::membership::status::{NodeStatusCall, PeerShardStatus, PeerStatus, StatusRequest};
 use crate::cluster::reservation_attempt_counts::{AttemptCounts, AttemptCountsCall};
-use crate::jobs::file_repair::{CheckFilesCall, DamagedFile};
+use crate::jobs::file_repair::{CheckFilesCall, DamagedFile, FileCheck};
 use crate::replica::audit_pages::{AuditContinuation, AuditPageRequest};
 use crate::replica::shard::clock::{LogTimeEstimate, NodeClockReport};
 use crate::replica::shard::clock_poller::NodeTimeCall;
@@ -147,7 +147,10 @@ pub(super) fn samples() -> Vec<FrameSample> {
         empty_call::<CheckFilesCall>("call: check files"),
         FrameSample::response(
             "answer about files",
-            vec![DamagedFile { description: "a.log is corrupt".to_owned(), is_repaired: true }],
+            FileCheck {
+                is_complete: true,
+                files: vec![DamagedFile { description: "a.log is corrupt".to_owned(), is_repaired: true }],
+            },
         ),
         empty_call::<CanLeadCall>("call: room"),
         FrameSample::response("answer about room", true),

@@ -113,7 +113,7 @@ fn rot_files(sim: &mut Simulation, rng: &SimRng, [sick, follower]: [u64; 2], han
     let (repaired, is_repaired) = tokio::sync::watch::channel(false);
     if let Some(process) = sim.slot(sick).machine.process() {
         process.spawn_job(|node| async move {
-            while node.file_repair.check().await.iter().any(|file| !file.is_repaired) {}
+            while node.file_repair.check().await.files.iter().any(|file| !file.is_repaired) {}
             repaired.send_replace(true);
         });
     }
