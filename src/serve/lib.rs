@@ -203,6 +203,11 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
             reason = node.wait_for_eviction() => Some(reason),
         };
         info!(node = id, "shutting down: transferring leadership and draining requests");
+        if let Some(problem) = node.health.disk().describe_problem() {
+            tracing::warn!(
+                "the shutdown waits for the disk: {problem}; killing this node loses no acknowledged write"
+            );
+        }
         is_draining.store(true, Ordering::Release);
         node.transfer_leadership().await;
         shutdown.cancel();

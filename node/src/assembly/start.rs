@@ -248,6 +248,7 @@ impl Node {
         };
 
         let backups = Backups {
+            health: health.clone(),
             config: Arc::clone(&config),
             replicas: replicas.clone(),
             cluster_view: cluster_view.clone(),

@@ -23,6 +23,7 @@ use tokio::time::Instant;
 use self::journal_page::JournalPage;
 use crate::base::config::Config;
 use crate::cluster::audit::replica_report::ReplicaReport;
+use crate::cluster::health::Health;
 use crate::cluster::view::ClusterView;
 use crate::reads::events::EventReader;
 use crate::reads::remote::{FileReply, RemoteRead, RemoteReadState};
@@ -86,6 +87,7 @@ pub struct Backups {
     pub(crate) config: Arc<Config>,
     pub(crate) replicas: Replicas,
     pub(crate) cluster_view: ClusterView,
+    pub(crate) health: Health,
     pub(crate) router: ShardRouter,
     pub(crate) product_cache: Arc<ProductCache>,
     pub(crate) snapshot_store: SnapshotStore,
@@ -133,6 +135,11 @@ impl Backups {
         let snapshot_index = || replica.raft.metrics().borrow_watched().snapshot.map_or(0, |last| last.index);
         let mut triggered_at: Option<Instant> = None;
         while snapshot_index() < required_index {
+            if self.health.is_left_behind() {
+                return Err(BackupSnapshotError::Unreadable(
+                    "this node's log is waiting for the disk".to_owned(),
+                ));
+            }
             if Instant::now() >= deadline {
                 return Err(BackupSnapshotError::Timeout);
             }

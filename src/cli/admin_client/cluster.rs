@@ -251,8 +251,21 @@ fn health_warnings(node: &NodeStatus, cluster: &ClusterStatus) -> Vec<String> {
 pub(super) fn cluster_warnings(cluster: &ClusterStatus) -> Vec<String> {
     let unreachable = cluster.nodes.iter().filter(|node| !node.reachable);
     let has_quorum = cluster.shards.iter().all(has_reachable_quorum);
-    let mut lines =
-        Vec::from_iter(unreachable.map(|node| unreachable_warning(cluster.answered_by, node, has_quorum)));
+    let describe = |node: &NodeStatus| {
+        let reaches = |other: &&NodeStatus| {
+            other.id != cluster.answered_by
+                && other.round_trips.iter().flatten().any(|trip| trip.node == node.id)
+        };
+        match cluster.nodes.iter().find(reaches).filter(|_| node.recorded_peer.is_none()) {
+            Some(other) => format!(
+                "warning: node {} cannot reach node {} at {}, but node {} is connected to it; check the network between them",
+                cluster.answered_by, node.id, node.peer, other.id
+            ),
+            None => unreachable_warning(cluster.answered_by, node, has_quorum),
+        }
+    };
+
+    let mut lines = Vec::from_iter(unreachable.map(describe));
     if cluster.nodes.len() == 1 {
         lines.push(format!("warning: {NO_FAILOVER_WARNING}"));
     } else if cluster.shards.iter().any(|shard| shard.members.len() == 1) && cluster.change.is_none() {

@@ -84,6 +84,8 @@ async fn leader_with_hung_syncs_hands_over_says_why_and_resumes() {
     assert_eq!(cluster.api.metric_sum(1, "flashsale_node_degraded", "").await, Some(1));
     wait_until_unready(&cluster, 1, "its log is waiting for the disk").await;
     assert!(cluster.api.try_fetch_json(1, &ApiRequest::get("/healthz")).await.is_some());
+    let backup = format!("backup --out {}", cluster.file_path("backup").display());
+    cluster.run_cli(&NODE_IDS, &backup).await.assert_success();
 
     cluster.set_sync_delay(1, Duration::ZERO);
     wait_for_leaders(&cluster, |leaders| leaders[0] == 1).await;
@@ -148,6 +150,8 @@ async fn leaderships_move_to_the_node_that_everyone_reaches() {
     cluster.wait_until_ready().await;
     assert_sells(&cluster, &NODE_IDS, "hat").await;
     assert_status_says(&cluster, "node 1 is not connected to node 2").await;
+    let status = cluster.run_cli(&[1], "cluster status").await.stdout;
+    assert!(status.contains("but node 3 is connected to it"), "{status}");
 
     // One direction is not enough.
     cluster.set_link(1, 2, LinkState::Healthy);

@@ -24,6 +24,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const AGREEING_CHECKS_MIN: u32 = 6;
 /// Maximum lag of a transfer target, in entries. The shard is unavailable until the target has caught up.
 const TRANSFER_LAG_MAX: u64 = 64;
+const TRANSFER_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The pause after a failed transfer to a node. It doubles with each further failure.
 const BACKOFF_MIN: Duration = Duration::from_secs(2);
 const BACKOFF_MAX: Duration = Duration::from_secs(300);
@@ -58,8 +59,13 @@ impl Balancer<'_> {
         let mut agreeing_checks = 0;
         loop {
             sleep(CHECK_INTERVAL).await;
-            let is_outdated = self.health.is_left_behind() && self.follow_later_leader();
-            let choice = if self.replica.raft.is_leader() && !is_outdated { self.choose() } else { None };
+            let later_leader = self.leader_after(self.term());
+            if let Some(leader) = later_leader.filter(|_| self.health.is_left_behind()) {
+                self.follow(leader);
+            }
+
+            let choice =
+                if self.replica.raft.is_leader() && later_leader.is_none() { self.choose() } else { None };
             agreeing_checks = if choice.is_some() && choice == last_choice { agreeing_checks + 1 } else { 1 };
             last_choice = choice;
 
@@ -73,22 +79,21 @@ impl Balancer<'_> {
         }
     }
 
-    /// Raft syncs a new term before it reports it. While that hangs, requests go to the leader that the peers report.
-    /// Returns whether there is one.
-    fn follow_later_leader(&self) -> bool {
-        let replica = &self.replica;
-        let term = replica.raft.metrics().borrow_watched().current_term;
-        let Some(leader) =
-            self.cluster_view.reported_leader(replica.shard).filter(|leader| leader.term > term)
-        else {
-            return false;
-        };
+    fn term(&self) -> u64 {
+        self.replica.raft.metrics().borrow_watched().current_term
+    }
 
-        if replica.leader_id_sender.send_if_modified(|known| known.replace(leader.node) != Some(leader.node))
-        {
-            replica.inbox.push_work(InternalWork::Message(ShardMessage::LocalLeaderChanged(None)));
+    /// Raft syncs a new term before it reports it, so a node with a slow disk learns of it from its peers first.
+    fn leader_after(&self, term: u64) -> Option<NodeId> {
+        let leader = self.cluster_view.reported_leader(self.replica.shard)?;
+        (leader.term > term).then_some(leader.node)
+    }
+
+    /// Sends requests to `leader`, although Raft does not report it yet.
+    fn follow(&self, leader: NodeId) {
+        if self.replica.leader_id_sender.send_if_modified(|known| known.replace(leader) != Some(leader)) {
+            self.replica.inbox.push_work(InternalWork::Message(ShardMessage::LocalLeaderChanged(None)));
         }
-        true
     }
 
     fn choose(&self) -> Option<(NodeId, Reason)> {
@@ -125,17 +130,20 @@ impl Balancer<'_> {
         };
         info!(%shard, to = node, "transferring leadership to {target}");
 
-        let transferred = async {
+        let term = self.term();
+        let elected = async {
             transfer_leadership(raft, node).await;
-            while self.cluster_view.reported_leader(*shard).is_none_or(|leader| leader.node != node) {
+            while self.leader_after(term).is_none() {
                 sleep(CHECK_INTERVAL / 10).await;
             }
         };
-        let result =
-            timeout(Duration::from_millis(3 * raft.config().election_timeout_max), transferred).await;
+        let sync_time =
+            self.health.peer_reports().get(&node).map_or(Duration::ZERO, |peer| peer.disk.usual_delay);
+        let time_limit = Duration::from_millis(3 * raft.config().election_timeout_max) + 4 * sync_time;
+        let _elected_or_late = timeout(time_limit.min(TRANSFER_WAIT_MAX), elected).await;
 
         let last_failure = self.failures.remove(&node);
-        if result.is_err() {
+        if self.leader_after(term) != Some(node) {
             let backoff = last_failure.map_or(BACKOFF_MIN, |(_, backoff)| (2 * backoff).min(BACKOFF_MAX));
             warn!(%shard, to = node, ?backoff, "leadership transfer failed; check that node's disk and network");
             self.failures.insert(node, (Instant::now(), backoff));
@@ -158,7 +166,8 @@ impl Situation {
         let choices = candidates.iter().filter_map(|&node| Some((node, self.reason_for(node)?)));
         choices.min_by_key(|(node, _)| {
             let peer = &self.peers[node];
-            (peer.disk.problem.is_some(), Reverse(self.compare_links(peer)), self.preferred != Some(*node))
+            let disk = (peer.disk.problem.is_some(), !peer.disk.is_settled);
+            (disk, Reverse(self.compare_links(peer)), self.preferred != Some(*node))
         })
     }
 

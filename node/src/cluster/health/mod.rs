@@ -74,16 +74,20 @@ impl Health {
         self.disk().is_settled && !self.draining.is_cancelled()
     }
 
-    /// Returns whether the log is stuck while another replica's works. Raft's own state may then stand still.
+    /// Returns whether the log is stuck while a quorum's work. Raft's own state may then stand still.
     pub(crate) fn is_left_behind(&self) -> bool {
         let disk = self.disk();
         if disk.problem.is_none() || disk.log_wait.max(self.log.stats().latest_sync_time) < STUCK_AFTER {
             return false;
         }
 
-        let replicas = self.cluster_view.replicas.open_replicas();
-        let is_voter = |node| replicas.iter().any(|replica| replica.membership.get().is_voter(node));
-        self.peer_reports().iter().any(|(&node, peer)| is_voter(node) && peer.disk.is_better_than(&disk))
+        let better = self.peer_reports().into_iter().filter(|(_, peer)| peer.disk.is_better_than(&disk));
+        let better = better.map(|(node, _)| node).collect();
+        self.cluster_view
+            .replicas
+            .open_replicas()
+            .iter()
+            .any(|replica| replica.membership.get().is_quorum(&better))
     }
 
     pub(crate) fn own_report(&self) -> HealthReport {
