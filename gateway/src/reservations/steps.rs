@@ -135,10 +135,15 @@ impl ReservationAttempt {
         is_from_shop: impl FnOnce() -> bool,
     ) {
         let client = &*context.backend.shard_client;
+        // The cache may not know yet that the product has become free.
+        let may_be_free = || {
+            matches!(self.kind, AttemptKind::Order)
+                || client
+                    .cached_product(&self.product)
+                    .is_none_or(|it| it.terms.payment_mode == PaymentMode::None)
+        };
         if self.fields.metadata.get("email").is_some()
-            && client
-                .cached_product(&self.product)
-                .is_none_or(|it| it.terms.payment_mode == PaymentMode::None)
+            && may_be_free()
             && context.has(Feature::TrustedEmail, self.shard)
             && is_from_shop()
         {
