@@ -824,6 +824,8 @@ export interface components {
         };
         /** @description The result of a consistency audit. */
         AuditReport: {
+            /** @description IDs of the reached nodes that did not finish checking those files in time. A later audit has their findings. */
+            files_not_checked: number[];
             /** @description IDs of the nodes with at least one replica that could not be audited. */
             not_reached: number[];
             /** @description Whether a quorum of replicas was reached and all reached replicas are consistent. */
@@ -834,6 +836,11 @@ export interface components {
             products: components["schemas"]["ProductAudit"][];
             /** @description IDs of the nodes whose replicas were all audited. The report covers these nodes. */
             reached: number[];
+            /**
+             * @description The damaged snapshots and log segments that the nodes have replaced since they started. One that is not
+             *     replaced yet is a violation. An audit of one product leaves both out.
+             */
+            repaired_files: string[];
             /** @description The comparison of each shard's replicas. */
             shards: components["schemas"]["ShardAudit"][];
             /** @description A human-readable description of each inconsistency. */
@@ -1342,6 +1349,12 @@ export interface components {
              * @description The number of replicas per shard.
              */
             replicas: number;
+            /**
+             * Format: int64
+             * @description The longest round trip between nodes at which leaders are stable with the configured heartbeat, in
+             *     microseconds.
+             */
+            round_trip_limit_micros: number;
             /** @description Whether the responding node's configuration has a `[backup]` section. */
             scheduled_backups: boolean;
             /** @description The shards of the cluster. */
@@ -2474,6 +2487,8 @@ export interface components {
         };
         /** @description The status of a node. */
         NodeStatus: {
+            /** @description Why the node avoids leading shards, if its disk is slow, stuck or failing. */
+            degraded?: string | null;
             /** @description The address of the node's HTTP API. */
             http: string;
             /**
@@ -2497,6 +2512,8 @@ export interface components {
             recorded_peer?: string | null;
             /** @description Whether the node can hold replicas. */
             role: components["schemas"]["NodeRole"];
+            /** @description The round trip to each node that this node is connected to. Null if the node did not report them. */
+            round_trips?: components["schemas"]["RoundTrip"][] | null;
             /** @description The node's zone, if it has one. */
             zone?: string | null;
         };
@@ -4285,6 +4302,19 @@ export interface components {
              * @description The refunded part of `amount`.
              */
             refunded: number;
+        };
+        /** @description The round trip from one node to another. */
+        RoundTrip: {
+            /**
+             * Format: int64
+             * @description The time in microseconds.
+             */
+            micros: number;
+            /**
+             * Format: int64
+             * @description The ID of the other node.
+             */
+            node: number;
         };
         /** SaleCancellationEvent */
         SaleCancellationEvent: {
