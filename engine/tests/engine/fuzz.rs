@@ -33,8 +33,8 @@ const ALLOCATION_PER_INPUT_BYTE_MAX: usize = 128;
 /// The memory that a decoder may allocate regardless of the input size.
 const BASE_ALLOCATION_BYTES: usize = 32 * 1_024;
 /// Extra memory that the snapshot loader may use, because even a small shard allocates its indexes and the
-/// first chunk of each array.
-const SNAPSHOT_LOADER_ALLOCATION_BYTES: usize = 512 * 1_024;
+/// first chunk of each array. The first admitted buyer adds a filter of 256 KiB.
+const SNAPSHOT_LOADER_ALLOCATION_BYTES: usize = (512 + 256) * 1_024;
 
 #[test]
 fn command_and_batch_decoders_never_panic() {
