@@ -1,5 +1,7 @@
 //! Compact storage for the optional parts of a reservation or an order.
 
+use std::sync::LazyLock;
+
 use bincode::{Decode, Encode};
 use triomphe::Arc;
 
@@ -23,8 +25,15 @@ pub(crate) struct OptionalFields(Option<Arc<StoredFields>>);
 enum StoredFields {
     ReferenceOnly(MerchantReference),
     MetadataOnly(Metadata),
+    /// Metadata with [`TRUSTED_EMAIL`] as the details, as in most free orders from a shop.
+    TrustedEmail(Metadata),
     Full(Box<AllFields>),
 }
+
+static TRUSTED_EMAIL: LazyLock<PurchaseDetails> = LazyLock::new(|| {
+    let sale = SaleRecord { is_email_trusted: OmittedIfDefault(true), ..SaleRecord::default() };
+    PurchaseDetails { sale: OmittedIfDefault(sale), ..PurchaseDetails::default() }
+});
 
 #[derive(Clone)]
 struct AllFields {
@@ -139,6 +148,9 @@ impl OptionalFields {
             AllFields { reference: None, metadata, details: None } => {
                 Some(StoredFields::MetadataOnly(metadata))
             }
+            AllFields { reference: None, metadata, details: Some(details) } if *details == *TRUSTED_EMAIL => {
+                Some(StoredFields::TrustedEmail(metadata))
+            }
             _ => Some(StoredFields::Full(Box::new(all))),
         };
         OptionalFields(stored.map(Arc::new))
@@ -161,7 +173,10 @@ impl OptionalFields {
 
     /// Returns the part of a reservation's optional fields that its order keeps.
     pub(crate) fn for_order(&self) -> OptionalFields {
-        if self.details().is_none() {
+        let is_kept_whole = |details: &PurchaseDetails| {
+            details.original.is_none() && details.history.is_none() && details.buyer_edit_count == 0
+        };
+        if self.details().is_none_or(is_kept_whole) {
             return self.clone();
         }
 
@@ -208,7 +223,7 @@ impl OptionalFields {
     pub(crate) fn reference(&self) -> Option<&MerchantReference> {
         match self.0.as_deref()? {
             StoredFields::ReferenceOnly(reference) => Some(reference),
-            StoredFields::MetadataOnly(_) => None,
+            StoredFields::MetadataOnly(_) | StoredFields::TrustedEmail(_) => None,
             StoredFields::Full(all) => all.reference.as_ref(),
         }
     }
@@ -218,8 +233,11 @@ impl OptionalFields {
     }
 
     pub(crate) fn details(&self) -> Option<&PurchaseDetails> {
-        let StoredFields::Full(all) = self.0.as_deref()? else { return None };
-        all.details.as_deref()
+        match self.0.as_deref()? {
+            StoredFields::ReferenceOnly(_) | StoredFields::MetadataOnly(_) => None,
+            StoredFields::TrustedEmail(_) => Some(&TRUSTED_EMAIL),
+            StoredFields::Full(all) => all.details.as_deref(),
+        }
     }
 
     #[inline]
@@ -253,8 +271,24 @@ impl OptionalFields {
     fn stored_metadata(&self) -> Option<&Metadata> {
         match self.0.as_deref()? {
             StoredFields::ReferenceOnly(_) => None,
-            StoredFields::MetadataOnly(metadata) => Some(metadata),
+            StoredFields::MetadataOnly(metadata) | StoredFields::TrustedEmail(metadata) => Some(metadata),
             StoredFields::Full(all) => Some(&all.metadata),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn order_with_a_trusted_email_shares_one_small_allocation_with_its_hold() {
+        let mut hold = OptionalFields::default();
+        hold.change_sale(|sale| sale.is_email_trusted.0 = true);
+        let order = hold.for_order();
+
+        assert!(*order.sale().is_email_trusted);
+        assert!(matches!(order.0.as_deref(), Some(StoredFields::TrustedEmail(_))));
+        assert_eq!(order.0.as_ref().map(Arc::strong_count), Some(2));
     }
 }
