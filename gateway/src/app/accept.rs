@@ -21,6 +21,7 @@ use crate::http::problem::Problem;
 use crate::http::server::arrival::{UnreadInput, Watermark};
 use crate::http::server::connection_slots::{AcceptedClient, ConnectionSlots, WAITING_CLIENT_CHECK_INTERVAL};
 use crate::http::server::eviction::ConnectionActivity;
+use crate::http::server::poll_budget::PollBudget;
 use crate::http::server::socket;
 
 /// Delay after a failed `accept`. The usual cause is file descriptor exhaustion, which clears as connections
@@ -83,8 +84,8 @@ async fn serve_until_drained(
         app.connection_config().worker_runtimes.last(),
         supervise_publisher(app.clone()),
     );
-    let mut watermark_tasks = JoinSet::new();
-    let workers = start_workers(&app.connection_config().worker_runtimes, &mut watermark_tasks);
+    let mut worker_tasks = JoinSet::new();
+    let workers = start_workers(&app.connection_config().worker_runtimes, &mut worker_tasks);
 
     // A runtime polls its main future out of turn, so the accept loop has a watermark of its own, which is
     // polled right after the loop.
@@ -111,16 +112,24 @@ struct Worker<'r> {
     /// `None` for the current runtime.
     runtime: Option<&'r Handle>,
     watermark: Watermark,
+    /// Set if the runtime is the caller's, which also runs Raft.
+    poll_budget: Option<Arc<PollBudget>>,
     /// Each open connection holds a reference.
     connections: Arc<()>,
 }
 
 /// Returns a worker for each of `runtimes`, of which the first is the current one. There is at least one worker.
-fn start_workers<'r>(runtimes: &'r [Handle], watermark_tasks: &mut JoinSet<()>) -> Vec<Worker<'r>> {
+fn start_workers<'r>(runtimes: &'r [Handle], worker_tasks: &mut JoinSet<()>) -> Vec<Worker<'r>> {
     let start = |index: usize| {
         let runtime = runtimes.get(index).filter(|_| index > 0);
-        let worker = Worker { runtime, watermark: Watermark::default(), connections: Arc::default() };
-        spawn_on_worker(watermark_tasks, worker.runtime, worker.watermark.clone().run());
+        let poll_budget = runtimes.is_empty().then(Arc::<PollBudget>::default);
+        if let Some(budget) = &poll_budget {
+            worker_tasks.spawn(Arc::clone(budget).keep_renewing());
+        }
+
+        let worker =
+            Worker { runtime, watermark: Watermark::default(), poll_budget, connections: Arc::default() };
+        spawn_on_worker(worker_tasks, worker.runtime, worker.watermark.clone().run());
         worker
     };
     (0..runtimes.len().max(1)).map(start).collect()
@@ -218,7 +227,8 @@ fn spawn_connection(
     }
     let reference = Arc::clone(&worker.connections);
     let task =
-        connection::run(client, worker.watermark.clone(), activity, app, stop).map(|()| drop(reference));
+        connection::run(client, worker.watermark.clone(), worker.poll_budget.clone(), activity, app, stop)
+            .map(|()| drop(reference));
     spawn_on_worker(connections, worker.runtime, task);
 }
 

@@ -37,6 +37,7 @@ use crate::http::server::connection_slots::AcceptedClient;
 use crate::http::server::disconnect::{DisconnectDetector, StreamingFlag};
 use crate::http::server::eviction::ConnectionActivity;
 use crate::http::server::http2::{self, Http2ConnectionState};
+use crate::http::server::poll_budget::{PollBudget, within_budget};
 use crate::http::server::request_head_timer::RequestHeadTimer;
 use crate::http::server::split_body::SplitBody;
 use crate::http::server::tls::{HttpsAcceptor, is_http2};
@@ -55,6 +56,7 @@ const CONNECTION_CLOSE: HeaderValue = HeaderValue::from_static("close");
 pub(super) async fn run(
     client: AcceptedClient,
     watermark: Watermark,
+    poll_budget: Option<Arc<PollBudget>>,
     activity: Arc<ConnectionActivity>,
     app: App,
     stop: CancellationToken,
@@ -74,10 +76,19 @@ pub(super) async fn run(
         has_received_request: AtomicBool::new(false),
     };
 
+    // The budget is inside the tracking, so that a request's date includes the wait for it.
+    let budget = poll_budget.as_deref();
+    let input = &connection.dates.input;
     match &connection.app.connection_config().tls {
-        None => connection.dates.input.track(pin!(connection.serve_plain(stream))).await,
-        // Boxed, so that the future of a plaintext connection does not include the TLS state.
-        Some(tls) => connection.dates.input.track(Box::pin(connection.serve_tls(stream, tls)).as_mut()).await,
+        None => {
+            let serving = pin!(connection.serve_plain(stream));
+            input.track(pin!(within_budget(budget, serving))).await;
+        }
+        Some(tls) => {
+            // Boxed, so that the future of a plaintext connection does not include the TLS state.
+            let mut serving = Box::pin(connection.serve_tls(stream, tls));
+            input.track(pin!(within_budget(budget, serving.as_mut()))).await;
+        }
     }
 
     if connection.activity.was_evicted() {

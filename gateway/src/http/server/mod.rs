@@ -7,6 +7,7 @@ pub(crate) mod disconnect;
 pub(crate) mod eviction;
 pub(crate) mod http1;
 pub(crate) mod http2;
+pub(crate) mod poll_budget;
 pub(crate) mod request_head_timer;
 pub(crate) mod socket;
 pub(crate) mod split_body;
