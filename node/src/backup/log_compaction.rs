@@ -1,19 +1,15 @@
 //! Compacts the logs on an operator's request, so that erased buyers leave the disks of an idle cluster.
 
-use std::time::Duration;
-
 use engine::ShardId;
 use futures_util::future::{BoxFuture, join_all};
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::log::Log;
 use raft::types::NodeId;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::backup::Backups;
 use crate::reads::remote::RemoteRead;
 use crate::replica::Replica;
-
-const PURGE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Backups {
     /// Removes the entries acknowledged so far from every node's log files, and returns each node's result.
@@ -48,11 +44,6 @@ impl Backups {
         let metrics = replica.raft.metrics();
         // A new leader may have discarded unacknowledged entries up to `index`.
         let index = metrics.borrow_watched().snapshot.map_or(0, |last| last.index).min(index);
-        let is_purged = || metrics.borrow_watched().purged.is_some_and(|last| last.index >= index);
-        replica.raft.trigger().purge_log(index).await.map_err(|error| error.to_string())?;
-        while !is_purged() {
-            sleep(PURGE_POLL_INTERVAL).await;
-        }
-        Ok(())
+        replica.purge_log(index).await.map_err(|error| error.to_string())
     }
 }

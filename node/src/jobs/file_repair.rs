@@ -16,6 +16,7 @@ use raft::snapshot::SnapshotStore;
 use raft::types::NodeId;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
 use crate::base::peer_call::{ANY_SHARD, Call, call};
@@ -124,12 +125,16 @@ impl FileRepair {
             let shards = Vec::from_iter(
                 self.cluster_view.replicas.open_replicas().iter().map(|replica| replica.shard),
             );
+
+            // A shutdown waits for blocking work.
+            let stop = CancellationToken::new();
+            let _stop_on_drop = stop.clone().drop_guard();
             let checked = blocking::run(move || {
                 let mut throttle = IoThrottle::new(snapshots.throttle_bypass());
-                for shard in shards {
+                for shard in shards.into_iter().take_while(|_| !stop.is_cancelled()) {
                     snapshots.verify(shard, &mut throttle);
                 }
-                log.verify(&mut throttle);
+                log.verify(&mut throttle, &|| !stop.is_cancelled());
             });
             if checked.await.is_err() {
                 return;
@@ -152,18 +157,21 @@ impl FileRepair {
     }
 
     async fn keep_repairing(&self) {
+        let mut is_retry = false;
         loop {
             sleep(POLL_INTERVAL).await;
-            let result = timeout(REPAIR_TIMEOUT, self.repair()).await;
+            let result =
+                timeout(REPAIR_TIMEOUT, self.repair(is_retry)).await.map_err(io::Error::from).flatten();
+            is_retry = result.is_err();
             self.findings.send_modify(|findings| findings.is_scrubbing = false);
-            if let Err(error) = result.map_err(io::Error::from).flatten() {
+            if let Err(error) = result {
                 warn!("cannot replace a damaged file yet; do not restart this node: {error}");
                 sleep(RETRY_DELAY).await;
             }
         }
     }
 
-    async fn repair(&self) -> io::Result<()> {
+    async fn repair(&self, is_retry: bool) -> io::Result<()> {
         let replicas = &self.cluster_view.replicas;
         let shards = self.update_findings().await;
         for replica in shards.into_iter().filter_map(|shard| replicas.get(shard)) {
@@ -171,6 +179,11 @@ impl FileRepair {
         }
         if self.log.damage().is_empty() {
             return Ok(());
+        }
+
+        // The first purge may free enough space. Further ones would only keep a full disk busy with snapshots.
+        if is_retry {
+            self.log.check_scrub_space().await?;
         }
 
         // The shards share the segments.
@@ -201,11 +214,7 @@ async fn purge_applied_entries(replica: &Replica) -> io::Result<()> {
         trigger.request_and_pause(replica).await?;
     }
 
-    replica.raft.trigger().purge_log(applied.index).await.map_err(io::Error::other)?;
-    while metrics.borrow_watched().purged < Some(applied) {
-        sleep(STEP_INTERVAL).await;
-    }
-    Ok(())
+    replica.purge_log(applied.index).await
 }
 
 /// Raft ignores a request during another snapshot, and a full disk postpones one, so requests are repeated.

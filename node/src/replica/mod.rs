@@ -17,10 +17,12 @@ pub mod shard;
 pub mod simulation;
 pub(crate) mod store;
 
+use std::io;
 use std::sync::{Arc, OnceLock};
 
 use engine::ShardId;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::storage::RaftLogStorage;
 use raft::blocking;
 use raft::disk::Disk;
@@ -282,6 +284,17 @@ impl Replica {
             active_tasks: TaskTracker::new(),
             state_machine_dropped,
         })
+    }
+
+    /// Purges the log up to `index`, which the snapshot must cover, and waits for that.
+    pub(crate) async fn purge_log(&self, index: u64) -> io::Result<()> {
+        self.raft.trigger().purge_log(index).await.map_err(io::Error::other)?;
+
+        let mut metrics = self.raft.metrics();
+        while metrics.borrow_watched().purged.is_none_or(|last| last.index < index) {
+            metrics.changed().await.map_err(|_| io::Error::other("the replica has stopped"))?;
+        }
+        Ok(())
     }
 
     /// Runs `future` and returns its output. If the replica closes first, drops `future` before the replica

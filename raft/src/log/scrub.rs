@@ -31,14 +31,9 @@ pub(super) struct Scrub {
 }
 
 impl LogHandle {
-    /// Returns once no file of the log contains an entry that was removed before the call.
-    ///
-    /// # Errors
-    /// Fails if the log is closed, or if the disk has too little space for the new segments.
-    pub async fn scrub(&self) -> io::Result<()> {
-        let state = &self.driver.log_state;
-        let Some(shard) = state.any_used_shard() else { return Ok(()) };
-        let needed = NEW_SEGMENTS_MAX * u64::from(state.options.segment_bytes);
+    /// Fails if the disk has too little space for [`LogHandle::scrub`].
+    pub async fn check_scrub_space(&self) -> io::Result<()> {
+        let needed = NEW_SEGMENTS_MAX * u64::from(self.driver.log_state.options.segment_bytes);
         let disk = Arc::clone(&self.disk);
         let dir = self.dir.clone();
         if let Ok(Ok(Some(available))) = blocking::run(move || disk.available_space(&dir)).await
@@ -48,6 +43,18 @@ impl LogHandle {
                 "new log files need {needed} bytes, but the disk has only {available}; free some space"
             )));
         }
+        Ok(())
+    }
+
+    /// Returns once no file of the log contains an entry that was removed before the call.
+    ///
+    /// # Errors
+    /// Fails if the log is closed, or if the disk has too little space for the new segments.
+    pub async fn scrub(&self) -> io::Result<()> {
+        let state = &self.driver.log_state;
+        let Some(shard) = state.any_used_shard() else { return Ok(()) };
+        self.check_scrub_space().await?;
+
         let shard = ShardLog { shard, writer_driver: Arc::clone(&self.driver) };
         // A removed entry may still be queued, and must not reach a clean segment.
         shard.write_commit_index().await?;

@@ -13,9 +13,9 @@ use crate::io_throttle::IoThrottle;
 
 impl LogHandle {
     /// Reads every synced frame from the device, with blocking I/O. [`LogHandle::damage`] has the result.
-    pub fn verify(&self, throttle: &mut IoThrottle) {
+    pub fn verify(&self, throttle: &mut IoThrottle, is_wanted: &dyn Fn() -> bool) {
         let segments = lock(&self.driver.log_state.segments).clone();
-        for segment in segments.iter().filter_map(|segment| segment.upgrade()) {
+        for segment in segments.iter().take_while(|_| is_wanted()).filter_map(|segment| segment.upgrade()) {
             match self.verify_segment(&segment, throttle) {
                 Err(Error::Io { source, .. }) if !disk::is_damage(&source) => {}
                 Err(error) => segment.mark_damaged(&error),
