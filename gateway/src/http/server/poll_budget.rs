@@ -89,7 +89,7 @@ mod tests {
                 within_budget(Some(&budget), serving).await
             });
         }
-        let served_before = tokio::spawn(async move { served.load(Relaxed) }).await.unwrap();
+        let served_before = tokio::spawn(async move { served.load(Relaxed) }).await.expect("no panic");
 
         assert_eq!(served_before, POLLS_PER_TURN);
         assert_eq!(connections.join_all().await.into_iter().max(), Some(CONNECTION_COUNT - 1));
