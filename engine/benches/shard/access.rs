@@ -9,7 +9,7 @@ use engine::access::{
     AccessCommand, AccessListName, AccessMode, BeaconRound, DrawSettings, JoinRequest, QueueSettings,
 };
 use engine::command::{AdjustStock, PutProduct, SaveProduct};
-use engine::types::gate::{Entrance, GateAction, GateSettings};
+use engine::types::gate::{Entrance, GateAction, GatePutExtension, GateSettings, VisitorAddress};
 use engine::{
     AdjustmentId, BuyerId, Command, DurationMillis, PaymentMode, ProductDetails, Query, Refusal,
     ShardResponse, limits,
@@ -68,12 +68,17 @@ fn measure_gate(reporter: &Reporter, visitor_count: u64) {
     fixture.execute([command(GateAction::Put {
         queue: queue_settings(1),
         settings,
+        extension: GatePutExtension::default(),
         if_revision: None,
         force: false,
     })]);
     let baseline_bytes = resident_bytes();
     // The gateway's ids have 22 characters.
-    let join = |number| command(GateAction::Join(parse_text(&format!("{number:022}")), Entrance::Queue));
+    let join = |number: u64| {
+        let [a, b, c, d, ..] = number.to_le_bytes();
+        let address = Some(VisitorAddress::V4([a, b, c, d]));
+        command(GateAction::join(parse_text(&format!("{number:022}")), address, Entrance::Queue))
+    };
     for batch in 0..visitor_count / BATCH_SIZE {
         fixture.execute((batch * BATCH_SIZE..(batch + 1) * BATCH_SIZE).map(join));
     }

@@ -11,10 +11,12 @@ use bincode::{Decode, Encode};
 use super::StorageSlot;
 use super::state_hash::{self, DigestKind, DigestMixer};
 use crate::codec::OmittedIfDefault;
+use crate::extension;
 use crate::types::access::{
     AccessListId, DrawProgress, DrawSettings, DrawTicket, EntryStatus, QueueSettings,
 };
-use crate::types::gate::{GateSettings, GateStock};
+use crate::types::gate::{GateSettings, GateStock, VisitorAddress};
+use crate::types::gate_options::GateOptions;
 use crate::types::{BuyerId, DurationMillis, GroupId, ReservationId, UnixMillis};
 
 #[derive(Clone, Encode, Decode)]
@@ -114,11 +116,33 @@ impl QueueRecord {
             .map_or(first_duration, DurationMillis)
             .min(allowed)
     }
+
+    /// Like [`QueueRecord::mean_slot_duration`], for a gate. Its passes can last many times their mean, so the first
+    /// exits say little. The result moves from a guess to the measurement while each slot is freed once.
+    pub(crate) fn smoothed_slot_duration(&self, gate: &GateRecord, now: UnixMillis) -> DurationMillis {
+        let slots = &self.admission_slots;
+        let busy_ms = slots.busy_ms_at(now);
+        let active_count = u64::from(slots.active_count.max(1));
+
+        let idle_ms = self.settings.admission_duration.0;
+        let expected_ms = if gate.settings.exit_paths.is_empty() { idle_ms } else { idle_ms / 2 };
+        let guessed_ms = expected_ms.max(busy_ms / slots.release_count.saturating_add(active_count));
+        // A visit in progress is half over, on average.
+        let measured_ms = busy_ms / slots.release_count.saturating_add(active_count / 2).max(1);
+
+        let full_weight = active_count.max(8);
+        let weight = slots.release_count.min(full_weight);
+        let sum = measured_ms
+            .saturating_mul(weight)
+            .saturating_add(guessed_ms.saturating_mul(full_weight - weight));
+        DurationMillis(sum / full_weight).min(gate.settings.pass_duration_max)
+    }
 }
 
 #[derive(Clone, Default, PartialEq, Encode, Decode)]
 pub(crate) struct GateRecord {
     pub(crate) settings: GateSettings,
+    pub(crate) extension: GateRecordExtension,
     pub(crate) revision: u64,
     pub(crate) is_deleted: bool,
     /// The last report, and its time.
@@ -127,12 +151,49 @@ pub(crate) struct GateRecord {
     pub(crate) failed_open_total: u64,
 }
 
+extension! {
+    pub(crate) struct GateRecordExtension {
+        1 => pub(crate) options: GateOptions,
+        2 => pub(crate) roll_call: RollCall,
+        /// The addresses whose entries are being removed.
+        3 => pub(crate) evictions: Vec<VisitorAddress>,
+    }
+}
+
+/// A step that a gate takes each second while anyone waits. One that is late reveals an outage.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct RollCall {
+    pub(crate) last_at: Option<UnixMillis>,
+    /// Nobody becomes absent before this time.
+    pub(crate) excused_until: UnixMillis,
+    /// Decaying sums, in thousandths: the seconds that visitors have waited, and how many have left.
+    pub(crate) waited: u64,
+    pub(crate) left: u64,
+}
+
+extension! {
+    #[derive(Copy)]
+    pub(crate) struct VisitorRecord {
+        1 => pub(crate) address: Option<VisitorAddress>,
+        /// Whether the visitor's turn has come, and no node has reported them since.
+        2 => pub(crate) is_unclaimed: bool,
+        3 => pub(crate) was_absent: bool,
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct PassRecord {
     /// When the pass ends despite activity.
     pub(crate) ends_at: UnixMillis,
     /// Whether the idle time is over, and the deadline only waits for reports.
     pub(crate) is_idle: bool,
+}
+
+impl PassRecord {
+    /// Returns `None` before the visitor's first pass.
+    pub(crate) fn end(self) -> Option<UnixMillis> {
+        (self.ends_at.0 > 0).then_some(self.ends_at)
+    }
 }
 
 /// Tracks a queue's admission slots. The queue has `max_active` slots, and an admitted buyer occupies one.
@@ -221,8 +282,8 @@ pub(crate) struct AccessEntry {
     /// The entry's order in its list. See [`PriorityTier`].
     pub(crate) sort_key: u64,
     pub(crate) status: EntryStatus,
-    /// For an admitted entry, when its admission ends. For an ended entry, when it is deleted.
-    /// [`UnixMillis::NEVER`] for other entries.
+    /// For an admitted entry, when its admission ends. For an ended entry, when it is deleted. For a visitor who waits at
+    /// a gate, when they are absent. [`UnixMillis::NEVER`] for other entries.
     pub(crate) deadline: UnixMillis,
     pub(crate) product: StorageSlot,
     pub(crate) quantity: u32,
@@ -238,6 +299,7 @@ pub(crate) struct EntryDetails {
     pub(crate) kept_place: OmittedIfDefault<Option<u64>>,
     pub(crate) ticket: Option<DrawTicket>,
     pub(crate) pass: OmittedIfDefault<PassRecord>,
+    pub(crate) visitor: VisitorRecord,
     pub(crate) reservation: Option<ReservationId>,
 }
 
@@ -267,7 +329,8 @@ impl AccessEntry {
             .mix_u64(self.sort_key)
             .mix_u64(self.deadline.0)
             .mix_u32_pair(self.product, self.quantity);
-        let EntryDetails { kept_place, ticket, pass, reservation } = self.details();
+        let EntryDetails { kept_place, ticket, pass, visitor, reservation } = self.details();
+        let mixer = if visitor == VisitorRecord::default() { mixer } else { mixer.mix_encoded(&visitor) };
         let mixer = if pass.ends_at.0 > 0 {
             mixer.mix_u64(pass.ends_at.0).mix_u64(pass.is_idle.into())
         } else {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::access_list::{AccessEntry, AccessKind, AccessList, DrawRecord, GateRecord, QueueRecord};
 use super::admitted_filter::AdmittedFilter;
+use super::gate_visitors::VisitorIndex;
 use super::hash_index::HashIndex;
 use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
@@ -23,6 +24,8 @@ pub(crate) struct AccessIndex {
     pub(crate) admitted: BTreeSet<(UnixMillis, u64, StorageSlot)>,
     /// Entries that are neither waiting nor admitted, as (deadline, sort key, storage slot).
     pub(crate) other_entries: BTreeSet<(UnixMillis, u64, StorageSlot)>,
+    /// Empty unless the list is a gate.
+    pub(crate) visitors: VisitorIndex,
     /// The list's contribution to the state hash as of the last [`Access::flush_digests`].
     flushed_digest: u64,
     schedule: ListSchedule,
@@ -34,6 +37,10 @@ impl AccessIndex {
     }
 
     fn add(&mut self, entry: &AccessEntry, entry_slot: StorageSlot) {
+        if entry.product == NO_SLOT {
+            self.visitors.count(entry, entry_slot, 1);
+        }
+
         match entry.status {
             EntryStatus::Waiting => {
                 self.waiting.insert(Waiter {
@@ -48,6 +55,10 @@ impl AccessIndex {
     }
 
     fn remove(&mut self, entry: &AccessEntry, slot: StorageSlot) {
+        if entry.product == NO_SLOT {
+            self.visitors.count(entry, slot, -1);
+        }
+
         match entry.status {
             EntryStatus::Waiting => self.waiting.remove(entry.sort_key),
             EntryStatus::Admitted => _ = self.admitted.remove(&(entry.deadline, entry.sort_key, slot)),

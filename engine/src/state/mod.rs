@@ -16,6 +16,7 @@ pub(crate) mod buyer;
 pub(crate) mod buyer_erasures;
 pub(crate) mod cancellations;
 pub(crate) mod chunked_vec;
+pub(crate) mod gate_visitors;
 pub(crate) mod hash_index;
 pub(crate) mod hashing;
 pub(crate) mod idempotency;

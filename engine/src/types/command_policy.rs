@@ -86,8 +86,8 @@ impl Command {
                 Feature::ReusableCodes.version()
             }
             Command::SetSale(sale) => sale.settings.required_state_machine_version(),
-            Command::Access(command) if matches!(**command, AccessCommand::Gate(..)) => {
-                Feature::Gates.version()
+            Command::Access(command) if let AccessCommand::Gate(_, action) = &**command => {
+                action.required_feature().version()
             }
             Command::Confirm(confirm) if confirm.options.is_some() => Feature::ConfirmOptions.version(),
             Command::Cancel(Cancel { buyer, .. })

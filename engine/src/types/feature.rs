@@ -137,6 +137,8 @@ features! {
     5 => {
         /// Followers also refuse attempts for a product that some buyers can reserve.
         CrowdRounds,
+        /// A gate has options, knows its visitors' addresses, and skips those who are absent.
+        GateOptions,
         /// Consecutive holds of one product are logged and journaled as one run.
         HoldRuns,
         /// A batch expires a bounded number of holds.

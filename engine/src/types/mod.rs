@@ -13,6 +13,7 @@ pub mod event;
 pub mod event_block;
 pub mod feature;
 pub mod gate;
+pub mod gate_options;
 pub mod id;
 pub mod idempotency;
 pub mod lane;

@@ -101,8 +101,8 @@ impl Shard {
                 Ok(JoinPlan::New { .. } | JoinPlan::LowerQuantity(..)) => None,
                 Err(refusal) => Some(Err(refusal)),
             },
-            AccessCommand::Gate(name, GateAction::Join(visitor, entrance)) => {
-                self.answer_gate_join(name, visitor, *entrance)
+            AccessCommand::Gate(name, GateAction::Join(visitor, extension, entrance)) => {
+                self.answer_gate_join(name, visitor, extension.address, *entrance)
             }
             AccessCommand::Leave(buyer, name) => self.plan_leave(buyer, name).err().map(Err),
             _ => None,

@@ -1,12 +1,13 @@
-//! What a gate adds to a queue. An admission is a pass, which activity renews. A gate emits no events, and keeps no
-//! entry after its pass.
+//! What a gate adds to a queue. An admission is a pass, which activity renews. A gate emits no events.
 
 use super::commands::EntryPosition;
-use super::{access_mode, conflict_refusal, queue};
+use super::{access_mode, conflict_refusal, gate_presence, queue};
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::state::access_codes::CodeUse;
-use crate::state::access_list::{AccessKind, GateRecord, PassRecord, PriorityTier, QueueRecord};
+use crate::state::access_list::{
+    AccessKind, EntryDetails, GateRecord, PassRecord, PriorityTier, QueueRecord,
+};
 use crate::state::access_store::StockSupply;
 use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::access::{
@@ -14,24 +15,24 @@ use crate::types::access::{
 };
 use crate::types::access_code::CodeProblem;
 use crate::types::gate::{
-    EXIT_GRACE, Entrance, GATES_PER_SHARD, GateAction, GatePlace, GateReport, GateSettings, GateView,
-    PASSES_MAX, PassClock, URL_PARTS_MAX, VISITS_PER_REPORT,
+    EXIT_GRACE, Entrance, GATES_PER_SHARD, GateAction, GateReport, GateSettings, PASSES_MAX,
+    REPORT_DELAY_MAX, URL_PARTS_MAX, VISITS_PER_REPORT, VisitorAddress,
 };
+use crate::types::gate_options::{GateOption, GateOptions, NETWORKS_MAX};
 use crate::types::limits::{HOLD_DURATION_MAX, HOLD_DURATION_MIN};
 use crate::types::{
-    BuyerId, CommandSuccess, DurationMillis, GroupId, InvalidField, Refusal, ShardResponse, UnixMillis,
+    BuyerId, CommandSuccess, DurationMillis, Feature, GroupId, InvalidField, Refusal, ShardResponse,
+    UnixMillis,
 };
 
 const INVALID: Refusal = Refusal::Invalid(InvalidField::Access(AccessField::Gate));
 /// A deadline that is noticed this late fell into an outage, during which no node could report activity.
-const OUTAGE_MIN: DurationMillis = DurationMillis::from_secs(3);
-/// The time in which a running node reports what it has seen.
-const REPORT_DELAY_MAX: DurationMillis = DurationMillis::from_secs(5);
+pub(super) const OUTAGE_MIN: DurationMillis = DurationMillis::from_secs(3);
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, name: &GroupId, action: &GateAction) -> HandlerResult {
     let id = match action {
-        GateAction::Put { queue, settings, if_revision, force } => {
-            put(ctx.shard, name, (queue, settings), *if_revision, *force)?
+        GateAction::Put { queue, settings, extension, if_revision, force } => {
+            put(ctx.shard, name, (queue, settings, &extension.options), *if_revision, *force)?
         }
         GateAction::Delete => {
             let (_, queue, gate) = ctx.shard.find_gate(name)?;
@@ -44,7 +45,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, name: &GroupId, action: &GateActio
             };
             create(ctx.shard, name, queue, deleted)
         }
-        GateAction::Join(visitor, entrance) => return join(ctx, name, visitor, *entrance),
+        GateAction::Join(visitor, extension, entrance) => {
+            return join(ctx, name, visitor, extension.address, *entrance);
+        }
+        GateAction::Evict(address) => evict(ctx.shard, name, *address)?,
         GateAction::Report(report) => return apply_report(ctx.shard, name, report).and(OK_NO_RESPONSE),
     };
     ctx.run_due_access_steps();
@@ -55,7 +59,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, name: &GroupId, action: &GateActio
 fn put(
     shard: &mut Shard,
     name: &GroupId,
-    (queue, settings): (&QueueSettings, &GateSettings),
+    (queue, settings, changes): (&QueueSettings, &GateSettings, &[GateOption]),
     if_revision: Option<u64>,
     force: bool,
 ) -> Result<AccessListId, Refusal> {
@@ -75,6 +79,18 @@ fn put(
         return Err(Refusal::RevisionMismatch { revision });
     }
 
+    let mut options = match old {
+        Some((.., gate)) => gate.extension.options.clone(),
+        None if shard.has(Feature::GateOptions) => GateOptions::of_new_gate(),
+        None => GateOptions::default(),
+    };
+    for change in changes {
+        options.set(change.clone());
+    }
+    if !options.is_valid() {
+        return Err(INVALID);
+    }
+
     let id = match old {
         Some((id, old, _)) if queue::is_before_opening(shard, old) || queue.opens_at <= Some(shard.now) => {
             access_mode::set_queue_settings(shard, id, queue.clone());
@@ -82,7 +98,10 @@ fn put(
         }
         _ => {
             let index = old.map(|(id, ..)| shard.access.index(id));
-            let visitor_count = index.map_or(0, |it| u64::from(it.waiting.len()) + it.admitted.len() as u64);
+            // Nobody misses their pass while everyone passes.
+            let is_off = options.waiting_starts_at > Some(shard.now);
+            let pass_count = index.filter(|_| !is_off).map_or(0, |it| it.admitted.len() as u64);
+            let visitor_count = pass_count + index.map_or(0, |it| u64::from(it.waiting.len()));
             if visitor_count > 0 && !force {
                 return Err(conflict_refusal(AccessConflict::BuyersWaiting(visitor_count)));
             }
@@ -94,6 +113,7 @@ fn put(
     shard.access.change_gate(id, |gate| {
         gate.stock.take_if(|_| gate.settings.group != settings.group);
         gate.settings = settings.clone();
+        gate.extension.options = options;
         gate.revision = revision.saturating_add(1);
     });
     Ok(id)
@@ -118,45 +138,107 @@ fn create(shard: &mut Shard, name: &GroupId, settings: QueueSettings, gate: Gate
     shard.create_list(NO_SLOT, AccessKind::Queue(Box::new(queue)))
 }
 
-struct NewEntry {
-    list: AccessListId,
-    position: EntryPosition,
-    code: Option<CodeUse>,
+/// The gate's steps remove the entries, because there can be many.
+fn evict(shard: &mut Shard, name: &GroupId, address: VisitorAddress) -> Result<AccessListId, Refusal> {
+    let (id, _, gate) = shard.find_gate(name)?;
+    if gate.extension.evictions.len() >= NETWORKS_MAX {
+        return Err(INVALID);
+    }
+
+    shard.access.change_gate(id, |gate| gate.extension.evictions.push(address));
+    Ok(id)
 }
 
-fn join(ctx: &mut ApplyContext<'_>, name: &GroupId, visitor: &BuyerId, entrance: Entrance) -> HandlerResult {
+enum GateJoin {
+    /// The visitor keeps the entry that they have.
+    Unchanged,
+    Return(StorageSlot),
+    New {
+        position: EntryPosition,
+        code: Option<CodeUse>,
+    },
+}
+
+fn join(
+    ctx: &mut ApplyContext<'_>,
+    name: &GroupId,
+    visitor: &BuyerId,
+    address: Option<VisitorAddress>,
+    entrance: Entrance,
+) -> HandlerResult {
     let shard = &mut *ctx.shard;
-    if let Some(NewEntry { list, position, code }) = shard.plan_gate_join(name, visitor, entrance)? {
-        queue::postpone_purge(shard, list);
-        let slot = shard.add_waiting_entry(list, visitor, position, (NO_SLOT, 1), None);
-        if let Some(code) = code {
-            shard.codes.count_use(code, 1, &mut shard.digest);
-            shard
-                .access
-                .change_gate(list, |gate| gate.code_pass_total = gate.code_pass_total.saturating_add(1));
-            start_pass(shard, slot);
+    let plan = shard.plan_gate_join(name, visitor, address, entrance)?;
+    let (list, ..) = shard.find_gate(name)?;
+    let is_changed = !matches!(plan, GateJoin::Unchanged);
+
+    match plan {
+        GateJoin::Unchanged => {}
+        GateJoin::Return(slot) if gate_presence::had_code(shard, slot) => start_code_pass(shard, list, slot),
+        GateJoin::Return(slot) => gate_presence::mark_present(shard, slot, UnixMillis::NEVER),
+        GateJoin::New { position, code } => {
+            let mut details = EntryDetails::default();
+            details.visitor.address = address;
+            let details = address.map(|_| Box::new(details));
+            let slot = shard.add_waiting_entry(list, visitor, position, (NO_SLOT, 1), details);
+            if let Some(code) = code {
+                shard.codes.count_use(code, 1, &mut shard.digest);
+                start_code_pass(shard, list, slot);
+            }
         }
-        ctx.run_due_access_steps();
     }
+
+    if is_changed {
+        queue::postpone_purge(shard, list);
+        ctx.run_due_access_steps();
+        count_join_as_poll(ctx.shard, list, name, visitor);
+    }
+
     let place = ctx.shard.gate_place(name, visitor).ok_or(Refusal::NotFound)?;
     Ok((CommandSuccess::GatePlace(place), IdempotencyTarget::Admin))
 }
 
+/// The response tells the visitor of their pass, or when to poll.
+fn count_join_as_poll(shard: &mut Shard, list: AccessListId, name: &GroupId, visitor: &BuyerId) {
+    let Some(slot) = shard.find_entry(list, visitor) else { return };
+    if shard.access.entry(slot).details().visitor.is_unclaimed {
+        start_pass(shard, slot);
+    } else if let Some(presence) = shard.gate_place(name, visitor).and_then(|it| it.presence_to_report()) {
+        gate_presence::mark_present(shard, slot, shard.now.after(presence));
+    }
+
+    // A visitor who entered at once needs no roll call, which would be another log entry.
+    gate_presence::stop_needless_roll_call(shard, list);
+}
+
+fn start_code_pass(shard: &mut Shard, list: AccessListId, slot: StorageSlot) {
+    shard.access.change_gate(list, |gate| gate.code_pass_total = gate.code_pass_total.saturating_add(1));
+    start_pass(shard, slot);
+}
+
+/// A visitor who returns keeps the maximum age of their first pass.
 pub(super) fn start_pass(shard: &mut Shard, slot: StorageSlot) {
-    let list = shard.access.list(shard.access.entry(slot).list);
+    let entry = shard.access.entry(slot);
+    let list = shard.access.list(entry.list);
     let Some((queue, gate)) = list.queue().zip(list.gate()) else { return };
-    let ends_at = shard.now.after(gate.settings.pass_duration_max);
+    let ends_at = entry.details().pass.end().unwrap_or(shard.now.after(gate.settings.pass_duration_max));
     let deadline = shard.now.after(queue.settings.admission_duration).min(ends_at);
+
     shard.change_entry(slot, |entry| {
         entry.status = EntryStatus::Admitted;
         entry.deadline = deadline;
-        entry.details.get_or_insert_default().pass.0.ends_at = ends_at;
+        let details = entry.details.get_or_insert_default();
+        details.pass.0.ends_at = ends_at;
+        details.visitor.is_unclaimed = false;
     });
 }
 
 /// An idle pass ends only after the nodes have had a quorum for long enough to report its use.
 pub(super) fn end_pass(shard: &mut Shard, slot: StorageSlot) {
     let entry = shard.access.entry(slot);
+    if entry.details().visitor.is_unclaimed {
+        return gate_presence::end_unclaimed_turn(shard, slot);
+    }
+
     let extended = shard.now.after(REPORT_DELAY_MAX).min(entry.details().pass.ends_at);
     let could_report = entry.details().pass.is_idle && shard.now.since(entry.deadline) < OUTAGE_MIN;
     if !could_report && extended > shard.now {
@@ -165,12 +247,12 @@ pub(super) fn end_pass(shard: &mut Shard, slot: StorageSlot) {
             entry.details.get_or_insert_default().pass.0.is_idle = true;
         });
     } else {
-        shard.remove_entry(slot);
+        gate_presence::free_pass(shard, slot);
     }
 }
 
 fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Result<(), Refusal> {
-    if report.visits.len() > VISITS_PER_REPORT {
+    if report.visits.len().max(report.extension.polls.len()) > VISITS_PER_REPORT {
         return Err(INVALID);
     }
 
@@ -184,6 +266,10 @@ fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Resul
             continue;
         }
 
+        if entry.details().visitor.is_unclaimed {
+            start_pass(shard, slot);
+        }
+
         let after_visit =
             |duration: DurationMillis| now.after(DurationMillis(duration.0.saturating_sub(visit.age.0)));
         shard.change_entry(slot, |entry| {
@@ -194,6 +280,16 @@ fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Resul
             }
             entry.deadline = after_visit(idle).max(entry.deadline).min(*ends_at);
         });
+    }
+
+    for (visitor, presence) in &report.extension.polls {
+        let Some(slot) = shard.find_entry(id, visitor) else { continue };
+        let status = shard.access.entry(slot).status;
+        if status == EntryStatus::Waiting
+            || (status == EntryStatus::Expired && shard.check_return(slot).is_ok())
+        {
+            gate_presence::mark_present(shard, slot, now.after(*presence));
+        }
     }
 
     shard.access.change_gate(id, |gate| {
@@ -225,49 +321,89 @@ pub(super) fn supply(gate: &GateRecord) -> StockSupply {
 }
 
 impl Shard {
-    fn find_gate(&self, name: &GroupId) -> Result<(AccessListId, &QueueRecord, &GateRecord), Refusal> {
+    pub(super) fn find_gate(
+        &self,
+        name: &GroupId,
+    ) -> Result<(AccessListId, &QueueRecord, &GateRecord), Refusal> {
         let list = self.access.list(*self.access.gates.get(name).ok_or(Refusal::NotFound)?);
         let (queue, gate) =
             list.queue().zip(list.gate().filter(|gate| !gate.is_deleted)).ok_or(Refusal::NotFound)?;
         Ok((list.id, queue, gate))
     }
 
-    /// Returns `None` if the visitor keeps the entry that they have.
     fn plan_gate_join(
         &self,
         name: &GroupId,
         visitor: &BuyerId,
+        address: Option<VisitorAddress>,
         entrance: Entrance,
-    ) -> Result<Option<NewEntry>, Refusal> {
+    ) -> Result<GateJoin, Refusal> {
         if visitor.is_erased() {
             return Err(Refusal::Invalid(InvalidField::Buyer));
         }
 
-        let (list, queue, _) = self.find_gate(name)?;
-        let (position, code) = match (entrance, self.entry_of(list, visitor).map(|entry| entry.status)) {
-            (Entrance::Code(hash), None | Some(EntryStatus::Waiting)) => {
+        let (list, queue, gate) = self.find_gate(name)?;
+        let slot = self.find_entry(list, visitor);
+        let is_over_share = self.access.index(list).visitors.usage(address).pass_count
+            >= gate.extension.options.unchallenged_passes_max(queue.slot_count());
+        let (position, code) = match (entrance, slot.map(|slot| (slot, self.access.entry(slot).status))) {
+            (_, Some((_, EntryStatus::Admitted))) => return Ok(GateJoin::Unchanged),
+            (Entrance::Code(hash), _) => {
                 let code = self.find_code(name, &hash).filter(|(_, set)| set.terms.skips_queue);
                 let (code, set) = code.ok_or(Refusal::Code(CodeProblem::Unknown))?;
                 if let Some(problem) = self.code_problem(code, &set.terms) {
                     return Err(Refusal::Code(problem));
                 }
-                if self.is_paused() {
-                    return Err(Refusal::SalePaused);
-                }
-                if self.code_pass_count(list, queue) >= PASSES_MAX {
-                    return Err(Refusal::ListFull { limit: PASSES_MAX });
-                }
+                self.check_code_pass(list)?;
                 (EntryPosition::EndOfTier(PriorityTier::Early), Some(CodeUse { hash, set: code.set }))
             }
-            (_, Some(_)) => return Ok(None),
-            (Entrance::IfRoom, None) if !self.has_room(list, queue) => {
+            (_, Some((_, EntryStatus::Waiting))) => return Ok(GateJoin::Unchanged),
+            (_, Some((slot, _))) => return self.check_return(slot).map(|()| GateJoin::Return(slot)),
+            (Entrance::IfRoom, None) if is_over_share || !self.has_room(list, queue) => {
                 return Err(Refusal::NotAdmitted(AccessModeKind::Queue));
             }
-            (_, None) => (queue::last_position(self, list, queue)?, None),
+            (_, None) => {
+                self.check_address_limit(list, address)?;
+                (queue::last_position(self, list, queue)?, None)
+            }
         };
 
         self.check_entry_capacity(Some(list), 1)?;
-        Ok(Some(NewEntry { list, position, code }))
+        Ok(GateJoin::New { position, code })
+    }
+
+    fn check_code_pass(&self, list: AccessListId) -> Result<(), Refusal> {
+        if self.is_paused() {
+            return Err(Refusal::SalePaused);
+        }
+        if self.code_pass_count(list) >= PASSES_MAX {
+            return Err(Refusal::ListFull { limit: PASSES_MAX });
+        }
+        Ok(())
+    }
+
+    fn check_address_limit(
+        &self,
+        list: AccessListId,
+        address: Option<VisitorAddress>,
+    ) -> Result<(), Refusal> {
+        let limit =
+            self.access.list(list).gate().and_then(|gate| gate.extension.options.visitors_per_address_max);
+        match limit {
+            Some(limit) if self.access.index(list).visitors.usage(address).total() >= limit => {
+                Err(Refusal::ListFull { limit })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_return(&self, slot: StorageSlot) -> Result<(), Refusal> {
+        let entry = self.access.entry(slot);
+        if gate_presence::had_code(self, slot) {
+            self.check_code_pass(entry.list)
+        } else {
+            self.check_address_limit(entry.list, entry.details().visitor.address)
+        }
     }
 
     /// Ignores the rate, because log time stands still on an idle shard. One visitor can therefore wait for it.
@@ -281,69 +417,18 @@ impl Shard {
         &self,
         name: &GroupId,
         visitor: &BuyerId,
+        address: Option<VisitorAddress>,
         entrance: Entrance,
     ) -> Option<Result<ShardResponse, Refusal>> {
-        match self.plan_gate_join(name, visitor, entrance) {
+        match self.plan_gate_join(name, visitor, address, entrance) {
             // Log time may not have reached the code's start yet.
-            Ok(Some(_)) | Err(Refusal::Code(CodeProblem::NotYetValid)) => None,
-            Ok(None) => self.gate_place(name, visitor).map(|place| Ok(ShardResponse::GatePlace(place))),
+            Ok(GateJoin::New { .. } | GateJoin::Return(_)) | Err(Refusal::Code(CodeProblem::NotYetValid)) => {
+                None
+            }
+            Ok(GateJoin::Unchanged) => {
+                self.gate_place(name, visitor).map(|place| Ok(ShardResponse::GatePlace(place)))
+            }
             Err(refusal) => Some(Err(refusal)),
         }
-    }
-
-    fn code_pass_count(&self, id: AccessListId, queue: &QueueRecord) -> u32 {
-        let pass_count = u32::try_from(self.access.index(id).admitted.len()).unwrap_or(u32::MAX);
-        pass_count.saturating_sub(queue.admission_slots.active_count)
-    }
-
-    fn pass_clock(&self, id: AccessListId, queue: &QueueRecord, gate: &GateRecord) -> PassClock {
-        PassClock {
-            epoch: self.restore_id().wrapping_add(id.into()),
-            issued_total: queue.admitted_total.saturating_add(gate.code_pass_total),
-        }
-    }
-
-    pub(in crate::shard) fn gate_place(&self, name: &GroupId, visitor: &BuyerId) -> Option<Box<GatePlace>> {
-        let (id, queue, gate) = self.find_gate(name).ok()?;
-        let record = self.entry_of(id, visitor)?;
-        let mut entry = self.entry_view(record);
-        // The estimate of the wait needs the slots that the stock allows.
-        entry.queue.as_mut()?.settings.max_active = queue.slot_count().max(1);
-        Some(Box::new(GatePlace { entry, number: record.number(), clock: self.pass_clock(id, queue, gate) }))
-    }
-
-    fn gate_view(&self, id: AccessListId) -> Option<GateView> {
-        let list = self.access.list(id);
-        let (queue, gate) = list.queue().zip(list.gate())?;
-        Some(GateView {
-            name: queue.group.clone(),
-            revision: gate.revision,
-            settings: gate.settings.clone(),
-            queue: self.queue_view(list)?,
-            is_deleted: gate.is_deleted,
-            has_codes: self.codes.sets_of_group(&queue.group).any(|set| set.terms.skips_queue),
-            stock: gate.stock.as_ref().map(|(stock, _)| stock.clone()),
-            slot_count: queue.slot_count(),
-            code_pass_count: self.code_pass_count(id, queue),
-            code_pass_total: gate.code_pass_total,
-            failed_open_total: gate.failed_open_total,
-            clock: self.pass_clock(id, queue, gate),
-        })
-    }
-
-    pub(in crate::shard) fn gate_views(&self) -> Vec<GateView> {
-        self.access.gates.values().filter_map(|&id| self.gate_view(id)).collect()
-    }
-
-    pub(in crate::shard) fn gate_with_passes(&self, name: &GroupId) -> Option<ShardResponse> {
-        let id = *self.access.gates.get(name)?;
-        let passes = self.access.index(id).admitted.iter().map(|&(deadline, _, slot)| {
-            let entry = self.access.entry(slot);
-            (
-                entry.number(),
-                if deadline < entry.details().pass.ends_at { deadline } else { UnixMillis::NEVER },
-            )
-        });
-        Some(ShardResponse::Gate(Box::new(self.gate_view(id)?), passes.collect()))
     }
 }

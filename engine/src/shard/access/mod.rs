@@ -13,6 +13,8 @@ mod commands;
 mod draw;
 mod entry_pages;
 mod gate;
+mod gate_presence;
+mod gate_views;
 mod queue;
 mod views;
 mod waitlist;

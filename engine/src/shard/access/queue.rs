@@ -2,6 +2,7 @@
 //! reserve for a limited time, and normally takes one of the queue's `max_active` admission slots.
 
 use super::commands::{EntryPosition, JoinPlan};
+use super::gate_presence::{self, GateStep};
 use super::{IMMEDIATELY, conflict_refusal, gate};
 use crate::codec::OmittedIfDefault;
 use crate::shard::Shard;
@@ -177,6 +178,7 @@ fn needs_shuffle_seed(shard: &Shard, id: AccessListId, queue: &QueueRecord) -> b
 #[derive(Clone, Copy)]
 enum QueueStep {
     Open,
+    Gate(GateStep),
     EndAdmission(StorageSlot),
     /// Moves the first waiting entry to its random position. The value is the shuffle seed.
     Shuffle([u8; 16]),
@@ -201,6 +203,11 @@ fn next_step(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> Option<(U
         && queue.admission_slots.active_count < queue.slot_count();
     let steps = [
         (!queue.has_opened).then(|| (queue.settings.opens_at.unwrap_or(IMMEDIATELY), QueueStep::Open)),
+        queue
+            .gate
+            .as_ref()
+            .and_then(|gate| gate_presence::next_step(gate, index, shard.now))
+            .map(|(time, step)| (time, QueueStep::Gate(step))),
         index.admitted.first().map(|&(deadline, _, slot)| (deadline, QueueStep::EndAdmission(slot))),
         queue
             .shuffle_seed
@@ -210,9 +217,17 @@ fn next_step(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> Option<(U
             .then_some((IMMEDIATELY, QueueStep::SetFinished(is_finished))),
         can_admit.then(|| (UnixMillis(queue.next_admission_us.div_ceil(1_000)), QueueStep::Admit)),
     ];
+    first_due(&steps, shard.now)
+}
+
+/// Returns the earliest time among `steps`, and the first step that is due then or `now`.
+pub(super) fn first_due<S: Copy>(
+    steps: &[Option<(UnixMillis, S)>],
+    now: UnixMillis,
+) -> Option<(UnixMillis, S)> {
     let earliest = steps.iter().flatten().map(|&(time, _)| time).min()?;
-    let step = steps.into_iter().flatten().find(|&(time, _)| time <= earliest.max(shard.now))?;
-    Some((earliest, step.1))
+    let &(_, step) = steps.iter().flatten().find(|&&(time, _)| time <= earliest.max(now))?;
+    Some((earliest, step))
 }
 
 pub(super) fn compute_schedule(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> ListSchedule {
@@ -241,6 +256,7 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool
     let step = next_step(shard, list, queue).filter(|&(time, _)| time <= now).map(|(_, step)| step);
     match (step, first_waiting_slot) {
         (Some(QueueStep::Open), _) => shard.access.change_queue(id, |queue| queue.has_opened = true),
+        (Some(QueueStep::Gate(step)), _) => gate_presence::take_step(shard, id, step),
         (Some(QueueStep::EndAdmission(slot)), _) if is_gate => gate::end_pass(shard, slot),
         (Some(QueueStep::EndAdmission(slot)), _) => end_admission(shard, slot),
         (Some(QueueStep::Shuffle(seed)), Some(slot)) => shard.change_entry(slot, |entry| {
@@ -253,9 +269,10 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool
         }
         (Some(QueueStep::Admit), Some(slot)) => {
             let deadline = now.after(queue.settings.admission_duration);
+            let present_until = shard.access.entry(slot).deadline;
             admit(shard, id, slot, deadline);
             if is_gate {
-                gate::start_pass(shard, slot);
+                gate_presence::offer_turn(shard, slot, present_until);
             } else {
                 ctx.emit_entry_event(slot);
             }

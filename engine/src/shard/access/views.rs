@@ -122,7 +122,10 @@ impl Shard {
             departed_total: OmittedIfDefault(
                 (self.has(Feature::QueueDepartures) && are_all_in_turn).then_some(departed_total),
             ),
-            mean_slot_duration: queue.mean_slot_duration(self.now),
+            mean_slot_duration: match list.gate().filter(|_| self.has(Feature::GateOptions)) {
+                Some(gate) => queue.smoothed_slot_duration(gate, self.now),
+                None => queue.mean_slot_duration(self.now),
+            },
             seed: queue.shuffle_seed,
         })
     }

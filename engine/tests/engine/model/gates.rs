@@ -1,10 +1,15 @@
 //! Compares a gate with a list of waiting visitors and a map of passes.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt::Display;
 
 use engine::access::{AccessCommand, QueueSettings};
 use engine::access_code::{CodeAction, CodeCommand, CodeTerms};
-use engine::types::gate::{Entrance, GateAction, GatePlace, GateReport, GateSettings, GateStock, Visit};
+use engine::types::gate::{
+    Entrance, GateAction, GatePlace, GatePutExtension, GateReport, GateSettings, GateStock, Visit,
+    VisitorAddress,
+};
+use engine::types::gate_options::GateOption;
 use engine::{BuyerId, Command, DurationMillis, Query, ShardResponse};
 use proptest::prelude::*;
 
@@ -16,11 +21,13 @@ const IDLE: u64 = 10_000;
 const AGE_MAX: u64 = 25_000;
 const CODE: [u8; 16] = [1; 16];
 const CODE_USES: u32 = 3;
+const VISITORS_PER_ADDRESS: u32 = 3;
 
 #[derive(Clone, Debug)]
 enum Step {
     Put { slots: u32, is_paused: bool },
     Recreate,
+    Evict(u8),
     Join(u8, Entrance),
     Visit { visitor: u8, age: u64, is_exit: bool },
     Stock(u32),
@@ -50,6 +57,10 @@ impl Model {
         !self.is_paused && active < self.slots.min(2 * self.units)
     }
 
+    fn count_at(&self, wanted: VisitorAddress) -> u32 {
+        self.waiting.iter().chain(self.passes.keys()).map(|&it| u32::from(address(it) == wanted)).sum()
+    }
+
     fn admit(&mut self, visitor: u8, now: u64, has_slot: bool) {
         self.waiting.retain(|&other| other != visitor);
         self.passes
@@ -66,6 +77,7 @@ impl Model {
             }
             _ if self.waiting.contains(&visitor) => {}
             Entrance::IfRoom if !self.has_room() => return false,
+            _ if self.count_at(address(visitor)) >= VISITORS_PER_ADDRESS => return false,
             _ => self.waiting.push_back(visitor),
         }
         true
@@ -101,7 +113,18 @@ impl Model {
             visitors_per_unit: 2,
             ..GateSettings::default()
         };
-        GateAction::Put { queue, settings: Box::new(settings), if_revision: None, force: false }
+        // `gate_crowd.rs` covers absence.
+        let options = vec![
+            GateOption::KeepPlaceFor(None),
+            GateOption::VisitorsPerAddressMax(Some(VISITORS_PER_ADDRESS)),
+        ];
+        GateAction::Put {
+            queue,
+            settings: Box::new(settings),
+            extension: GatePutExtension { options },
+            if_revision: None,
+            force: false,
+        }
     }
 }
 
@@ -113,6 +136,7 @@ fn places_and_passes_match_model() {
         3 => (1..5_u32, prop::bool::weighted(0.2))
             .prop_map(|(slots, is_paused)| Step::Put { slots, is_paused }),
         1 => Just(Step::Recreate),
+        2 => (0..VISITOR_COUNT).prop_map(Step::Evict),
         16 => (0..VISITOR_COUNT, entrance).prop_map(|(visitor, entrance)| Step::Join(visitor, entrance)),
         16 => (0..VISITOR_COUNT, 0..8_000_u64, prop::bool::weighted(0.2))
             .prop_map(|(visitor, age, is_exit)| Step::Visit { visitor, age, is_exit }),
@@ -146,8 +170,13 @@ fn run(steps: Vec<(Step, bool)>) {
                 model = Model { slots: 2, code_uses: model.code_uses, ..Model::default() };
                 assert!(send(subject, GateAction::Delete) && send(subject, model.put()));
             }
+            Step::Evict(visitor) => {
+                model.waiting.retain(|&other| address(other) != address(visitor));
+                model.passes.retain(|&other, _| address(other) != address(visitor));
+                assert!(send(subject, GateAction::Evict(address(visitor))));
+            }
             Step::Join(visitor, entrance) => assert_eq!(
-                send(subject, GateAction::Join(id(visitor), entrance)),
+                send(subject, GateAction::join(id(visitor), Some(address(visitor)), entrance)),
                 model.join(visitor, entrance, now)
             ),
             Step::Visit { visitor, age, is_exit } => {
@@ -189,15 +218,19 @@ fn run(steps: Vec<(Step, bool)>) {
     assert_eq!(subject.events, []);
 }
 
-fn id(visitor: u8) -> BuyerId {
+fn address(visitor: u8) -> VisitorAddress {
+    VisitorAddress::V4([10, 0, 0, visitor % 2])
+}
+
+pub(super) fn id(visitor: impl Display) -> BuyerId {
     parse_valid(&format!("v{visitor}"))
 }
 
-fn send(subject: &mut Subject, action: GateAction) -> bool {
+pub(super) fn send(subject: &mut Subject, action: GateAction) -> bool {
     subject.send(Command::Access(Box::new(AccessCommand::Gate(parse_valid("g"), action)))).is_ok()
 }
 
-fn place(subject: &Subject, visitor: u8) -> Option<Box<GatePlace>> {
+pub(super) fn place(subject: &Subject, visitor: impl Display) -> Option<Box<GatePlace>> {
     match subject.shard.query(&Query::GatePlace(parse_valid("g"), id(visitor))) {
         Ok(ShardResponse::GatePlace(place)) => Some(place),
         _ => None,

@@ -34,6 +34,7 @@ pub(crate) mod carts;
 mod compare;
 mod coverage;
 mod fixtures;
+mod gate_crowd;
 mod gates;
 mod payment_provider_commands;
 mod payment_syncs;

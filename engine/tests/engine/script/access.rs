@@ -6,7 +6,11 @@ use engine::access::{
     BeaconRound, DrawContents, DrawSettings, DrawView, EntryView, JoinRequest, QueuePatch, QueueSettings,
     QueueView,
 };
-use engine::types::gate::{Entrance, GateAction, GateReport, GateSettings, GateStock, GateView, Visit};
+use engine::types::gate::{
+    Entrance, GateAction, GatePutExtension, GateReport, GateSettings, GateStock, GateView, Visit,
+    VisitorAddress,
+};
+use engine::types::gate_options::GateOption;
 use engine::{BuyerId, DurationMillis, Query, Shard, UnixMillis, limits};
 
 use super::carts::parse_hash;
@@ -83,9 +87,20 @@ fn parse_gate_action(words: &mut Tokenizer<'_>) -> GateAction {
     match words.next_word() {
         Some("put") => return parse_gate_settings(words),
         Some("delete") => return GateAction::Delete,
-        Some("enter") => return GateAction::Join(words.parse("a visitor"), Entrance::IfRoom),
-        Some("join") => return GateAction::Join(words.parse("a visitor"), Entrance::Queue),
-        Some("skip") => return GateAction::Join(words.parse("a visitor"), Entrance::Code(parse_hash(words))),
+        Some(verb @ ("enter" | "join")) => {
+            let visitor = words.parse("a visitor");
+            let address = words.next_word().map(|_from| parse_address(words));
+            return GateAction::join(
+                visitor,
+                address,
+                if verb == "join" { Entrance::Queue } else { Entrance::IfRoom },
+            );
+        }
+        Some("skip") => {
+            return GateAction::join(words.parse("a visitor"), None, Entrance::Code(parse_hash(words)));
+        }
+        Some("evict") => return GateAction::Evict(parse_address(words)),
+        Some("poll") => report.extension.polls.push((words.parse("a visitor"), words.parse_duration())),
         Some(verb @ ("visit" | "exit")) => report.visits.push(Visit {
             visitor: words.parse("a visitor"),
             number: words.next_word().and_then(|it| it.parse().ok()),
@@ -106,6 +121,10 @@ fn parse_gate_action(words: &mut Tokenizer<'_>) -> GateAction {
     GateAction::Report(report)
 }
 
+fn parse_address(words: &mut Tokenizer<'_>) -> VisitorAddress {
+    words.parse::<std::net::IpAddr>("an address").into()
+}
+
 fn parse_gate_settings(words: &mut Tokenizer<'_>) -> GateAction {
     let mut settings = Box::new(GateSettings {
         pass_duration_max: DurationMillis::from_secs(600),
@@ -113,16 +132,25 @@ fn parse_gate_settings(words: &mut Tokenizer<'_>) -> GateAction {
         ..GateSettings::default()
     });
     let (mut patch, mut opens_at, mut if_revision, mut force) = Default::default();
+    let mut options = Vec::new();
     while let Some(word) = words.next_word() {
         match word {
             "force" => force = true,
             "opens" => opens_at = Some(words.parse_time()),
             "if-revision" => if_revision = Some(words.parse("a number")),
+            "per-address" => options.push(GateOption::VisitorsPerAddressMax(Some(words.parse("a number")))),
+            "keep" => options.push(GateOption::KeepPlaceFor(Some(words.parse_duration()))),
             "follows" => settings.group = Some(words.parse("a group")),
             _ => parse_queue_setting(word, words, &mut patch),
         }
     }
-    GateAction::Put { queue: queue_settings(patch, opens_at), settings, if_revision, force }
+    GateAction::Put {
+        queue: queue_settings(patch, opens_at),
+        settings,
+        extension: GatePutExtension { options },
+        if_revision,
+        force,
+    }
 }
 
 fn queue_settings(patch: QueuePatch, opens_at: Option<UnixMillis>) -> QueueSettings {
@@ -208,6 +236,10 @@ pub(crate) fn format_gate(view: &GateView) -> String {
         + &format_optional(", slots for the stock: ", view.stock.as_ref().map(|_| view.slot_count))
         + &format_optional(", by code: ", nonzero(view.code_pass_total))
         + &format_optional(", failed open: ", nonzero(view.failed_open_total))
+        + &format_optional(", absent: ", nonzero(view.extension.absent_count.into()))
+        + &String::from_iter(view.extension.largest_addresses.iter().map(|(address, usage)| {
+            format!(", {address}: {} and {} waiting", usage.pass_count, usage.waiting_count)
+        }))
 }
 
 fn format_queue(view: &QueueView) -> String {

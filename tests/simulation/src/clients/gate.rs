@@ -3,7 +3,10 @@
 use std::collections::VecDeque;
 
 use engine::access::{AccessCommand, EntryStatus, QueueSettings};
-use engine::types::gate::{Entrance, GateAction, GateReport, GateSettings, Visit};
+use engine::types::gate::{
+    Entrance, GateAction, GatePutExtension, GateReport, GateReportExtension, GateSettings, Visit,
+    VisitorAddress,
+};
 use engine::{BuyerId, Command, CommandResult, DurationMillis, GroupId, ProductId, Query, ShardResponse};
 use node::replica::shard::request::ShardOp;
 
@@ -43,22 +46,31 @@ async fn run_gate(client: &SimClient) -> Option<()> {
         pass_duration_max: DurationMillis::from_secs(20),
         ..GateSettings::default()
     });
-    submit(GateAction::Put { queue, settings, if_revision: Some(0), force: false }).await?;
+    let put = GateAction::Put {
+        queue,
+        settings,
+        extension: GatePutExtension::default(),
+        if_revision: Some(0),
+        force: false,
+    };
+    let ShardResponse::Gate(view, _) = submit(put).await? else { return None };
+    let has_options = view.options().keep_place_for.is_some();
+    let address = || has_options.then(|| VisitorAddress::V4([10, 0, 0, *client.rng.choose(&[1, 2, 3, 4])]));
 
     let mut visitors = VecDeque::new();
     for index in (0..20).take_while(|_| client.may_start_work()) {
         client.sleep_random_ms(200, 1_500).await;
         let visitor: BuyerId = format!("visitor-{index}").parse().expect("a valid id");
         let ShardResponse::GatePlace(joined) =
-            submit(GateAction::Join(visitor.clone(), Entrance::Queue)).await?
+            submit(GateAction::join(visitor.clone(), address(), Entrance::Queue)).await?
         else {
             return None;
         };
         let queue = joined.entry.queue.as_ref()?;
         assert!(queue.active_count <= SLOT_COUNT, "{joined:?}");
-        // Nobody leaves, so every earlier number is admitted or waits in front.
+        // Without options nobody leaves, so every earlier number is admitted or waits in front.
         let is_in_order = |ahead| queue.admitted_total + u64::from(ahead) == u64::from(joined.number);
-        assert!(joined.entry.entries_ahead.is_none_or(is_in_order), "{joined:?}");
+        assert!(has_options || joined.entry.entries_ahead.is_none_or(is_in_order), "{joined:?}");
         let is_after = |(_, number, epoch): &(BuyerId, u32, u64)| {
             *epoch != joined.clock.epoch || *number < joined.number
         };
@@ -76,7 +88,23 @@ async fn run_gate(client: &SimClient) -> Option<()> {
                 };
                 submit(GateAction::Report(GateReport { visits: vec![visit], ..GateReport::default() })).await;
             }
+            Some(ShardResponse::GatePlace(place)) if place.is_away() => {
+                submit(GateAction::join(visitor, address(), Entrance::IfRoom)).await;
+            }
+            Some(ShardResponse::GatePlace(_)) if has_options => {
+                // A short presence makes the visitor absent within the run.
+                let polls = vec![(visitor, DurationMillis(client.rng.in_range(0..=1_000)))];
+                submit(GateAction::Report(GateReport {
+                    extension: GateReportExtension { polls },
+                    ..GateReport::default()
+                }))
+                .await;
+            }
             _ => drop(visitors.pop_front()),
+        }
+
+        if let Some(address) = address().filter(|_| client.rng.percent_chance(15)) {
+            submit(GateAction::Evict(address)).await;
         }
     }
     submit(GateAction::Delete).await.map(drop)

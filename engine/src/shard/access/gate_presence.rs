@@ -1,0 +1,216 @@
+//! Keeps a gate's slots for visitors who are there (ADR 35).
+//!
+//! A visitor is away if they have stopped polling (`Expired`) or their pass went idle (`Done`). Their entry keeps its
+//! sort key, so they return to their position.
+
+use super::{IMMEDIATELY, gate, queue};
+use crate::shard::Shard;
+use crate::state::StorageSlot;
+use crate::state::access_list::{GateRecord, PriorityTier, RollCall};
+use crate::state::access_store::AccessIndex;
+use crate::types::access::{AccessListId, EntryStatus};
+use crate::types::gate::{LeaveRate, REPORT_DELAY_MAX};
+use crate::types::{DurationMillis, UnixMillis};
+
+const ROLL_CALL_INTERVAL: DurationMillis = DurationMillis::from_secs(1);
+/// The longest time that pages get to come back after an outage. It exceeds their longest backoff.
+const EXCUSE_MAX: DurationMillis = DurationMillis::from_secs(120);
+/// How long a slot waits for its visitor at most. A background tab polls once a minute.
+const TURN_MAX: DurationMillis = DurationMillis::from_secs(75);
+/// How long a visitor whose pass went idle can return to the front.
+const IDLE_RETURN_MAX: DurationMillis = DurationMillis::from_secs(900);
+/// Any batch purges entries. On an idle shard, one batch in this time does.
+const PURGE_INTERVAL: DurationMillis = DurationMillis::from_secs(60);
+/// The leave rate covers about this many roll calls.
+const REMEMBERED_ROLL_CALLS: u64 = 120;
+const ONE_VISITOR: u64 = 1_000;
+
+#[derive(Clone, Copy)]
+pub(super) enum GateStep {
+    CallRoll,
+    MarkAbsent(StorageSlot),
+    Remove(StorageSlot),
+    FinishEviction,
+}
+
+pub(super) fn next_step(
+    gate: &GateRecord,
+    index: &AccessIndex,
+    now: UnixMillis,
+) -> Option<(UnixMillis, GateStep)> {
+    let RollCall { last_at, excused_until, .. } = gate.extension.roll_call;
+    let is_watching = gate.extension.options.keep_place_for.is_some();
+    let roll_call_at = match last_at {
+        Some(time) => Some(time.after(ROLL_CALL_INTERVAL)),
+        None => expects_polls(index).then_some(IMMEDIATELY),
+    };
+    let overdue =
+        index.visitors.present.first().filter(|&&(time, ..)| Some(time.max(excused_until)) <= last_at);
+    let evict =
+        |&address| index.visitors.first_of(address).map_or(GateStep::FinishEviction, GateStep::Remove);
+
+    let steps = [
+        roll_call_at.filter(|_| is_watching).map(|time| (time, GateStep::CallRoll)),
+        overdue.filter(|_| is_watching).map(|&(.., slot)| (IMMEDIATELY, GateStep::MarkAbsent(slot))),
+        gate.extension.evictions.last().map(|address| (IMMEDIATELY, evict(address))),
+        index
+            .other_entries
+            .first()
+            .map(|&(time, _, slot)| (time.after(PURGE_INTERVAL), GateStep::Remove(slot))),
+    ];
+    queue::first_due(&steps, now)
+}
+
+fn expects_polls(index: &AccessIndex) -> bool {
+    index.waiting.len() > 0 || index.visitors.unclaimed_count > 0
+}
+
+pub(super) fn take_step(shard: &mut Shard, id: AccessListId, step: GateStep) {
+    match step {
+        GateStep::CallRoll => call_roll(shard, id),
+        GateStep::MarkAbsent(slot) => {
+            change_left(shard, id, u64::saturating_add);
+            mark_absent(shard, slot);
+        }
+        GateStep::Remove(slot) => {
+            count_missed_turn(shard, slot);
+            shard.remove_entry(slot);
+        }
+        GateStep::FinishEviction => shard.access.change_gate(id, |gate| {
+            gate.extension.evictions.pop();
+        }),
+    }
+}
+
+fn call_roll(shard: &mut Shard, id: AccessListId) {
+    let now = shard.now;
+    let waiting_count = u64::from(shard.access.index(id).waiting.len());
+
+    shard.access.change_gate(id, |gate| {
+        let call = &mut gate.extension.roll_call;
+
+        // A page doubles its pause after each failure, so it can stay away for longer than the outage took.
+        let gap = now.since(call.last_at.unwrap_or(now));
+        if gap >= gate::OUTAGE_MIN {
+            let excuse = DurationMillis(gap.0.saturating_mul(2)).min(EXCUSE_MAX);
+            call.excused_until = now.after(excuse).after(REPORT_DELAY_MAX).max(call.excused_until);
+        }
+
+        call.last_at = Some(now);
+        call.left -= call.left.div_ceil(REMEMBERED_ROLL_CALLS);
+        call.waited -= call.waited.div_ceil(REMEMBERED_ROLL_CALLS);
+        call.waited = call.waited.saturating_add(waiting_count * ONE_VISITOR);
+    });
+    stop_needless_roll_call(shard, id);
+}
+
+pub(super) fn stop_needless_roll_call(shard: &mut Shard, id: AccessListId) {
+    if !expects_polls(shard.access.index(id)) {
+        shard.access.change_gate(id, |gate| gate.extension.roll_call = RollCall::default());
+    }
+}
+
+fn change_left(shard: &mut Shard, id: AccessListId, change: fn(u64, u64) -> u64) {
+    shard.access.change_gate(id, |gate| {
+        let call = &mut gate.extension.roll_call;
+        call.left = change(call.left, ONE_VISITOR);
+    });
+}
+
+pub(super) fn leave_rate(gate: &GateRecord) -> LeaveRate {
+    let RollCall { waited, left, .. } = gate.extension.roll_call;
+    let rate = left.saturating_mul(1_000_000).checked_div(waited);
+    LeaveRate(gate.extension.options.keep_place_for.and(rate).unwrap_or(0))
+}
+
+fn gate_of(shard: &Shard, slot: StorageSlot) -> Option<&GateRecord> {
+    shard.access.list(shard.access.entry(slot).list).gate()
+}
+
+fn keep_place_for(shard: &Shard, slot: StorageSlot) -> Option<DurationMillis> {
+    gate_of(shard, slot)?.extension.options.keep_place_for
+}
+
+/// Keeps the slot of a visitor who was just admitted for as long as they count as present.
+pub(super) fn offer_turn(shard: &mut Shard, slot: StorageSlot, present_until: UnixMillis) {
+    if keep_place_for(shard, slot).is_none() {
+        return gate::start_pass(shard, slot);
+    }
+
+    let deadline = present_until.clamp(shard.now.after(REPORT_DELAY_MAX), shard.now.after(TURN_MAX));
+    shard.change_entry(slot, |entry| {
+        entry.deadline = deadline;
+        entry.details.get_or_insert_default().visitor.is_unclaimed = true;
+    });
+}
+
+pub(super) fn end_unclaimed_turn(shard: &mut Shard, slot: StorageSlot) {
+    let excused_until =
+        gate_of(shard, slot).map_or(IMMEDIATELY, |gate| gate.extension.roll_call.excused_until);
+    if keep_place_for(shard, slot).is_none() {
+        gate::start_pass(shard, slot);
+    } else if shard.now < excused_until {
+        shard.change_entry(slot, |entry| entry.deadline = excused_until);
+    } else {
+        count_missed_turn(shard, slot);
+        mark_absent(shard, slot);
+    }
+}
+
+fn count_missed_turn(shard: &mut Shard, slot: StorageSlot) {
+    let entry = shard.access.entry(slot);
+    if entry.details().visitor.is_unclaimed {
+        shard
+            .access
+            .change_queue(entry.list, |queue| queue.no_show_total = queue.no_show_total.saturating_add(1));
+    }
+}
+
+fn mark_absent(shard: &mut Shard, slot: StorageSlot) {
+    // Someone who joins days early need not come back before the opening.
+    let queue = shard.access.list(shard.access.entry(slot).list).queue();
+    let start = queue.and_then(|queue| queue.settings.opens_at).unwrap_or_default().max(shard.now);
+    let until = start.after(keep_place_for(shard, slot).unwrap_or_default());
+    set_away(shard, slot, EntryStatus::Expired, until);
+}
+
+/// Frees the slot of a pass that has ended or gone idle.
+pub(super) fn free_pass(shard: &mut Shard, slot: StorageSlot) {
+    let has_time_left = shard.now < shard.access.entry(slot).details().pass.ends_at;
+    if let Some(duration) = keep_place_for(shard, slot).filter(|_| has_time_left) {
+        set_away(shard, slot, EntryStatus::Done, shard.now.after(duration.min(IDLE_RETURN_MAX)));
+    } else {
+        shard.remove_entry(slot);
+    }
+}
+
+fn set_away(shard: &mut Shard, slot: StorageSlot, status: EntryStatus, until: UnixMillis) {
+    shard.release_admission_slot(slot);
+    shard.change_entry(slot, |entry| {
+        let details = entry.details.get_or_insert_default();
+        details.pass.0.is_idle = false;
+        details.visitor.is_unclaimed = false;
+        details.visitor.was_absent |= status == EntryStatus::Expired;
+        entry.deadline = details.pass.end().map_or(until, |end| end.min(until));
+        entry.status = status;
+    });
+}
+
+/// Returns whether the visitor's pass was from a code, and went idle.
+pub(super) fn had_code(shard: &Shard, slot: StorageSlot) -> bool {
+    let entry = shard.access.entry(slot);
+    entry.status == EntryStatus::Done && PriorityTier::Early.contains_key(entry.sort_key)
+}
+
+/// Makes a visitor who is waiting or away wait at their position.
+pub(super) fn mark_present(shard: &mut Shard, slot: StorageSlot, until: UnixMillis) {
+    let entry = shard.access.entry(slot);
+    if entry.status == EntryStatus::Expired {
+        change_left(shard, entry.list, u64::saturating_sub);
+    }
+
+    shard.change_entry(slot, |entry| {
+        entry.status = EntryStatus::Waiting;
+        entry.deadline = until;
+    });
+}

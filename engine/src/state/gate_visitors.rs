@@ -1,0 +1,79 @@
+//! The indexes that a gate has beside those of a queue. Snapshots do not store them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::StorageSlot;
+use super::access_list::AccessEntry;
+use crate::types::UnixMillis;
+use crate::types::access::EntryStatus;
+use crate::types::gate::{AddressUsage, VisitorAddress};
+
+const LISTED_ADDRESSES_MAX: usize = 10;
+
+/// An entry's number is unique, so storage slots never decide an order.
+#[derive(Default)]
+pub(crate) struct VisitorIndex {
+    /// The waiting visitors, by the time at which they are absent.
+    pub(crate) present: BTreeSet<(UnixMillis, u32, StorageSlot)>,
+    pub(crate) absent_count: u32,
+    pub(crate) unclaimed_count: u32,
+    by_address: BTreeSet<(VisitorAddress, u32, StorageSlot)>,
+    usage: BTreeMap<VisitorAddress, AddressUsage>,
+    /// The addresses that have several visitors.
+    by_total: BTreeSet<(u32, VisitorAddress)>,
+}
+
+impl VisitorIndex {
+    /// Adds `entry` if `change` is 1, and removes it if `change` is -1.
+    pub(super) fn count(&mut self, entry: &AccessEntry, slot: StorageSlot, change: i32) {
+        let visitor = entry.details().visitor;
+        let adjust = |count: &mut u32| *count = count.saturating_add_signed(change);
+        match entry.status {
+            EntryStatus::Waiting if entry.deadline != UnixMillis::NEVER => {
+                insert_or_remove(&mut self.present, (entry.deadline, entry.number(), slot), change);
+            }
+            EntryStatus::Admitted if visitor.is_unclaimed => adjust(&mut self.unclaimed_count),
+            EntryStatus::Expired => adjust(&mut self.absent_count),
+            _ => {}
+        }
+
+        let Some(address) = visitor.address else { return };
+        insert_or_remove(&mut self.by_address, (address, entry.number(), slot), change);
+
+        let mut usage = self.usage.remove(&address).unwrap_or_default();
+        self.by_total.remove(&(usage.total(), address));
+        match entry.status {
+            EntryStatus::Waiting => adjust(&mut usage.waiting_count),
+            EntryStatus::Admitted => adjust(&mut usage.pass_count),
+            _ => {}
+        }
+        if usage.total() > 0 {
+            self.usage.insert(address, usage);
+        }
+        if usage.total() > 1 {
+            self.by_total.insert((usage.total(), address));
+        }
+    }
+
+    pub(crate) fn usage(&self, address: Option<VisitorAddress>) -> AddressUsage {
+        address.and_then(|address| self.usage.get(&address)).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn first_of(&self, address: VisitorAddress) -> Option<StorageSlot> {
+        let &(found, _, slot) = self.by_address.range((address, 0, 0)..).next()?;
+        (found == address).then_some(slot)
+    }
+
+    pub(crate) fn largest_addresses(&self) -> Vec<(VisitorAddress, AddressUsage)> {
+        let largest = self.by_total.iter().rev().take(LISTED_ADDRESSES_MAX);
+        largest.map(|&(_, address)| (address, self.usage(Some(address)))).collect()
+    }
+}
+
+fn insert_or_remove<T: Ord>(set: &mut BTreeSet<T>, item: T, change: i32) {
+    if change > 0 {
+        set.insert(item);
+    } else {
+        set.remove(&item);
+    }
+}
