@@ -1,5 +1,7 @@
 //! The JSON form of gates.
 
+use std::ops::Not;
+
 use engine::access::QueueState;
 use engine::types::gate::GateView;
 use engine::types::text::UrlPart;
@@ -35,6 +37,28 @@ pub struct GateJson {
     pub group: Option<String>,
     pub visitors_per_unit: u32,
     pub fail_open: bool,
+    // These are left out while they are off, so that a node of 0.4.0 accepts a retrieved gate during an upgrade.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub site_name: Option<String>,
+    #[schema(schema_with = schemas::time_or_null)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_starts_at: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guest_requests_per_minute: Option<u32>,
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub bypass_well_known: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bypass_networks: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub block_networks: Vec<String>,
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub link_origins: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_place_seconds: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub challenge_percent: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_per_address: Option<u32>,
     pub status: GateStatusJson,
 }
 
@@ -61,6 +85,54 @@ pub struct GateStatusJson {
     pub admitted_by_code_total: u64,
     /// The passes that nodes issued without a quorum.
     pub failed_open_total: u64,
+    /// The visitors who have stopped polling, and still have a position. `waiting` does not count them.
+    #[serde(default)]
+    #[schema(required)]
+    pub absent: u32,
+    /// The visitors who got a place or a pass.
+    #[serde(default)]
+    #[schema(required)]
+    pub arrived_total: u64,
+    /// The passes that reached their visitors, including those from codes.
+    #[serde(default)]
+    #[schema(required)]
+    pub entered_total: u64,
+    /// Up to ten addresses that have several visitors, the largest first.
+    #[serde(default)]
+    #[schema(required)]
+    pub largest_addresses: Vec<GateAddressJson>,
+    #[serde(default)]
+    #[schema(required)]
+    pub has_bypass_secret: bool,
+}
+
+/// The visitors from one IPv4 address or IPv6 /48.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = GateAddress)]
+pub struct GateAddressJson {
+    pub address: String,
+    pub active: u32,
+    pub waiting: u32,
+}
+
+/// A gate's recent figures, oldest first.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = GateHistory)]
+pub struct GateHistoryJson {
+    pub data: Vec<GateSampleJson>,
+}
+
+/// A part of a gate's status at one time.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[schema(as = GateSample)]
+pub struct GateSampleJson {
+    #[schema(schema_with = schemas::time)]
+    pub time: String,
+    pub arrived_total: u64,
+    pub entered_total: u64,
+    pub waiting: u32,
+    pub absent: u32,
+    pub active: u32,
 }
 
 /// All gates.
@@ -73,8 +145,13 @@ pub struct GateListJson {
 impl From<&GateView> for GateJson {
     fn from(gate @ GateView { settings, queue, .. }: &GateView) -> GateJson {
         let texts = |parts: &[UrlPart]| parts.iter().map(ToString::to_string).collect();
-        let mut within_stock = queue.clone();
-        within_stock.settings.max_active = gate.slot_count;
+        let options = gate.options();
+        let addresses = gate.extension.largest_addresses.iter().map(|(address, usage)| GateAddressJson {
+            address: address.to_string(),
+            active: usage.pass_count,
+            waiting: usage.waiting_count,
+        });
+
         GateJson {
             name: gate.name.to_string(),
             revision: gate.revision,
@@ -94,19 +171,32 @@ impl From<&GateView> for GateJson {
             group: settings.group.as_deref().map(String::from),
             visitors_per_unit: settings.visitors_per_unit,
             fail_open: settings.fails_open,
+            site_name: options.site_name.as_deref().map(String::from),
+            waiting_starts_at: options.waiting_starts_at.map(time_text),
+            guest_requests_per_minute: options.guest_requests_per_minute,
+            bypass_well_known: options.bypasses_well_known,
+            bypass_networks: texts(&options.bypassed_networks),
+            block_networks: texts(&options.blocked_networks),
+            link_origins: options.links_origins,
+            keep_place_seconds: options.keep_place_for.map(|it| it.0 / 1_000),
+            challenge_percent: options.challenge_percent,
+            max_per_address: options.visitors_per_address_max,
             status: GateStatusJson {
                 state: queue.state.into(),
                 waiting: queue.waiting_count,
                 active: queue.active_count,
                 slots: gate.slot_count,
                 units_left: gate.stock.as_ref().map(|stock| stock.units),
-                estimated_wait_seconds: within_stock
-                    .estimated_wait(queue.waiting_count)
-                    .map(|wait| wait.0 / 1_000),
+                estimated_wait_seconds: gate.estimated_wait().map(|wait| wait.0 / 1_000),
                 admitted_total: queue.admitted_total,
                 active_by_code: gate.code_pass_count,
                 admitted_by_code_total: gate.code_pass_total,
                 failed_open_total: gate.failed_open_total,
+                absent: gate.extension.absent_count,
+                arrived_total: gate.extension.arrived_total,
+                entered_total: gate.entered_total(),
+                largest_addresses: addresses.collect(),
+                has_bypass_secret: options.bypass_secret_hash.is_some(),
             },
         }
     }

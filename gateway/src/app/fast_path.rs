@@ -73,10 +73,11 @@ impl FastPath {
     }
 
     /// Answers a proxy's check, if `head` is one and needs no waiting.
-    pub(crate) fn check_gate(&self, head: &Parts) -> Option<Response> {
+    pub(crate) fn check_gate(&self, peer: Option<IpAddr>, head: &Parts) -> Option<Response> {
         let name = parameter(head, CHECK_PATH_PARTS)?;
         let started_at = Instant::now();
-        let response = check_from_memory(&self.gates, name, &head.headers, head.uri.query())?;
+        let client = || self.context.limiter.proxied_client(peer, &head.headers);
+        let response = check_from_memory(&self.gates, name, &head.headers, head.uri.query(), &client)?;
         self.check_metrics.observe(response.status(), started_at.elapsed());
         Some(response)
     }

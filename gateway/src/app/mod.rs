@@ -204,7 +204,7 @@ impl App {
 
         // A check is as cheap as shedding it, and the waiting crowd must not lock out those who are admitted.
         if head.method == http::Method::GET
-            && let Some(response) = self.0.fast_path.as_ref().and_then(|it| it.check_gate(head))
+            && let Some(response) = self.0.fast_path.as_ref().and_then(|it| it.check_gate(peer, head))
         {
             return Err(response.into());
         }

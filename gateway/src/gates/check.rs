@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use api_model::schemas;
 use axum::extract::RawQuery;
-use axum::http::header::{CACHE_CONTROL, LOCATION, RETRY_AFTER};
+use axum::http::header::{ACCEPT, ACCESS_CONTROL_REQUEST_METHOD, CACHE_CONTROL, LOCATION, ORIGIN};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use engine::GroupId;
 use utoipa::openapi;
 
-use super::local::{LocalGate, LocalGates};
+use super::client_kind::{ClientKind, RETRY_SOON, refuse_script};
+use super::local::{ClientLookup, LocalGate, LocalGates};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{get, parameters};
@@ -24,6 +25,9 @@ pub(super) const NO_STORE: (HeaderName, HeaderValue) = (CACHE_CONTROL, HeaderVal
 static URI_HEADER: HeaderName = HeaderName::from_static("x-forwarded-uri");
 /// Proxies refuse longer URLs. A visitor who asked for one returns to the home page.
 const ENCODED_RETURN_BYTES_MAX: usize = 8_000;
+/// A preflight carries no cookie, so all visitors share this rate.
+const PREFLIGHTS_PER_SLOT_MINUTE: u32 = 10;
+const PREFLIGHTS_PER_MINUTE_MIN: u32 = 600;
 
 pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
     let header =
@@ -38,6 +42,12 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
             header("X-Forwarded-Method", "The method. Without it, a redirect keeps the method."),
             header("X-Forwarded-Host", "Selects one of the gate's origins."),
             header("X-Forwarded-Proto", "Selects among origins with the same host."),
+            header("Flashsale-Bypass", "The gate's `bypass_secret`."),
+            parameters::optional_query_parameter(
+                "headers",
+                schemas::string().build(),
+                "With `forwarded`, a request without `Accept` is from a script.",
+            ),
             parameters::optional_query_parameter(
                 "status",
                 schemas::string().build(),
@@ -48,6 +58,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
         .response(302, openapi::Response::new("`Location` is the waiting page."))
         .response(307, openapi::Response::new("The same, for a `POST`."))
         .response(401, openapi::Response::new("A refusal, whose status is in `Flashsale-Status`."))
+        .response(403, openapi::Response::new("The address is blocked."))
         .error_codes(&[ErrorCode::RateLimited, ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, with_state(gates, check_new_gate));
 }
@@ -57,7 +68,8 @@ async fn check_new_gate(
     (context, PathId(name), RawQuery(query)): (HandlerContext, PathId<GroupId>, RawQuery),
     request: ApiRequest,
 ) -> Result<Response, Problem> {
-    check(&*gates.gate(&context, &name, request.deadline).await?, &request.headers, query.as_deref())
+    let gate = gates.gate(&context, &name, request.deadline).await?;
+    check(&gate, &request.headers, query.as_deref(), &|| request.client_ip)
 }
 
 /// Returns `None` if this node has no copy of the gate yet.
@@ -66,40 +78,116 @@ pub(crate) fn check_from_memory(
     name: &str,
     headers: &HeaderMap,
     query: Option<&str>,
+    client: ClientLookup<'_>,
 ) -> Option<Response> {
-    Some(check(&*gates.get(name)?, headers, query).into_response())
+    Some(check(&*gates.get(name)?, headers, query, client).into_response())
 }
 
-fn check(gate: &LocalGate, headers: &HeaderMap, query: Option<&str>) -> Result<Response, Problem> {
+fn check(
+    gate: &LocalGate,
+    headers: &HeaderMap,
+    query: Option<&str>,
+    client: ClientLookup<'_>,
+) -> Result<Response, Problem> {
     // The proxies' health checks expect this 400, because it does not depend on the settings.
     let uri = single_header_value(headers, &URI_HEADER, "a path")?.ok_or_else(|| {
         Problem::invalid_request("the proxy must send `X-Forwarded-Uri`; see `flashsale gate config`")
     })?;
     let path = gate.paths.classify(uri.as_bytes());
+    if path.is_protected && gate.is_blocked(client) && !gate.is_bypassed_by(headers, client) {
+        return Ok(blocked());
+    }
+
     let visitor = if path.is_protected || path.is_exit { gate.cookie.read(headers) } else { None };
     let is_within_rate = visitor.and_then(|visitor| gate.use_pass(visitor, path.is_exit));
-    if is_within_rate == Some(true) || !path.is_protected || gate.is_off() {
-        return Ok((StatusCode::NO_CONTENT, [NO_STORE]).into_response());
-    }
-    let wait = |is_form| redirect(&waiting_url(gate.origin(headers), uri.as_bytes()), is_form);
-    let mut refusal = match headers.get("x-forwarded-method").map(HeaderValue::as_bytes) {
-        _ if is_within_rate.is_some() => {
-            try_later("Too many requests. Wait a moment, then reload the page.\n")
+    let has_parameter = |text| query.is_some_and(|query| query.split('&').any(|it| it == text));
+    let refusal = match is_within_rate {
+        Some(true) => None,
+        _ if !path.is_protected || gate.is_off() || gate.is_bypassed_by(headers, client) => None,
+        Some(false) => Some(try_later("Too many requests. Wait a moment, then reload the page.\n")),
+        None => {
+            let kind = ClientKind::of(gate, headers, has_parameter("headers=forwarded"));
+            RequestWithoutPass {
+                gate,
+                headers,
+                uri: uri.as_bytes(),
+                client,
+                kind,
+                has_cookie: visitor.is_some(),
+            }
+            .refusal()
         }
-        Some(b"GET" | b"HEAD") => wait(false),
-        Some(b"POST") | None => wait(true),
-        Some(_) => try_later("This request was not processed. Reload the page to enter the waiting room.\n"),
     };
-    if query.is_some_and(|query| query.split('&').any(|it| it == "status=401")) {
+
+    let Some(mut refusal) = refusal else { return Ok((StatusCode::NO_CONTENT, [NO_STORE]).into_response()) };
+    if has_parameter("status=401") {
         let status = std::mem::replace(refusal.status_mut(), StatusCode::UNAUTHORIZED);
         refusal.headers_mut().insert("flashsale-status", status.as_u16().into());
     }
     Ok(refusal)
 }
 
+struct RequestWithoutPass<'r> {
+    gate: &'r LocalGate,
+    headers: &'r HeaderMap,
+    uri: &'r [u8],
+    client: ClientLookup<'r>,
+    kind: ClientKind,
+    has_cookie: bool,
+}
+
+impl RequestWithoutPass<'_> {
+    /// Returns `None` if the request may reach the site.
+    fn refusal(&self) -> Option<Response> {
+        let Self { gate, headers, uri, .. } = *self;
+        let method = headers.get("x-forwarded-method").map_or(&b"POST"[..], HeaderValue::as_bytes);
+        let is_read = matches!(method, b"GET" | b"HEAD");
+        if (is_read && gate.view.options().bypasses_well_known && gate.paths.is_well_known(uri))
+            || (method == b"OPTIONS" && self.admit_preflight())
+        {
+            return None;
+        }
+
+        let origin = gate.origin(headers);
+        let can_redirect = is_read || method == b"POST";
+        let redirect = || redirect(&waiting_url(origin, uri), !is_read);
+        // A browser does not let a script of another origin follow the redirects.
+        let can_take_pass = self.has_cookie && headers.get(ORIGIN).is_none_or(|sender| sender == origin);
+        Some(match self.kind {
+            ClientKind::Browser if can_redirect => redirect(),
+            ClientKind::Browser => {
+                try_later("This request was not processed. Reload the page to enter the waiting room.\n")
+            }
+            _ if can_redirect && (can_take_pass || (gate.has_room() && !gate.has_guests())) => redirect(),
+            _ if self.admit_guest() => return None,
+            ClientKind::Reader if can_redirect => redirect(),
+            _ => refuse_script(gate, headers),
+        })
+    }
+
+    /// Behind a proxy that forwards no headers, any `OPTIONS` request counts as a preflight.
+    fn admit_preflight(&self) -> bool {
+        let slot_count = self.gate.view.queue.settings.max_active;
+        let rate = (slot_count * PREFLIGHTS_PER_SLOT_MINUTE).max(PREFLIGHTS_PER_MINUTE_MIN);
+        (self.headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD) || !self.headers.contains_key(ACCEPT))
+            && self.gate.usage.preflights.take(rate, (self.client)())
+    }
+
+    fn admit_guest(&self) -> bool {
+        let rate = self.gate.view.options().guest_requests_per_minute.filter(|&rate| rate > 0);
+        rate.is_some_and(|rate| self.gate.has_room() && self.gate.usage.guests.take(rate, (self.client)()))
+    }
+}
+
 /// Plain text, because proxies show it to the visitor.
 fn try_later(text: &'static str) -> Response {
-    (StatusCode::TOO_MANY_REQUESTS, [NO_STORE], [(RETRY_AFTER, "5")], text).into_response()
+    (StatusCode::TOO_MANY_REQUESTS, [NO_STORE, RETRY_SOON], text).into_response()
+}
+
+/// nginx understands this status, so it never becomes 401.
+pub(super) fn blocked() -> Response {
+    (StatusCode::FORBIDDEN, [NO_STORE], "This site does not accept visitors from your address.\n")
+        .into_response()
 }
 
 pub(super) fn waiting_url(origin: &str, return_uri: &[u8]) -> String {

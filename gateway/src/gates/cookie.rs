@@ -20,6 +20,12 @@ const CANDIDATES_MAX: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct VisitorId(pub(super) [u8; 16]);
 
+impl VisitorId {
+    pub(super) fn parse(text: &str) -> Option<VisitorId> {
+        URL_SAFE_NO_PAD.decode(text).ok()?.try_into().ok().map(VisitorId)
+    }
+}
+
 impl From<VisitorId> for BuyerId {
     fn from(id: VisitorId) -> BuyerId {
         URL_SAFE_NO_PAD.encode(id.0).parse().expect("base64 is visible ASCII")
@@ -53,6 +59,12 @@ pub(super) struct Visitor {
     pub(super) pass: Option<Pass>,
 }
 
+impl Visitor {
+    pub(super) fn random() -> Visitor {
+        Visitor { id: VisitorId(rand::random()), pass: None }
+    }
+}
+
 type Payload = ([u8; 16], Option<(u32, PassClock)>, Option<UnixMillis>);
 
 /// Reads and writes the cookie of one gate.
@@ -60,6 +72,7 @@ pub(super) struct CookieSigner {
     name: String,
     finder: Finder<'static>,
     hasher: SipHasher24,
+    ticket_hasher: SipHasher24,
 }
 
 impl CookieSigner {
@@ -71,6 +84,7 @@ impl CookieSigner {
         CookieSigner {
             finder: Finder::new(&format!("{name}=")).into_owned(),
             hasher: SipHasher24::new_with_key(&key.as_ref().as_chunks().0[0]),
+            ticket_hasher: SipHasher24::new_with_key(&key.as_ref().as_chunks().0[1]),
             name,
         }
     }
@@ -101,6 +115,17 @@ impl CookieSigner {
         })
     }
 
+    /// Returns a text that lets the visitor with the cookie of `holder` become `id`.
+    pub(super) fn issue_ticket(&self, id: VisitorId, holder: VisitorId) -> String {
+        let signature = self.ticket_hasher.hash([id.0, holder.0].as_flattened());
+        URL_SAFE_NO_PAD.encode([id.0, signature.as_bytes()].as_flattened())
+    }
+
+    pub(super) fn redeem_ticket(&self, ticket: &str, holder: VisitorId) -> Option<VisitorId> {
+        let id = VisitorId(*URL_SAFE_NO_PAD.decode(ticket).ok()?.first_chunk()?);
+        bool::from(self.issue_ticket(id, holder).as_bytes().ct_eq(ticket.as_bytes())).then_some(id)
+    }
+
     pub(super) fn set_cookie(&self, Visitor { id, pass }: Visitor, origin: &str) -> HeaderValue {
         let payload: Payload = match pass {
             None => (id.0, None, None),
@@ -121,6 +146,25 @@ impl CookieSigner {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_unchanged_ticket_of_the_same_holder_is_redeemed() {
+        let signer = CookieSigner::new(&"shop".parse().expect("a name"), &[7; 32]);
+        let [id, holder, other] = [1, 2, 3].map(|byte| VisitorId([byte; 16]));
+        let ticket = signer.issue_ticket(id, holder);
+        assert_eq!(signer.redeem_ticket(&ticket, holder), Some(id));
+        assert_eq!(signer.redeem_ticket(&ticket, other), None);
+        assert_eq!(signer.verify(ticket.as_bytes()), None);
+
+        for index in 0..ticket.len() {
+            assert_eq!(signer.redeem_ticket(&ticket[..index], holder), None);
+            for change in 1..=u8::MAX {
+                let mut changed = ticket.clone().into_bytes();
+                changed[index] ^= change;
+                assert_eq!(signer.redeem_ticket(&String::from_utf8_lossy(&changed), holder), None);
+            }
+        }
+    }
 
     #[test]
     fn only_the_unchanged_cookie_of_the_same_gate_is_read() {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
@@ -9,14 +10,20 @@ use std::time::Duration;
 use axum::http::HeaderMap;
 use engine::access::QueueState;
 use engine::types::gate::{GateView, PASSES_MAX, Visit};
+use engine::types::text::UrlPart;
 use engine::{DurationMillis, GroupId, ProductId, Query, ShardId, ShardResponse, UnixMillis};
+use ipnet::IpNet;
+use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use super::cookie::{CookieSigner, Pass, Visitor, VisitorId};
+use super::history::History;
 use super::paths::PathRules;
+use super::request_budget::RequestBudget;
 use super::waiting_page::WaitingPages;
 use crate::backend_api::SubmitError;
 use crate::handler::context::HandlerContext;
+use crate::http::limits::any_network_contains;
 use crate::http::problem::{ErrorCode, Problem};
 use crate::http::time;
 
@@ -27,6 +34,8 @@ const TRACKED_PASSES_MAX: usize = 4 * PASSES_MAX as usize;
 /// A pass can spend the requests of this period at once.
 const RATE_PERIOD: Duration = Duration::from_secs(60);
 const USAGE_PART_COUNT: usize = 32;
+/// In each part. Together, that is several seconds of the polls of the longest line.
+const UNREPORTED_POLLS_MAX: usize = 8_192;
 
 #[derive(Default)]
 pub(crate) struct LocalGates {
@@ -40,6 +49,8 @@ pub(super) struct LocalGate {
     pub(super) shard: ShardId,
     pub(super) paths: PathRules,
     pub(super) cookie: CookieSigner,
+    bypassed_networks: Vec<IpNet>,
+    blocked_networks: Vec<IpNet>,
     /// Each pass's number and deadline, sorted.
     passes: Vec<(u32, UnixMillis)>,
     requested_at: Instant,
@@ -54,6 +65,12 @@ pub(super) struct Usage {
     /// The entries in all parts.
     tracked_count: AtomicUsize,
     pub(super) unreported_failed_open: AtomicU64,
+    unreported_polls: [Mutex<HashMap<VisitorId, DurationMillis>>; USAGE_PART_COUNT],
+    /// When the shard was last too busy to be read.
+    overloaded_at: Mutex<Option<Instant>>,
+    pub(super) guests: RequestBudget,
+    pub(super) preflights: RequestBudget,
+    pub(super) history: History,
 }
 
 type UsedPasses = HashMap<VisitorId, PassUsage>;
@@ -114,12 +131,20 @@ impl LocalGates {
                 gates().remove(name);
                 return Err(no_such_gate());
             }
-            Err(problem) => return Err(problem),
+            Err(problem) => {
+                if let Some(gate) = self.get(name).filter(|_| problem.code() == ErrorCode::Overloaded) {
+                    *lock(&gate.usage.overloaded_at) = Some(Instant::now());
+                }
+                return Err(problem);
+            }
         };
         passes.sort_unstable();
         let key = context.backend.shard_client.access_code_key(shard).ok_or(SubmitError::Unavailable)?;
         let paths = PathRules::new(&view.settings);
         let cookie = CookieSigner::new(name, &key);
+        let networks = |texts: &[UrlPart]| texts.iter().filter_map(|text| text.parse().ok()).collect();
+        let bypassed_networks = networks(&view.options().bypassed_networks);
+        let blocked_networks = networks(&view.options().blocked_networks);
 
         let mut gates = gates();
         let old = gates.get(name);
@@ -127,24 +152,58 @@ impl LocalGates {
             return Ok(Arc::clone(newer));
         }
         let usage = old.map(|old| Arc::clone(&old.usage)).unwrap_or_default();
-        let gate = Arc::new(LocalGate { view, shard, paths, cookie, passes, requested_at, usage });
+        let gate = Arc::new(LocalGate {
+            view,
+            shard,
+            paths,
+            cookie,
+            bypassed_networks,
+            blocked_networks,
+            passes,
+            requested_at,
+            usage,
+        });
         gates.insert(name.clone(), Arc::clone(&gate));
         Ok(gate)
     }
 }
 
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Ids are random, so any byte spreads them evenly.
+fn part_of(id: VisitorId) -> usize {
+    usize::from(id.0[0]) % USAGE_PART_COUNT
+}
+
 impl Usage {
-    /// Ids are random, so any byte spreads them evenly.
     fn lock_part(&self, id: VisitorId) -> MutexGuard<'_, UsedPasses> {
-        self.parts[usize::from(id.0[0]) % USAGE_PART_COUNT].lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.parts[part_of(id)])
     }
 
     fn lock_each_part(&self) -> impl Iterator<Item = MutexGuard<'_, UsedPasses>> {
-        self.parts.iter().map(|part| part.lock().unwrap_or_else(PoisonError::into_inner))
+        self.parts.iter().map(lock)
+    }
+
+    pub(super) fn record_poll(&self, id: VisitorId, presence: DurationMillis) {
+        let mut polls = lock(&self.unreported_polls[part_of(id)]);
+        if polls.len() < UNREPORTED_POLLS_MAX {
+            polls.insert(id, presence);
+        }
+    }
+
+    pub(super) fn take_polls(&self) -> Vec<(VisitorId, DurationMillis)> {
+        self.unreported_polls.iter().flat_map(|part| take(&mut *lock(part))).collect()
+    }
+
+    /// Records that a visitor has fetched their pass. It takes nothing from the pass's rate.
+    pub(super) fn record_claim(&self, id: VisitorId, pass: Pass) {
+        self.count(id, pass, false, None);
     }
 
     /// Counts a request with a valid pass. Returns whether it is within the rate limit.
-    fn count(&self, id: VisitorId, pass: Pass, is_exit: bool, requests_per_minute: u32) -> bool {
+    fn count(&self, id: VisitorId, pass: Pass, is_exit: bool, requests_per_minute: Option<u32>) -> bool {
         if matches!(pass, Pass::FailedOpen { .. })
             && self.tracked_count.load(Ordering::Relaxed) >= TRACKED_PASSES_MAX
         {
@@ -163,7 +222,8 @@ impl Usage {
         usage.used_at = now;
         usage.is_unreported = true;
 
-        let refilled_at = usage.refilled_at.max(now) + RATE_PERIOD / requests_per_minute.max(1);
+        let refilled_at = usage.refilled_at.max(now)
+            + requests_per_minute.map_or(Duration::ZERO, |rate| RATE_PERIOD / rate.max(1));
         let is_allowed = refilled_at <= now + RATE_PERIOD;
         if is_allowed {
             usage.refilled_at = refilled_at;
@@ -179,23 +239,73 @@ impl Usage {
     }
 }
 
+/// Finds the visitor's address, which most checks do not need.
+pub(crate) type ClientLookup<'r> = &'r dyn Fn() -> Option<IpAddr>;
+
+fn contains_client(networks: &[IpNet], client: ClientLookup<'_>) -> bool {
+    !networks.is_empty() && client().is_some_and(|client| any_network_contains(networks, client))
+}
+
+pub(super) fn hash_secret(secret: &[u8]) -> [u8; 32] {
+    Sha256::digest(secret).into()
+}
+
 impl LocalGate {
     pub(super) fn is_off(&self) -> bool {
-        self.view.is_deleted || self.view.settings.protected_paths.is_empty()
+        self.view.is_deleted
+            || self.view.settings.protected_paths.is_empty()
+            || self.view.options().waiting_starts_at.is_some_and(|start| time::now() < start)
+    }
+
+    /// Returns whether a newcomer would get a pass at once.
+    pub(super) fn has_room(&self) -> bool {
+        let GateView { queue, slot_count, .. } = &self.view;
+        queue.state == QueueState::Admitting
+            && queue.waiting_count == 0
+            && queue.active_count < *slot_count
+            && (!self.is_cut_off() || self.may_fail_open())
+    }
+
+    pub(super) fn has_guests(&self) -> bool {
+        self.view.options().guest_requests_per_minute.is_some()
+    }
+
+    pub(super) fn has_origin(&self, origin: &str) -> bool {
+        self.view.settings.origins.iter().any(|own| **own == *origin)
+    }
+
+    pub(super) fn is_blocked(&self, client: ClientLookup<'_>) -> bool {
+        contains_client(&self.blocked_networks, client)
+    }
+
+    /// Comparing hashes reveals nothing about the secret.
+    pub(super) fn is_bypassed_by(&self, headers: &HeaderMap, client: ClientLookup<'_>) -> bool {
+        let has_secret =
+            |hash| headers.get("flashsale-bypass").is_some_and(|it| hash_secret(it.as_bytes()) == hash);
+        contains_client(&self.bypassed_networks, client)
+            || self.view.options().bypass_secret_hash.is_some_and(has_secret)
+    }
+
+    /// Returns whether the shard may still wait for the visitor of a pass.
+    pub(super) fn may_be_unclaimed(&self, number: u32) -> bool {
+        self.view.options().keep_place_for.is_some()
+            && self.deadline(number).is_none_or(|time| time == UnixMillis(0))
     }
 
     pub(super) fn is_cut_off(&self) -> bool {
         self.requested_at.elapsed() >= OUTAGE_MIN
     }
 
-    /// An outage does not open a gate that the operator or the stock has closed.
+    /// An outage does not open a gate that the operator or the stock has closed, and overload is no outage.
     pub(super) fn may_fail_open(&self) -> bool {
         let GateView { settings, queue, slot_count, .. } = &self.view;
         let is_closed = queue.settings.paused
             || queue.settings.opens_at > Some(time::now())
             || *slot_count == 0
             || matches!(queue.state, QueueState::Paused | QueueState::WaitingForStock);
-        settings.fails_open && !is_closed
+        settings.fails_open
+            && !is_closed
+            && lock(&self.usage.overloaded_at).is_none_or(|at| at.elapsed() >= OUTAGE_MIN)
     }
 
     /// Returns the configured origin that a request was sent to, or else the first. The scheme only breaks ties,
@@ -232,7 +342,7 @@ impl LocalGate {
     /// Counts a request. Returns whether it is within the rate limit, or `None` without a valid pass.
     pub(super) fn use_pass(&self, visitor: Visitor, is_exit: bool) -> Option<bool> {
         let pass = visitor.pass.filter(|&pass| self.is_valid(pass))?;
-        Some(self.usage.count(visitor.id, pass, is_exit, self.view.settings.requests_per_minute))
+        Some(self.usage.count(visitor.id, pass, is_exit, Some(self.view.settings.requests_per_minute)))
     }
 
     /// Returns all unreported uses, once one of them is an exit or its pass is halfway to being idle. Waiting that long
@@ -295,7 +405,7 @@ mod tests {
             let _paused_clock = runtime.enter();
             let visitors = (0..100).cycle().take(2_000);
             visitors
-                .filter(|&visitor| usage.count(VisitorId([visitor; 16]), pass(visitor), false, 30))
+                .filter(|&visitor| usage.count(VisitorId([visitor; 16]), pass(visitor), false, Some(30)))
                 .count()
         };
 

@@ -1,9 +1,13 @@
 //! Gates, which put a queue in front of any site (ADR 35).
 
 pub(crate) mod check;
+mod client_kind;
 mod cookie;
+mod history;
+mod linked_origins;
 pub(crate) mod local;
 mod paths;
+mod request_budget;
 pub(crate) mod routes;
 mod settings_body;
 pub(crate) mod sync;

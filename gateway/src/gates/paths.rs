@@ -61,6 +61,16 @@ impl PathRules {
             is_exit: self.exits.iter().any(|it| it.resembles(&lower_case, query, glob)),
         }
     }
+
+    /// Returns whether `uri` is a file that any site serves to robots, and that only `/` protects.
+    pub(super) fn is_well_known(&self, uri: &[u8]) -> bool {
+        let is_named = |path: &str| {
+            self.protected.iter().any(|it| !it.segments.is_empty() && it.resembles(path, &[], glob_or_stem))
+        };
+        // A query is not plain.
+        (uri == b"/robots.txt" || uri.starts_with(b"/.well-known/"))
+            && decode_plain(uri).is_some_and(|path| !is_named(&path.to_lowercase()))
+    }
 }
 
 impl Pattern {

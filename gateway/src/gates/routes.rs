@@ -2,22 +2,24 @@
 
 use std::sync::Arc;
 
-use api_model::{GateJson, GateListJson};
+use api_model::{GateHistoryJson, GateJson, GateListJson};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::access::AccessCommand;
 use engine::types::gate::GateAction;
 use engine::{Command, GroupId, ProductId, Query, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
+use serde::Deserialize;
+use utoipa::ToSchema;
 
 use super::local::{LocalGates, no_such_gate};
-use super::settings_body::GateBody;
+use super::settings_body::{GateBody, parse_network};
 use crate::groups::changes::submit_group_command;
 use crate::handler::api_request::ApiRequest;
-use crate::handler::openapi::{AuthRequirement, ResponseObject, delete, get, put};
+use crate::handler::openapi::{AuthRequirement, ResponseObject, delete, get, post, put};
 use crate::handler::responses::{json_response, with_replayed_header};
 use crate::handler::route_table::{RouteCategory, RouteTable, with_state};
-use crate::http::body::json_body::JsonBody;
+use crate::http::body::json_body::{FieldSpec, JsonBody};
 use crate::http::identity::Role;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
@@ -51,10 +53,36 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
         .description("Opens the site to everyone, including those who wait.")
         .json_response::<GateJson>(200, "Returns the deleted gate.")
         .register(table, RouteCategory::Operator, with_state(gates, delete_gate));
+
+    get("/v1/gates/{name}/history", "get_gate_history", "Retrieve a gate's history")
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
+        .json_response::<GateHistoryJson>(200, "Returns up to an hour of samples from this node's memory.")
+        .register(table, RouteCategory::Operator, with_state(gates, get_history));
+    post("/v1/gates/{name}/evictions", "evict_from_gate", "Evict an address")
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .accepts_idempotency_key()
+        .description("Ends its places and passes. Its visitors can join again unless it is blocked.")
+        .request_body::<EvictionBody>()
+        .json_response::<GateJson>(200, "Returns the gate. A large eviction can still be in progress.")
+        .register(table, RouteCategory::Operator, with_state(gates, evict));
 }
 
 impl ResponseObject for GateJson {}
 impl ResponseObject for GateListJson {}
+impl ResponseObject for GateHistoryJson {}
+
+/// Parameters for evicting an address.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = GateEviction)]
+#[serde(deny_unknown_fields)]
+struct EvictionBody {
+    address: String,
+}
+
+impl JsonBody for EvictionBody {
+    const FIELDS: &'static [FieldSpec] =
+        &[("address", "one IPv4 address or IPv6 /48, as in `status.largest_addresses`")];
+}
 
 async fn list_gates(request: ApiRequest) -> Result<Response, Problem> {
     let context = request.authorize()?;
@@ -90,8 +118,16 @@ async fn put_gate(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.raise_body_limit(BODY_BYTES_MAX);
-    let action = request.parse_body::<GateBody>().await?.validate()?;
+    let body = request.parse_body::<GateBody>().await?;
+    let setting_for_addresses = body.setting_for_addresses();
+    let action = body.validate()?;
     let context = request.authorize()?;
+
+    if let Some(setting) = setting_for_addresses.filter(|_| !context.limiter.trusts_any_proxy()) {
+        let expected =
+            "unset until `limits.trusted_proxies` lists the proxy, whose address all visitors have";
+        return Err(Problem::invalid_field(setting, expected));
+    }
     // A mistyped group would close the site.
     if let GateAction::Put { settings, .. } = &action
         && let Some(group) = settings.group.clone()
@@ -110,6 +146,30 @@ async fn delete_gate(
     request: ApiRequest,
 ) -> Result<Response, Problem> {
     change(&gates, name, GateAction::Delete, request).await
+}
+
+async fn get_history(
+    gates: Arc<LocalGates>,
+    PathId(name): PathId<GroupId>,
+    request: ApiRequest,
+) -> Result<Response, Problem> {
+    let gate = gates.gate(&request.authorize()?, &name, request.deadline).await?;
+    if gate.view.is_deleted {
+        return Err(no_such_gate());
+    }
+    Ok(json_response(StatusCode::OK, &GateHistoryJson { data: gate.usage.history.samples() }))
+}
+
+async fn evict(
+    gates: Arc<LocalGates>,
+    PathId(name): PathId<GroupId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    let body = request.parse_body::<EvictionBody>().await?;
+    let network = parse_network(body.address.trim())
+        .filter(|network| network.prefix_len() >= network.max_prefix_len().min(48))
+        .ok_or_else(|| EvictionBody::invalid_field("address"))?;
+    change(&gates, name, GateAction::Evict(network.addr().into()), request).await
 }
 
 async fn change(

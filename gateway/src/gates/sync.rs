@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use engine::access::AccessCommand;
-use engine::types::gate::{GateAction, GateReport, GateStock, VISITS_PER_REPORT};
+use engine::types::gate::{GateAction, GateReport, GateReportExtension, GateStock, VISITS_PER_REPORT};
 use engine::types::quota::units_over_quota;
 use engine::view::ProductView;
 use engine::{
@@ -78,6 +78,7 @@ async fn follow(context: &HandlerContext, gates: &LocalGates, name: GroupId) -> 
         let round = async {
             if let Ok(gate) = gates.read_gate(context, &name, deadline()).await {
                 context.metrics.set_gate_visitors(&gate.view);
+                gate.usage.history.record(&gate.view);
                 report(context, &gate).await;
             }
         };
@@ -92,23 +93,36 @@ async fn report(context: &HandlerContext, gate: &LocalGate) {
         context.submit(gate.shard, Command::Access(Box::new(command)), None, deadline())
     };
     let visits = gate.take_visits();
+    let polls = gate.usage.take_polls();
     if gate.view.is_deleted {
         return;
     }
-    join_all(visits.chunks(VISITS_PER_REPORT).map(|part| async {
+
+    let reporting_visits = join_all(visits.chunks(VISITS_PER_REPORT).map(|part| async {
         let visits = part.iter().map(|(_, visit)| visit.clone()).collect();
         if submit(GateReport { visits, ..GateReport::default() }).await.is_err() {
             gate.put_back(part);
         }
-    }))
-    .await;
+    }));
+    let reporting_polls = join_all(polls.chunks(VISITS_PER_REPORT).map(|part| async {
+        let polls = part.iter().map(|&(id, presence)| (id.into(), presence)).collect();
+        if submit(GateReport { extension: GateReportExtension { polls }, ..GateReport::default() })
+            .await
+            .is_err()
+        {
+            for &(id, presence) in part.iter() {
+                gate.usage.record_poll(id, presence);
+            }
+        }
+    }));
+    tokio::join!(reporting_visits, reporting_polls);
 
     let known = gate.view.stock.as_ref().map(|stock| (stock.units, stock.is_sold_out));
     let stock =
         read_stock(context, gate).await.filter(|stock| Some((stock.units, stock.is_sold_out)) != known);
     let failed_open_count = gate.usage.unreported_failed_open.swap(0, Ordering::Relaxed);
     if (stock.is_some() || failed_open_count > 0)
-        && let Err(problem) = submit(GateReport { visits: Vec::new(), stock, failed_open_count }).await
+        && let Err(problem) = submit(GateReport { stock, failed_open_count, ..GateReport::default() }).await
         && problem.code() != ErrorCode::OutcomeUnknown
     {
         gate.usage.unreported_failed_open.fetch_add(failed_open_count, Ordering::Relaxed);

@@ -13,13 +13,15 @@ use engine::access::{AccessCommand, EntryStatus, QueueState};
 use engine::storefront::ImageId;
 use engine::types::access_code::EXPECTED_CODE;
 use engine::types::gate::{Entrance, GateAction, GatePlace};
-use engine::{BuyerId, Command, GroupId, ProductId, Query, ShardResponse};
+use engine::{BuyerId, Command, Feature, GroupId, ProductId, Query, ShardResponse};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use utoipa::{ToSchema, openapi};
 
-use super::check::{NO_STORE, redirect, waiting_url};
+use super::check::{NO_STORE, blocked, redirect, waiting_url};
+use super::client_kind::{ClientKind, RETRY_SOON, refuse_script};
 use super::cookie::{Pass, Visitor, VisitorId};
+use super::linked_origins;
 use super::local::{LocalGate, LocalGates};
 use crate::access::polls::query_replica_or_leader;
 use crate::backend_api::SubmitError;
@@ -32,6 +34,7 @@ use crate::handler::queue_progress::poll_after_secs;
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteTable, with_state};
 use crate::http::body::json_body::{FieldSpec, JsonBody};
+use crate::http::html::HtmlPage;
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::limits::Guesser;
 use crate::http::path_id::PathId;
@@ -43,14 +46,21 @@ const WAIT_PATH: &str = "/v1/gates/{name}/_flashsale/wait";
 const PLACE_PATH: &str = "/v1/gates/{name}/_flashsale/place";
 
 pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
-    let target =
-        || [parameters::optional_query_parameter("to", schemas::string().build(), "The path to return to.")];
+    let target = || {
+        [parameters::optional_query_parameter(
+            "to",
+            schemas::string().build(),
+            "The path to return to, or a URL on one of the origins.",
+        )]
+    };
     let onward = || openapi::Response::new("Sets the cookie, or returns an admitted visitor to the site.");
+    let blocked = || openapi::Response::new("The address is blocked.");
 
     get(WAIT_PATH, "enter_gate", "Enter a site or wait")
         .parameters(target())
         .raw_response("text/html", "Returns the waiting page.")
         .response(302, onward())
+        .response(403, blocked())
         .error_codes(&[ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, with_state(gates, enter));
 
@@ -58,6 +68,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
         .description("Ignores the body. A visitor who must wait gets the waiting page with status 429.")
         .parameters(target())
         .response(307, onward())
+        .response(403, blocked())
         .error_codes(&[ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, with_state(gates, enter));
 
@@ -66,7 +77,13 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
             200,
             "Returns the place. Once the visitor is admitted, it sets their pass.",
         )
-        .error_codes(&[ErrorCode::Forbidden, ErrorCode::Unavailable])
+        .error_codes(&[
+            ErrorCode::Forbidden,
+            ErrorCode::QueueFull,
+            ErrorCode::SalePaused,
+            ErrorCode::Unavailable,
+            ErrorCode::OutcomeUnknown,
+        ])
         .register(table, RouteCategory::Shop, with_state(gates, get_place));
 
     post(PLACE_PATH, "join_gate", "Join a gate's queue")
@@ -117,40 +134,67 @@ async fn enter(
     let gate = gates.gate(&context, &name, request.deadline).await?;
     let is_form = method == Method::POST;
     let origin = gate.origin(&request.headers);
-    // After an origin and a slash, no text can name another host.
-    let target =
-        request.query_param("to").filter(|path| path.starts_with('/')).unwrap_or_else(|| "/".to_owned());
-    let to_site = redirect(
-        &format!("{origin}{}", utf8_percent_encode(&target, const { &CONTROLS.add(b' ') })),
-        is_form,
-    );
-
-    // The sender of a form or a callback must not take the page for a success.
-    let status = if is_form { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::OK };
-    let page =
-        (status, [NO_STORE], [("x-robots-tag", "noindex")], gates.waiting_pages.get(&context, is_form));
+    let (target, url) = return_target(&gate, origin, request.query_param("to"));
+    let to_site = redirect(&utf8_percent_encode(&url, const { &CONTROLS.add(b' ') }).to_string(), is_form);
+    if gate.is_blocked(&|| request.client_ip) {
+        return Ok(blocked());
+    }
     if gate.is_off() {
         return Ok(to_site);
     }
-    let Some(Visitor { id, .. }) = gate.cookie.read(&request.headers) else {
-        // Nothing is written until the client has shown that it keeps cookies. It gets one redirect to do so.
-        let cookie = [(
-            SET_COOKIE,
-            gate.cookie.set_cookie(Visitor { id: VisitorId(rand::random()), pass: None }, origin),
-        )];
-        return Ok(match request.query_param("cookie") {
-            None => (cookie, redirect(&(waiting_url(origin, target.as_bytes()) + "&cookie=set"), is_form))
-                .into_response(),
-            Some(_) => (cookie, page).into_response(),
-        });
+
+    // After a detour through another origin, a form would arrive with `Origin: null`.
+    let kind = ClientKind::of(&gate, &request.headers, false);
+    if !is_form
+        && kind != ClientKind::Script
+        && let Some(step) = linked_origins::next_step(&gate, &request, &target)
+    {
+        return Ok(step);
+    }
+
+    let visitor = gate.cookie.read(&request.headers);
+    let refusal = if kind == ClientKind::Script {
+        refuse_script(&gate, &request.headers)
+    } else {
+        // A crawler, or the sender of a form or a callback, must not take the page for the site.
+        let is_robot = gate.has_guests() && (visitor.is_none() || kind == ClientKind::Reader);
+        waiting_page(gates.waiting_pages.get(&context, is_form), is_form || is_robot)
     };
+    let Some(Visitor { id, .. }) = visitor else {
+        // Nothing is written until the client has shown that it keeps cookies. It gets one redirect to do so.
+        let response = match request.query_param("cookie") {
+            None => redirect(&(waiting_url(origin, target.as_bytes()) + "&cookie=set"), is_form),
+            Some(_) => refusal,
+        };
+        return Ok(
+            ([(SET_COOKIE, gate.cookie.set_cookie(Visitor::random(), origin))], response).into_response()
+        );
+    };
+
     let mut visitor = VisitorRequest { context, gate, id, request };
     let pass = match visitor.pass_in_outage() {
         Some(pass) => Some(pass),
         // The page reports errors, and retries.
         None => visitor.enter_if_room().await.ok().and_then(|place| pass_of(&place)),
     };
-    Ok(if pass.is_some() { visitor.with_pass(pass, to_site) } else { page.into_response() })
+    Ok(if pass.is_some() { visitor.with_pass(pass, to_site) } else { refusal })
+}
+
+/// Returns the value of `to` that counts, and its URL. After an origin and a slash, no text can name another host.
+fn return_target(gate: &LocalGate, origin: &str, to: Option<String>) -> (String, String) {
+    let is_on_site =
+        |url: &str| url.match_indices('/').nth(2).is_some_and(|(at, _)| gate.has_origin(&url[..at]));
+    match to {
+        Some(url) if is_on_site(&url) => (url.clone(), url),
+        Some(path) if path.starts_with('/') => (path.clone(), format!("{origin}{path}")),
+        _ => ("/".to_owned(), format!("{origin}/")),
+    }
+}
+
+fn waiting_page(page: HtmlPage, is_error: bool) -> Response {
+    let status = if is_error { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::OK };
+    (status, [NO_STORE], is_error.then_some([RETRY_SOON]), [("x-robots-tag", "noindex")], page)
+        .into_response()
 }
 
 async fn get_place(
@@ -212,7 +256,7 @@ async fn get_asset(
     asset_response(&context, name.as_deref(), query, &headers).await
 }
 
-fn pass_of(&GatePlace { ref entry, number, clock }: &GatePlace) -> Option<Pass> {
+fn pass_of(&GatePlace { ref entry, number, clock, .. }: &GatePlace) -> Option<Pass> {
     (entry.status == EntryStatus::Admitted).then_some(Pass::Admitted { number, clock })
 }
 
@@ -231,13 +275,19 @@ impl VisitorRequest {
         request: ApiRequest,
     ) -> Result<VisitorRequest, Problem> {
         let gate = gates.gate(&context, name, request.deadline).await?;
+        let forbid = |reason: &str, detail| {
+            let reason = ProblemExtension::Reason(Box::new((reason.to_owned(), Vec::new())));
+            Problem::new(ErrorCode::Forbidden, detail).with_extension(reason)
+        };
+
+        if gate.is_blocked(&|| request.client_ip) {
+            return Err(forbid("blocked", "the gate does not accept visitors from this address"));
+        }
         let Some(Visitor { id, .. }) = gate.cookie.read(&request.headers) else {
-            let reason = ProblemExtension::Reason(Box::new(("no_cookie".to_owned(), Vec::new())));
-            return Err(Problem::new(
-                ErrorCode::Forbidden,
+            return Err(forbid(
+                "no_cookie",
                 "the gate's cookie is missing; allow cookies, and reload the page",
-            )
-            .with_extension(reason));
+            ));
         };
         Ok(VisitorRequest { context, gate, id, request })
     }
@@ -291,11 +341,28 @@ impl VisitorRequest {
         let place = expect_place(
             query_replica_or_leader(&self.context, self.gate.shard, query, client_ip, deadline).await?,
         )?;
+
+        if place.is_away() {
+            return self.join(Entrance::IfRoom).await.map_err(|problem| match problem.code() {
+                // The entry has just been purged.
+                ErrorCode::NotAdmitted => Problem::not_found(),
+                _ => problem,
+            });
+        }
         // A replica that lags can still have a pass that the check refuses, which would be a redirect loop.
         if pass_of(&place).is_some_and(|pass| !self.gate.is_valid(pass)) {
-            Err(Problem::not_found())
-        } else {
-            Ok(place)
+            return Err(Problem::not_found());
+        }
+
+        self.record_presence(&place);
+        Ok(place)
+    }
+
+    fn record_presence(&self, place: &GatePlace) {
+        if let Some(presence) = place.presence_to_report() {
+            self.gate.usage.record_poll(self.id, presence);
+        } else if let Some(pass) = pass_of(place).filter(|_| self.gate.may_be_unclaimed(place.number)) {
+            self.gate.usage.record_claim(self.id, pass);
         }
     }
 
@@ -305,14 +372,26 @@ impl VisitorRequest {
         let _permit = context
             .limiter
             .acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard))?;
-        let command =
-            AccessCommand::Gate(self.gate.view.name.clone(), GateAction::Join(self.id.into(), entrance));
-        expect_place(
-            context
-                .submit(shard, Command::Access(Box::new(command)), None, self.request.deadline)
-                .await?
-                .response,
-        )
+
+        let address = self.request.client_ip.filter(|_| context.has(Feature::GateOptions, shard));
+        let action = GateAction::join(self.id.into(), address.map(Into::into), entrance);
+        let command = Command::Access(Box::new(AccessCommand::Gate(self.gate.view.name.clone(), action)));
+        let output =
+            context.submit(shard, command, None, self.request.deadline).await.map_err(|problem| {
+                if problem.code() == ErrorCode::QueueFull
+                    && self.gate.view.options().visitors_per_address_max.is_some()
+                {
+                    problem.with_detail(
+                        "this address has reached `max_per_address`, or the line is full; retry later",
+                    )
+                } else {
+                    problem
+                }
+            })?;
+
+        let place = expect_place(output.response)?;
+        self.record_presence(&place);
+        Ok(place)
     }
 
     fn with_pass(&self, pass: Option<Pass>, response: Response) -> Response {
@@ -331,8 +410,7 @@ impl VisitorRequest {
         let entry = place.map(|place| &place.entry);
         let queue = entry.and_then(|entry| entry.queue.as_ref()).unwrap_or(&self.gate.view.queue);
         let ahead = entry.and_then(|entry| entry.entries_ahead);
-        // A slot stands empty until its visitor polls.
-        let poll_secs_max = ahead.map_or(u64::MAX, |ahead| 3 + u64::from(ahead) / 10);
+        let poll_secs_max = place.map_or(u64::MAX, GatePlace::poll_secs_max);
         let json = PlaceJson {
             status: match place {
                 _ if pass.is_some() || self.gate.is_off() => PlaceStatus::Admitted,
@@ -341,13 +419,15 @@ impl VisitorRequest {
             },
             state: queue.state.into(),
             ahead,
-            estimated_wait_seconds: ahead
-                .and_then(|ahead| queue.estimated_wait(ahead))
+            estimated_wait_seconds: place
+                .and_then(GatePlace::estimated_wait)
                 .map(|wait| wait.0.div_ceil(1_000)),
             poll_after_seconds: entry.map_or(1, |entry| poll_after_secs(queue, entry)).min(poll_secs_max),
             opens_at: queue.settings.opens_at.map(time_text),
             message: queue.settings.message.as_deref().map(String::from),
             has_codes: self.gate.view.has_codes,
+            site_name: self.gate.view.options().site_name.as_deref().map(String::from),
+            keep_place_seconds: self.gate.view.options().keep_place_for.map(|it| it.0 / 1_000),
         };
         self.with_pass(pass, json_response(StatusCode::OK, &json))
     }
@@ -384,6 +464,11 @@ struct PlaceJson {
     #[schema(required)]
     message: Option<String>,
     has_codes: bool,
+    #[schema(required)]
+    site_name: Option<String>,
+    /// How long a visitor who stops polling keeps their position. Null if the gate does not watch for that.
+    #[schema(required)]
+    keep_place_seconds: Option<u64>,
 }
 
 /// `none` means that the visitor has not joined, or that their pass has ended.

@@ -32,6 +32,8 @@ pub(crate) struct Metrics {
     webhook_outcomes: Family<OutcomeLabels, Counter>,
     bot_challenge_outcomes: Family<OutcomeLabels, Counter>,
     gate_visitors: Family<GateLabels, Gauge>,
+    gate_arrivals: Family<GateNameLabels, Counter>,
+    gate_entries: Family<GateNameLabels, Counter>,
     pub(crate) gate_failed_open: Counter,
     latency: LatencyFamily,
     requests_in_flight: Family<ListenerLabels, Gauge>,
@@ -60,6 +62,11 @@ struct ReasonLabels {
 struct GateLabels {
     gate: String,
     status: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct GateNameLabels {
+    gate: String,
 }
 
 /// `with` is the stage in which a slow client timed out: sending a request or reading a response.
@@ -103,6 +110,8 @@ impl Metrics {
         let bot_challenge_outcomes =
             register_new(registry, "challenges", "Challenges issued and verified, by outcome");
         let gate_visitors = register_new(registry, "gate_visitors", "Visitors of a gate, by status");
+        let gate_arrivals = register_new(registry, "gate_arrivals", "Visitors who got a place or a pass");
+        let gate_entries = register_new(registry, "gate_entries", "Passes that reached their visitors");
         let gate_failed_open = register_new(registry, "gate_failed_open", "Passes issued without a quorum");
 
         let http = registry.sub_registry_with_prefix("http");
@@ -115,6 +124,8 @@ impl Metrics {
             webhook_outcomes,
             bot_challenge_outcomes,
             gate_visitors,
+            gate_arrivals,
+            gate_entries,
             gate_failed_open,
             latency,
             requests_in_flight: register_new(
@@ -200,6 +211,7 @@ impl Metrics {
     pub(crate) fn set_gate_visitors(&self, gate: &GateView) {
         for (status, count) in [
             ("waiting", gate.queue.waiting_count),
+            ("absent", gate.extension.absent_count),
             ("active", gate.queue.active_count),
             ("active_by_code", gate.code_pass_count),
         ] {
@@ -208,6 +220,17 @@ impl Metrics {
                 self.gate_visitors.remove(&labels);
             } else {
                 self.gate_visitors.get_or_create(&labels).set(count.into());
+            }
+        }
+
+        let labels = GateNameLabels { gate: gate.name.to_string() };
+        for (family, total) in
+            [(&self.gate_arrivals, gate.extension.arrived_total), (&self.gate_entries, gate.entered_total())]
+        {
+            if gate.is_deleted {
+                family.remove(&labels);
+            } else {
+                family.get_or_create(&labels).inner().store(total, std::sync::atomic::Ordering::Relaxed);
             }
         }
     }

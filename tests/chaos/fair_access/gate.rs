@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cluster::invariants::check_cluster_state;
 use cluster::{
-    Api, ApiRequest, Cluster, ClusterSettings, GATE_PATH, GateVisitor, NODE_IDS, RawConnection, TestRng,
+    Api, ApiRequest, Cluster, ClusterSettings, GateVisitor, NODE_IDS, RawConnection, TestRng,
     if_short_run_else, let_time_pass, time_limit, wait_until,
 };
 use futures_util::future::join_all;
@@ -18,6 +18,7 @@ const VISITOR_COUNT: usize = 20_000;
 const SLOT_COUNT: u64 = 50;
 /// The documented time for which a freed pass can still work.
 const REVOCATION_DELAY_MAX: Duration = Duration::from_secs(2);
+const VISIT_DURATION: Duration = Duration::from_secs(20);
 const PLACE: &str = "/_flashsale/place";
 
 #[tokio::test]
@@ -29,7 +30,10 @@ async fn crowd_keeps_its_places_through_leader_kills() {
     // `None` while a node is down.
     let stable_since = &Cell::new(Some(Instant::now()));
     let is_done = Cell::new(false);
-    let set_paused = |paused: bool| put(api, json!({ "max_active": SLOT_COUNT, "paused": paused }));
+    // Only those at the front poll.
+    let set_paused = |paused: bool| {
+        put(api, json!({ "max_active": SLOT_COUNT, "paused": paused, "keep_place_seconds": null }))
+    };
     set_paused(true).await;
 
     let crowd = async {
@@ -132,6 +136,61 @@ async fn active_pass_outlasts_its_idle_time_and_an_outage() {
     }
 }
 
+/// Runs two gates side by side. At one, seven in ten visitors leave the line.
+#[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
+async fn site_stays_full_while_visitors_leave_and_leaders_die() {
+    const PLACE_COUNT: u64 = 200;
+    let mut cluster = start_cluster().await;
+    let api = &cluster.api.clone();
+    let mut crowds = Vec::new();
+    for name in ["full", "site"] {
+        put_named(api, name, json!({ "max_active": 10, "paused": true })).await;
+        crowds.push((name, Vec::from_iter((0..PLACE_COUNT).map(|stream| Proxy::new(&cluster, stream)))));
+    }
+    let visits = crowds.iter_mut().flat_map(|(name, proxies)| {
+        let name = *name;
+        proxies
+            .iter_mut()
+            .zip(0..)
+            .map(move |(proxy, index)| proxy.visit(name, name == "site" && index % 10 < 7))
+    });
+
+    let statuses = async || {
+        let gates = api.call(1, &ApiRequest::get("/v1/gates").with_admin_token()).await.body;
+        [0, 1].map(|index| gates["data"][index]["status"].clone())
+    };
+    let sale = async {
+        wait_until("some have left", TIMEOUT, async || statuses().await[1]["absent"].as_u64() >= Some(30))
+            .await;
+        for name in ["full", "site"] {
+            put_named(api, name, json!({ "max_active": 10 })).await;
+        }
+
+        let mut rng = TestRng::new(cluster.seed, u64::MAX);
+        for (name, entered) in [("site", 10), ("full", 20), ("site", 30), ("full", 40)] {
+            wait_until("the line moves", TIMEOUT, async || {
+                let [full, _] = statuses().await;
+                assert_eq!(full["absent"], 0, "{full}");
+                full["entered_total"].as_u64() >= Some(entered)
+            })
+            .await;
+            kill_leader(&mut cluster, name, SystemTime::now(), &mut rng).await;
+        }
+
+        // Visits end in waves, so compare in the middle of one.
+        let_time_pass(VISIT_DURATION / 2).await;
+        statuses().await.map(|status| status["entered_total"].as_u64().expect("a count"))
+    };
+
+    let [full, thinned] = tokio::select! {
+        _ = join_all(visits) => panic!("the lines emptied"),
+        counts = Box::pin(sale) => counts,
+    };
+    eprintln!("{thinned} entered while 70% left, and {full} while nobody did");
+    assert!(10 * thinned >= 9 * full);
+}
+
 async fn start_cluster() -> Cluster {
     let mut cluster = Cluster::prepare(ClusterSettings::with_exclusive_machine_use());
     accept_every_captcha(&mut cluster);
@@ -153,11 +212,16 @@ pub(crate) fn accept_every_captcha(cluster: &mut Cluster) {
     }
 }
 
-async fn put(api: &Api, mut settings: Value) {
+async fn put(api: &Api, settings: Value) {
+    put_named(api, "site", settings).await;
+}
+
+async fn put_named(api: &Api, name: &str, mut settings: Value) {
     settings["origins"] = json!(["https://shop.example"]);
     settings["exit"] = json!(["/thanks"]);
-    let response =
-        api.call(1, &ApiRequest::new(Method::PUT, GATE_PATH).with_admin_token().body(settings)).await;
+    let response = api
+        .call(1, &ApiRequest::new(Method::PUT, format!("/v1/gates/{name}")).with_admin_token().body(settings))
+        .await;
     assert!(response.is_success(), "{response:?}");
 }
 
@@ -217,6 +281,27 @@ impl Proxy {
             joined.push((place["ahead"].as_u64().expect("the gate is paused"), visitor));
         }
         joined
+    }
+
+    /// Joins, and unless the visitor leaves, polls as advised and shops.
+    async fn visit(&mut self, gate: &str, leaves: bool) {
+        let visitor = &mut GateVisitor::new(gate, "");
+        self.send(visitor, "GET", "/_flashsale/wait").await;
+        let (_, mut place) = self.send(visitor, "POST", PLACE).await;
+        if leaves {
+            return;
+        }
+
+        while place["status"] == "waiting" {
+            let_time_pass(Duration::from_secs(place["poll_after_seconds"].as_u64().expect("seconds"))).await;
+            place = self.place(visitor).await;
+        }
+        assert!(self.reaches_site(visitor, "/").await, "{place}");
+
+        let_time_pass(VISIT_DURATION).await;
+        while self.reaches_site(visitor, "/thanks").await {
+            self.pause().await;
+        }
     }
 
     async fn wait_and_shop(

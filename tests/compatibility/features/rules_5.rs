@@ -1,4 +1,4 @@
-//! The cases of the features of rules 5. Clients get the same results before and after.
+//! The cases of the features of rules 5.
 
 use cluster::{NODE_IDS, wait_until, wait_until_some};
 use serde_json::{Value, json};
@@ -39,6 +39,16 @@ pub(super) async fn crowd_rounds(case: &Case<'_>) {
         has_follower_refused == case.is_active
     })
     .await;
+}
+
+pub(super) async fn gate_options(case: &Case<'_>) {
+    let gate = case.ok("PUT gates/~", json!({"origins": ["https://shop.example"], "max_active": 1})).await;
+    case.expect(&gate["keep_place_seconds"], json!([null, 3600]));
+
+    let mut gate = case.ok("PUT gates/~", gate).await;
+    gate["site_name"] = json!("Shop");
+    case.needs_upgrade("PUT gates/~", gate).await;
+    case.needs_upgrade("POST gates/~/evictions", json!({"address": "203.0.113.7"})).await;
 }
 
 pub(super) async fn hold_runs(case: &Case<'_>) {

@@ -95,6 +95,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ("QuotaDescription", json!({"capacity": 400, "products": [PRODUCT_ID]})),
         ("Cart", json!({"lines": [{"product_id": PRODUCT_ID, "quantity": 1}], "reference": "cart-77"})),
         ("GateDescription", json!({"origins": ["https://shop.example"], "max_active": 500})),
+        ("GateEviction", json!({"address": "203.0.113.7"})),
         ("GateJoinRequest", json!({"access_code": "K7QM-2XWD-9HTB"})),
         ("CodeSetDescription", json!({"skips_queue": true, "max_uses": 1})),
         ("CodeList", json!({"codes": ["K7QM-2XWD-9HTB"]})),

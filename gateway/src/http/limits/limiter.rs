@@ -282,6 +282,16 @@ impl Limiter {
         (!self.is_exempt_address(client)).then(|| client_network(client))
     }
 
+    /// Returns the exact address of a trusted proxy's client. Another proxy's address would stand for all its clients.
+    pub(crate) fn proxied_client(&self, peer: Option<IpAddr>, headers: &HeaderMap) -> Option<IpAddr> {
+        let proxies = &self.config.proxies;
+        peer.filter(|&peer| proxies.is_trusted(peer)).map(|peer| proxies.client_address(peer, headers))
+    }
+
+    pub(crate) fn trusts_any_proxy(&self) -> bool {
+        !self.config.proxies.networks.is_empty()
+    }
+
     /// Applies the per-buyer rate limit. `buyer` must be authenticated.
     pub(crate) fn admit_buyer(&self, buyer: &BuyerId) -> Result<Option<RemainingQuota<'_>>, Problem> {
         self.per_buyer.as_ref().map(|buckets| buckets.take_token(buyer)).transpose()

@@ -46,4 +46,5 @@ pub(crate) use rate_limit_headers::RateLimitPolicy;
 pub(crate) use sign_in_limit::SignInLimit;
 pub(crate) use token_buckets::RemainingQuota;
 pub use trusted_proxies::TrustedProxies;
+pub(crate) use trusted_proxies::any_network_contains;
 pub(crate) use wrong_codes::{Guesser, WrongCodeLimit};

@@ -43,7 +43,7 @@ impl TrustedProxies {
 }
 
 /// Returns whether any of `networks` contains `address`. IPv4-mapped IPv6 addresses count as IPv4.
-pub(super) fn any_network_contains(networks: &[IpNet], address: IpAddr) -> bool {
+pub(crate) fn any_network_contains(networks: &[IpNet], address: IpAddr) -> bool {
     let address = address.to_canonical();
     networks.iter().any(|network| network.contains(&address))
 }

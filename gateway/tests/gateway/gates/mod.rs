@@ -1,5 +1,9 @@
 //! Tests gates as a proxy and its visitors use them. Time is paused, so a node's loop runs without delay.
 
+mod addresses;
+mod returning;
+mod without_pass;
+
 use std::time::Duration;
 
 use axum::http::Method;
@@ -23,7 +27,9 @@ async fn put(node: &GatewayFixture, mut fields: Value) -> TestResponse {
 }
 
 async fn gate(fields: Value) -> GatewayFixture {
-    let node = service_auth_gateway();
+    let mut config = test_config(BuyerAuth::Service);
+    config.limiter_config.proxies.networks.push("10.0.0.1/32".parse().expect("a network"));
+    let node = GatewayFixture::new(config);
     put(&node, fields).await.assert_status(200);
     node
 }
@@ -46,9 +52,15 @@ fn state_hashes(node: &GatewayFixture) -> Vec<impl PartialEq + std::fmt::Debug> 
 struct Browser {
     cookie: String,
     drops_cookies: bool,
+    /// What the proxy forwards beside the cookie.
+    headers: Vec<(&'static str, &'static str)>,
 }
 
 impl Browser {
+    fn with(headers: &[(&'static str, &'static str)]) -> Browser {
+        Browser { headers: headers.to_vec(), ..Browser::default() }
+    }
+
     /// Opens the home page, and asserts the status that it ends with: 204 on the site, or 200 on the waiting page.
     async fn arrive(node: &GatewayFixture, expected: u16) -> Browser {
         let mut browser = Browser::default();
@@ -57,7 +69,8 @@ impl Browser {
     }
 
     async fn send(&mut self, request: TestRequest) -> TestResponse {
-        let response = request.header("Cookie", &self.cookie).await;
+        let request = self.headers.iter().fold(request, |request, (name, value)| request.header(name, value));
+        let response = request.client_ip("10.0.0.1").header("Cookie", &self.cookie).await;
         if let Some(cookie) = response.header("set-cookie").filter(|_| !self.drops_cookies) {
             self.cookie = cookie.split(';').next().expect("a value").to_owned();
         }
@@ -169,7 +182,7 @@ async fn client_without_cookies_writes_nothing() {
     let node = &gate(json!({})).await;
     let before = state_hashes(node);
     let mut crawler = Browser { drops_cookies: true, ..Browser::default() };
-    assert_eq!(crawler.open(node, Method::GET, "/").await.0.status, 200);
+    assert_eq!(crawler.open(node, Method::GET, "/").await.0.status, 429);
     let join = crawler.request(node, &Method::POST, "/_flashsale/place").await;
     assert_eq!(join.assert_problem(403, "forbidden")["reason"], "no_cookie");
     sync(node).await;
@@ -292,10 +305,35 @@ async fn invalid_setting_is_named() {
         ("requests_per_minute", json!(0)),
         ("group", json!("unknown")),
         ("fail_open", json!("yes")),
+        ("waiting_starts_at", json!("soon")),
+        ("bypass_networks", json!(["office"])),
+        ("block_networks", json!(["10.0.0.0/33"])),
+        ("bypass_secret", json!("short")),
+        ("keep_place_seconds", json!(9)),
+        ("challenge_percent", json!(101)),
+        ("max_per_address", json!(0)),
     ] {
         put(node, json!({ field: value })).await.assert_invalid_request(&[&format!("`{field}")]);
     }
     let retrieved = node.get(GATE).bearer_token(ADMIN_TOKEN).await.json();
     put(node, retrieved.clone()).await.assert_status(200);
     put(node, retrieved).await.assert_problem(412, "precondition_failed");
+}
+
+#[tokio::test]
+async fn omitted_option_is_kept_until_the_gate_is_deleted() {
+    let options = json!({
+        "site_name": "Shop", "waiting_starts_at": "2098-01-01T00:00:00.000Z", "guest_requests_per_minute": 0,
+        "bypass_networks": ["192.0.2.0/24"], "block_networks": ["2001:db8::/48"], "keep_place_seconds": null,
+        "challenge_percent": 50, "max_per_address": 3,
+    });
+    let node = &gate(options.clone()).await;
+    let restarted = put(node, json!({ "opens_at": "2099-01-01T00:00:00Z" })).await.assert_status(200);
+    for (name, value) in options.as_object().expect("an object") {
+        assert_eq!(restarted[name], *value, "{name}");
+    }
+
+    node.delete(GATE).bearer_token(ADMIN_TOKEN).await.assert_status(200);
+    let new = put(node, json!({})).await.assert_status(200);
+    assert!(new["keep_place_seconds"] == 3_600 && new["site_name"].is_null(), "{new}");
 }

@@ -1,0 +1,61 @@
+//! Tells a browser that opens a page from the clients that cannot wait on one.
+
+use axum::http::header::{
+    ACCEPT, ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN, CONTENT_TYPE, ORIGIN, RETRY_AFTER,
+    UPGRADE_INSECURE_REQUESTS,
+};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+
+use super::check::NO_STORE;
+use super::local::LocalGate;
+
+pub(super) const RETRY_SOON: (HeaderName, HeaderValue) = (RETRY_AFTER, HeaderValue::from_static("5"));
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ClientKind {
+    /// Opens a page, or is behind a proxy that does not say.
+    Browser,
+    /// Asks for HTML without a browser's headers, as crawlers do. It may still be a rare browser.
+    Reader,
+    Script,
+}
+
+impl ClientKind {
+    /// `are_headers_forwarded` means that a header which is missing was not sent.
+    pub(super) fn of(gate: &LocalGate, headers: &HeaderMap, are_headers_forwarded: bool) -> ClientKind {
+        let mode = headers.get("sec-fetch-mode").map(HeaderValue::as_bytes);
+        let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok());
+        let accepts = |format| accept.is_some_and(|accept| accept.contains(format));
+
+        match mode {
+            Some(b"navigate") => ClientKind::Browser,
+            // Browsers send no mode to a site without HTTPS.
+            _ if headers.contains_key(UPGRADE_INSECURE_REQUESTS) => ClientKind::Browser,
+            Some(b"cors" | b"no-cors" | b"websocket") => ClientKind::Script,
+            _ if accepts("text/html") => ClientKind::Reader,
+            _ if accepts("json") || are_headers_forwarded => ClientKind::Script,
+            _ if accept.is_some() && gate.has_guests() => ClientKind::Script,
+            _ => ClientKind::Browser,
+        }
+    }
+}
+
+/// Returns the JSON refusal that names the waiting page. nginx cannot relay a body, and rebuilds it from the header.
+pub(super) fn refuse_script(gate: &LocalGate, headers: &HeaderMap) -> Response {
+    // An origin has no character that JSON escapes.
+    let url = format!("{}/_flashsale/wait", gate.origin(headers));
+    let body = format!(
+        r#"{{"title":"This request needs a pass","status":429,"code":"not_admitted","waiting_url":"{url}"}}"#
+    );
+
+    let sender = headers.get(ORIGIN).filter(|it| it.to_str().is_ok_and(|it| gate.has_origin(it)));
+    let cors = sender.map(|sender| {
+        [
+            (ACCESS_CONTROL_ALLOW_ORIGIN, sender.clone()),
+            (ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true")),
+        ]
+    });
+    let fixed = [NO_STORE, RETRY_SOON, (CONTENT_TYPE, HeaderValue::from_static("application/problem+json"))];
+    (StatusCode::TOO_MANY_REQUESTS, fixed, [("flashsale-waiting-url", url)], cors, body).into_response()
+}

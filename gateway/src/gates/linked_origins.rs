@@ -1,0 +1,44 @@
+//! Gives a visitor one id on all origins of a gate, which cannot share a cookie.
+//!
+//! A newcomer gets a provisional id, and is sent to the main origin. That sends them back with a ticket for the id
+//! that they have there. The ticket works only with the provisional cookie, so a link gives away no place. If the
+//! detour fails, the provisional id stays, and the visitor's next request succeeds.
+
+use axum::http::header::SET_COOKIE;
+use axum::response::{IntoResponse, Response};
+
+use super::check::{redirect, waiting_url};
+use super::cookie::{Visitor, VisitorId};
+use super::local::LocalGate;
+use crate::handler::api_request::ApiRequest;
+
+/// Returns the next redirect of a `GET` of the waiting page, or `None` if the visitor needs no other id.
+pub(super) fn next_step(gate: &LocalGate, request: &ApiRequest, target: &str) -> Option<Response> {
+    let origin = gate.origin(&request.headers);
+    let known = gate.cookie.read(&request.headers);
+    let visitor = known.unwrap_or_else(Visitor::random);
+    let send = |visitor, to_origin: &str, parameters: String| {
+        let url = waiting_url(to_origin, target.as_bytes()) + &parameters;
+        Some(([(SET_COOKIE, gate.cookie.set_cookie(visitor, origin))], redirect(&url, false)).into_response())
+    };
+
+    if let Some(ticket) = request.query_param("ticket") {
+        let id = gate.cookie.redeem_ticket(&ticket, known?.id)?;
+        return send(Visitor { id, pass: None }, origin, "&cookie=set".to_owned());
+    }
+
+    if let Some(asking_origin) = request.query_param("for").filter(|it| gate.has_origin(it)) {
+        let holder = VisitorId::parse(&request.query_param("holder")?)?;
+        let ticket = gate.cookie.issue_ticket(visitor.id, holder);
+        return send(visitor, &asking_origin, format!("&cookie=set&ticket={ticket}"));
+    }
+
+    let origins = &gate.view.settings.origins;
+    let main = origins.iter().find(|it| it.starts_with("https:")).or(origins.first())?;
+    let is_newcomer = known.is_none() && request.query_param("cookie").is_none();
+    if !gate.view.options().links_origins || !is_newcomer || **main == *origin {
+        return None;
+    }
+    let own = String::from_iter(form_urlencoded::byte_serialize(origin.as_bytes()));
+    send(visitor, main, format!("&for={own}&holder={}", engine::BuyerId::from(visitor.id)))
+}

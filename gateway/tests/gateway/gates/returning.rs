@@ -1,0 +1,95 @@
+//! Tests visitors who come back: after an absence, after an idle time, or on another origin.
+
+use super::*;
+
+/// Lets time pass while `polling` visitors wait.
+async fn pass_secs(node: &GatewayFixture, secs: u64, polling: &mut [&mut Browser]) {
+    for _ in 0..secs {
+        for visitor in &mut *polling {
+            visitor.place(node).await;
+        }
+        sync(node).await;
+        node.backend.advance_secs(1);
+    }
+}
+
+async fn join_line(node: &GatewayFixture) -> Browser {
+    let mut visitor = Browser::arrive(node, 200).await;
+    visitor.join(node, json!({})).await.assert_status(200);
+    visitor
+}
+
+#[tokio::test(start_paused = true)]
+async fn absent_visitor_is_skipped_and_returns_to_the_front() {
+    let node = &gate(json!({ "paused": true })).await;
+    let mut ann = join_line(node).await;
+    let mut bob = join_line(node).await;
+    let mut cat = join_line(node).await;
+    pass_secs(node, 20, &mut [&mut bob, &mut cat]).await;
+    node.assert_metric(r#"flashsale_gate_visitors{gate="shop",status="absent"} 1"#).await;
+
+    put(node, json!({})).await.assert_status(200);
+    assert_eq!(bob.place(node).await["status"], "admitted");
+    pass_secs(node, 20, &mut [&mut cat]).await;
+    assert_eq!(bob.check(node, "/").await, 204, "the poll claimed the turn");
+    assert_eq!(ann.place(node).await["ahead"], 0);
+    assert_eq!(cat.place(node).await["ahead"], 1);
+
+    node.assert_metric(r#"flashsale_gate_arrivals_total{gate="shop"} 3"#).await;
+    node.assert_metric(r#"flashsale_gate_entries_total{gate="shop"} 1"#).await;
+    let history = node.get(&format!("{GATE}/history")).bearer_token(ADMIN_TOKEN).await.assert_status(200);
+    let samples = history["data"].as_array().expect("a list");
+    assert!(samples[0]["waiting"] == 3 && samples[samples.len() - 1]["absent"] == 1, "{history}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn buyer_whose_pass_went_idle_gets_the_next_slot() {
+    let node = &gate(json!({ "idle_seconds": 10 })).await;
+    let mut ann = Browser::arrive(node, 204).await;
+    let mut bob = join_line(node).await;
+    let mut cat = join_line(node).await;
+    pass_secs(node, 20, &mut [&mut bob, &mut cat]).await;
+    assert_eq!(ann.open(node, Method::GET, "/paid").await.0.status, 200);
+
+    put(node, json!({ "max_active": 2 })).await.assert_status(200);
+    assert_eq!(ann.open(node, Method::GET, "/paid").await.0.status, 204);
+    assert_eq!(cat.place(node).await["status"], "waiting");
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_turn_covers_all_origins() {
+    let hosts = ["shop.example", "www.shop.example", "tickets.example"];
+    for first in 0..hosts.len() {
+        let node = &gate(json!({ "origins": hosts.map(|host| format!("https://{host}")) })).await;
+        let mut jars = hosts.map(|host| Browser::with(&[("X-Forwarded-Host", host)]));
+        let mut tickets = Vec::new();
+        for host in hosts.iter().cycle().skip(first).take(hosts.len()) {
+            let wanted = format!("https://{host}/cart?a=1");
+            let mut url = wanted.clone();
+            for redirect_count in 0.. {
+                assert!(redirect_count < 6, "a redirect loop at {url}");
+                let on_host =
+                    |(index, host)| Some((index, url.strip_prefix(&format!("https://{host}"))?.to_owned()));
+                let (index, uri) = hosts.iter().enumerate().find_map(on_host).expect("an origin");
+                let response = jars[index].request(node, &Method::GET, &uri).await;
+                tickets.extend(uri.contains("ticket=").then_some(uri));
+                if response.status == 204 {
+                    break;
+                }
+                url = response.header("location").expect("nobody waits").to_owned();
+            }
+            assert_eq!(url, wanted);
+        }
+        assert_eq!(status(node).await["admitted_total"], 1);
+
+        let mut stranger = Browser::arrive(node, 200).await;
+        assert_eq!(stranger.open(node, Method::GET, &tickets[0]).await.0.status, 200);
+        for (to, expected) in
+            [("tickets.example/a", "tickets.example/a"), ("tickets.example.org/a", "shop.example/")]
+        {
+            let response =
+                jars[0].request(node, &Method::GET, &format!("/_flashsale/wait?to=https://{to}")).await;
+            assert_eq!(response.header("location"), Some(&*format!("https://{expected}")));
+        }
+    }
+}

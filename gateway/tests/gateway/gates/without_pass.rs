@@ -1,0 +1,119 @@
+//! Tests the clients that cannot wait on a page.
+
+use super::*;
+
+const CRAWLER: &[(&str, &str)] = &[("Accept", "text/html,*/*")];
+const MONITOR: &[(&str, &str)] = &[("Accept", "*/*")];
+
+async fn passed_count(node: &GatewayFixture, mut client: Browser, method: Method) -> usize {
+    let mut count = 0;
+    for _ in 0..200 {
+        count += usize::from(client.request(node, &method, "/").await.status == 204);
+    }
+    count
+}
+
+#[tokio::test(start_paused = true)]
+async fn guest_passes_only_while_a_newcomer_would() {
+    for settings in [json!({}), json!({ "paused": true }), json!({ "opens_at": "2099-01-01T00:00:00Z" })] {
+        let node = &gate(json!({})).await;
+        let before = state_hashes(node);
+        for headers in [CRAWLER, MONITOR] {
+            assert_eq!(Browser::with(headers).check(node, "/").await, 204);
+        }
+        for header in [("Sec-Fetch-Mode", "navigate"), ("Upgrade-Insecure-Requests", "1")] {
+            assert_eq!(Browser::with(&[CRAWLER[0], header]).check(node, "/").await, 302);
+        }
+        assert_eq!(state_hashes(node), before);
+
+        put(node, settings).await.assert_status(200);
+        Browser::default().open(node, Method::GET, "/").await;
+        sync(node).await;
+        for (headers, drops_cookies) in [(CRAWLER, true), (CRAWLER, false), (MONITOR, true)] {
+            let mut client = Browser { drops_cookies, ..Browser::with(headers) };
+            let (response, _) = client.open(node, Method::GET, "/").await;
+            assert_eq!((response.status, response.header("retry-after")), (429, Some("5")));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn guests_share_a_rate_of_which_one_address_gets_half() {
+    let node = &gate(json!({ "guest_requests_per_minute": 60 })).await;
+    for _ in 0..2 {
+        let mut counts = Vec::new();
+        for address in ["192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"] {
+            let guest = Browser::with(&[MONITOR[0], ("X-Forwarded-For", address)]);
+            counts.push(passed_count(node, guest, Method::GET).await);
+        }
+        assert_eq!((counts[0], counts.iter().sum()), (5, 10));
+
+        tokio::time::advance(Duration::from_secs(60)).await;
+        sync(node).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn gate_without_guests_redirects_everyone_while_there_is_room() {
+    let node = &gate(json!({ "guest_requests_per_minute": null })).await;
+    let mut monitor = Browser { drops_cookies: true, ..Browser::with(MONITOR) };
+    assert_eq!(monitor.open(node, Method::GET, "/").await.0.status, 200);
+    let mut script = Browser::with(&[("Accept", "application/json")]);
+    assert_eq!(script.open(node, Method::GET, "/").await.0.status, 204);
+    assert_eq!(status(node).await["active"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn well_known_files_and_preflights_pass_a_closed_gate() {
+    let node = &gate(json!({ "paused": true, "protect": ["/", "/.well-known/shop"] })).await;
+    let mut client = Browser::default();
+    for uri in ["/robots.txt", "/.well-known/acme-challenge/a_b"] {
+        assert_eq!(client.check(node, uri).await, 204);
+        assert_eq!(client.request(node, &Method::POST, uri).await.status, 307);
+    }
+    for uri in ["/robots.txt?add=1", "/.well-known/x?add=1", "/.well-known/../cart", "/.well-known/shop"] {
+        assert_eq!(client.check(node, uri).await, 302, "{uri}");
+    }
+
+    assert_eq!(passed_count(node, Browser::with(MONITOR), Method::OPTIONS).await, 0);
+    let preflight = Browser::with(&[MONITOR[0], ("Access-Control-Request-Method", "PUT")]);
+    assert_eq!(passed_count(node, preflight, Method::OPTIONS).await, 50);
+
+    put(node, json!({ "bypass_well_known": false })).await.assert_status(200);
+    assert_eq!(client.check(node, "/robots.txt").await, 302);
+}
+
+#[tokio::test(start_paused = true)]
+async fn script_is_told_where_to_wait() {
+    let app = "https://app.example";
+    let node = &gate(json!({ "paused": true, "origins": [ORIGIN, app] })).await;
+    for cookie in [String::new(), Browser::arrive(node, 200).await.cookie] {
+        for (method, sender) in
+            [(Method::GET, ORIGIN), (Method::POST, app), (Method::PUT, "https://other.example")]
+        {
+            let mut script = Browser::with(&[("Sec-Fetch-Mode", "cors"), ("Origin", sender)]);
+            script.cookie.clone_from(&cookie);
+            let (refusal, _) = script.open(node, method, "/api").await;
+            assert_eq!(refusal.status, 429);
+            assert_eq!(refusal.json()["waiting_url"], format!("{ORIGIN}/_flashsale/wait"));
+            let allowed = Some(sender).filter(|it| !it.contains("other"));
+            assert_eq!(refusal.header("access-control-allow-origin"), allowed);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn everyone_passes_until_the_waiting_starts() {
+    let node = &gate(json!({})).await;
+    Browser::arrive(node, 204).await;
+    let start_in = |year| {
+        let start = format!("{year}-01-01T00:00:00Z");
+        put(node, json!({ "opens_at": "2099-01-01T00:00:00Z", "waiting_starts_at": start }))
+    };
+
+    start_in(2100).await.assert_invalid_request(&["`waiting_starts_at`"]);
+    start_in(2098).await.assert_status(200);
+    assert_eq!(Browser::default().check(node, "/").await, 204);
+    start_in(2020).await.assert_status(200);
+    Browser::arrive(node, 200).await;
+}
