@@ -5,6 +5,7 @@ mod proxy_config;
 use api_model::{GateJson, GateListJson};
 use clap::Subcommand;
 use engine::GroupId;
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -33,6 +34,16 @@ pub enum Command {
     Pause(GateArgs),
     /// Admits visitors again.
     Resume(GateArgs),
+    /// Ends the places and passes of an address. `show` lists the largest.
+    Evict {
+        #[command(flatten)]
+        gate: GateArgs,
+        /// An IPv4 address or an IPv6 /48.
+        address: String,
+        /// Also add the address to --block-networks, so that it cannot come back.
+        #[arg(long)]
+        block: bool,
+    },
     /// Deletes a gate, which opens its site to everyone.
     Delete(GateArgs),
     Config(proxy_config::Args),
@@ -64,7 +75,10 @@ pub struct SettingArgs {
     /// When the gate opens, such as '2030-05-01 10:00' or 'in 10m'. Those who come earlier are shuffled.
     #[arg(long, value_name = "TIME")]
     opens_at: Option<String>,
-    /// The time zone of --opens-at if it has no offset, such as Europe/Berlin.
+    /// Until this time everyone passes. Without it, a future --opens-at closes the site now.
+    #[arg(long, value_name = "TIME")]
+    waiting_starts_at: Option<String>,
+    /// The time zone of a time that has no offset, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     #[serde(skip)]
     timezone: Option<TimeZone>,
@@ -98,9 +112,59 @@ pub struct SettingArgs {
     /// Let newcomers pass during an outage. With --fail-open=false they wait, as at a new gate.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     fail_open: Option<bool>,
+    /// The name on the waiting page. A new gate uses `shop.name`, or else the host.
+    #[arg(long, value_name = "TEXT")]
+    site_name: Option<String>,
+    /// The rate on each node for crawlers and scripts without a pass, while there is room. A new gate uses 600.
+    #[arg(long, value_name = "N", value_parser = parse_count_or_off)]
+    guest_requests_per_minute: Option<Value>,
+    /// Let everyone read /robots.txt and /.well-known/, as a new gate does.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    bypass_well_known: Option<bool>,
+    /// The addresses and networks that need no pass, such as 203.0.113.0/24.
+    #[arg(long, value_name = "NETWORKS", value_delimiter = ',')]
+    bypass_networks: Option<Vec<String>>,
+    /// A request with this text in the header Flashsale-Bypass needs no pass.
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
+    bypass_secret: Option<String>,
+    /// The addresses and networks that get 403.
+    #[arg(long, value_name = "NETWORKS", value_delimiter = ',')]
+    block_networks: Option<Vec<String>>,
+    /// Let one turn cover all origins, as a new gate does.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    link_origins: Option<bool>,
+    /// How long an absent visitor keeps their position, or `off` to skip nobody. A new gate uses 1h.
+    #[arg(long, value_name = "DURATION", value_parser = parse_seconds_or_off)]
+    keep_place_seconds: Option<Value>,
+    /// The percentage of the slots that one address gets without a challenge, or `off`. A new gate uses 10.
+    #[arg(long, value_name = "N", value_parser = |text: &str| parse_count_or_off(text.trim_end_matches('%')))]
+    challenge_percent: Option<Value>,
+    /// The most places and passes of one address, or `off`. A new gate has no limit.
+    #[arg(long, value_name = "N", value_parser = parse_count_or_off)]
+    max_per_address: Option<Value>,
     /// End all places and passes if an open gate gets a new opening time.
     #[arg(long)]
     force: bool,
+}
+
+/// `off` becomes the empty text, which resets a setting.
+fn parse_or_off(text: &str, parse: fn(&str) -> Result<u64, String>) -> Result<Value, String> {
+    let text = text.trim();
+    if text.is_empty() || text.eq_ignore_ascii_case("off") {
+        Ok(json!(""))
+    } else {
+        parse(text).map(Value::from)
+    }
+}
+
+fn parse_count_or_off(text: &str) -> Result<Value, String> {
+    parse_or_off(text, |text| text.parse().map_err(|_| "expected a whole number, or `off`".to_owned()))
+}
+
+fn parse_seconds_or_off(text: &str) -> Result<Value, String> {
+    parse_or_off(text, |text| {
+        catalog::time::parse_seconds(text).map_err(|error| format!("{error}, or `off`"))
+    })
 }
 
 impl SettingArgs {
@@ -110,8 +174,8 @@ impl SettingArgs {
             changes[field] = match value {
                 Value::Null => continue,
                 Value::String(text) if text.trim().is_empty() => Value::Null,
-                Value::String(time) if field == "opens_at" => {
-                    parse_time_flag("--opens-at", time, self.timezone.as_ref())?
+                Value::String(time) if field.ends_with("_at") => {
+                    parse_time_flag(&format!("--{}", field.replace('_', "-")), time, self.timezone.as_ref())?
                 }
                 Value::Array(items) if items.iter().all(|item| item == "") => Value::Null,
                 Value::Array(items) => items.iter().filter(|&item| item != "").cloned().collect(),
@@ -142,12 +206,29 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 |gate: GateJson| format!("deleted the gate {}; its site is open to everyone", gate.name);
             connection.call_and_print(ApiRequest::delete(path(&name)), text).await
         }
+        Command::Evict { gate, address, block } => evict(gate, &address, block).await,
         Command::Config(args) => proxy_config::run(args).await,
     }
 }
 
 fn path(name: &str) -> String {
     format!("/v1/gates/{}", url_path::encode_segment(name))
+}
+
+async fn evict(GateArgs { name, connection }: GateArgs, address: &str, block: bool) -> Result<(), Error> {
+    let eviction = || ApiRequest::post(path(&name) + "/evictions", Some(json!({ "address": address })));
+    if block {
+        // The first eviction checks the address. The second removes those who joined before the block.
+        let api = connection.api_client()?;
+        let mut gate: GateJson = api.call(eviction()).await?.json()?;
+        gate.block_networks.push(address.to_owned());
+        api.call(ApiRequest::put(path(&name), json!(gate))).await?;
+    }
+    connection.call_and_print(eviction(), format_gate).await
+}
+
+fn is_future(time: Option<&str>) -> bool {
+    time.and_then(|time| time.parse::<Timestamp>().ok()).is_some_and(|time| time > Timestamp::now())
 }
 
 /// The gate's `revision` keeps this from undoing a concurrent change.
@@ -168,7 +249,17 @@ async fn change(GateArgs { name, connection }: GateArgs, changes: Value) -> Resu
     }
     let is_proxy_outdated =
         old["revision"] != 0 && ["origins", "fail_open"].iter().any(|field| old[field] != new[field]);
-    connection.call_and_print(ApiRequest::put(path(&name), new), format_gate).await?;
+    let is_scheduled = is_future(changes["opens_at"].as_str());
+    connection.call_and_print(ApiRequest::put(path(&name), new.clone()), format_gate).await?;
+
+    if is_scheduled && !is_future(new["waiting_starts_at"].as_str()) {
+        output::print_note(
+            "visitors wait from now until the opening; --waiting-starts-at keeps the site open longer",
+        );
+    }
+    if is_scheduled && new["admit_per_minute"].is_null() {
+        output::print_note("all slots fill at once at the opening; --admit-per-minute spreads the entries");
+    }
     if is_proxy_outdated {
         output::print_note(
             "the proxy's configuration depends on this change; print it again with `gate config`",
@@ -181,11 +272,27 @@ fn format_gate(gate: GateJson) -> String {
     let status = &gate.status;
     let list = |items: &[String]| (!items.is_empty()).then(|| items.join(", "));
     let units = status.units_left.map_or("not read yet".to_owned(), |units| format!("{units} left"));
+    let state = if is_future(gate.waiting_starts_at.as_deref()) {
+        "everyone passes until the waiting starts".to_owned()
+    } else {
+        status.state.to_string()
+    };
+    let largest = Vec::from_iter(
+        status
+            .largest_addresses
+            .iter()
+            .map(|it| format!("{} ({} active, {} waiting)", it.address, it.active, it.waiting)),
+    );
+    let mut bypass = [gate.bypass, gate.bypass_networks].concat();
+    bypass.extend(gate.bypass_well_known.then(|| "well-known files".to_owned()));
+    bypass.extend(status.has_bypass_secret.then(|| "the secret header".to_owned()));
+
     let rows = [
         ("gate", Some(gate.name)),
         ("origins", list(&gate.origins)),
-        ("state", Some(status.state.to_string())),
+        ("state", Some(state)),
         ("waiting", Some(format!("{} of at most {}", status.waiting, gate.max_waiting))),
+        ("absent", gate.keep_place_seconds.map(|secs| format!("{}, kept for {secs} s", status.absent))),
         (
             "active",
             Some(format!("{} of {}, and {} by code", status.active, status.slots, status.active_by_code)),
@@ -197,12 +304,19 @@ fn format_gate(gate: GateJson) -> String {
                 status.admitted_total, status.admitted_by_code_total, status.failed_open_total
             )),
         ),
+        ("largest", list(&largest)),
         ("max active", Some(gate.max_active.to_string())),
         ("rate", gate.admit_per_minute.map(|rate| format!("{rate} per minute"))),
+        ("waiting starts", gate.waiting_starts_at),
         ("opens at", gate.opens_at),
+        ("site name", gate.site_name),
         ("message", gate.message),
         ("protect", list(&gate.protect).or_else(|| Some("nothing".to_owned()))),
-        ("bypass", list(&gate.bypass)),
+        ("bypass", list(&bypass)),
+        ("block", list(&gate.block_networks)),
+        ("guests", gate.guest_requests_per_minute.map(|rate| format!("{rate} requests per minute"))),
+        ("challenge", gate.challenge_percent.map(|share| format!("an address with {share}% of the slots"))),
+        ("per address", gate.max_per_address.map(|count| format!("at most {count}"))),
         ("exit", list(&gate.exit)),
         (
             "pass",
