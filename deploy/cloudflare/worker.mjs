@@ -4,16 +4,29 @@
 
 const PAGE_PATH = /^\/_flashsale\/(wait|place|assets\/\w+\.\w+)$/;
 const PAGE_HEADERS = ["Accept-Encoding", "Challenge-Solution", "Content-Type"];
+/** These tell a browser from a crawler or a script. */
+const CLIENT_HEADERS = [
+    "Accept",
+    "Access-Control-Request-Method",
+    "Flashsale-Bypass",
+    "Origin",
+    "Sec-Fetch-Mode",
+    "Upgrade-Insecure-Requests",
+];
 const CHECK_TIMEOUT_MS = 2000;
 /** Above a node's own `limits.request_timeout`. */
 const PAGE_TIMEOUT_MS = 6000;
 const AVOID_FAILED_NODE_MS = 5000;
+const PROBE_TIMEOUT_MS = 8000;
 /** A node closes the connection after 16 KiB of headers, which must not look like an outage. */
-const URL_LENGTH_MAX = 15_000;
+const SENT_LENGTH_MAX = 15_000;
 const JOIN_BYTES_MAX = 1024;
 
 /** @type {Map<string, number>} */
 const failedAt = new Map();
+/** When a node that knows the gate last answered. */
+let answeredAt = 0;
+let outageSeenAt = 0;
 
 export default {
     /** @type {(request: Request, env: Env) => Promise<Response>} */
@@ -27,7 +40,10 @@ export default {
 
 /** @type {(request: Request, env: Env) => Promise<Response>} */
 async function handle(request, env) {
-    if (request.url.length > URL_LENGTH_MAX) return new Response("The URL is too long.\n", { status: 414 });
+    const sent = request.url + CLIENT_HEADERS.map((name) => request.headers.get(name)).join("");
+    if (sent.length > SENT_LENGTH_MAX)
+        return new Response("The URL or a header is too long.\n", { status: 414 });
+
     const url = new URL(request.url);
     const cookie = request.headers.get("Cookie")?.match(`flashsale_gate_${env.GATE}=[\\w-]{1,200}`);
     const headers = new Headers({
@@ -36,13 +52,14 @@ async function handle(request, env) {
         "X-Forwarded-Host": url.host,
         "X-Forwarded-Proto": url.protocol.slice(0, -1),
     });
+    copyHeaders(CLIENT_HEADERS, request, headers);
     if (PAGE_PATH.test(url.pathname)) return servePage(request, env, headers);
 
     headers.set("X-Forwarded-Method", request.method);
     headers.set("X-Forwarded-Uri", url.pathname + url.search);
-    const answer = await askNodes(env, "/check", { headers }, CHECK_TIMEOUT_MS);
+    const answer = await askNodes(env, "/check?headers=forwarded", { headers }, CHECK_TIMEOUT_MS);
     if (!answer || answer.status === 404) {
-        if (!failsOpen(env)) return unavailable(request, "5");
+        if (!failsOpen(env) || !(await isOutage(env))) return unavailable(request, "5");
     } else if (answer.status !== 204) return answer;
 
     const onward = new Request(request);
@@ -55,10 +72,7 @@ async function handle(request, env) {
 async function servePage(request, env, headers) {
     const { pathname, search } = new URL(request.url);
     const { method } = request;
-    for (const name of PAGE_HEADERS) {
-        const value = request.headers.get(name);
-        if (value) headers.set(name, value);
-    }
+    copyHeaders(PAGE_HEADERS, request, headers);
     // The body of a form is left out: the browser sends it again after the redirect.
     let body;
     if (method === "POST" && pathname === "/_flashsale/place" && request.body) {
@@ -84,7 +98,13 @@ async function askNodes(env, path, init, timeoutMs) {
         const abort = new AbortController();
         const timer = setTimeout(() => abort.abort(), timeoutMs);
         try {
-            const answer = await fetch(url, { ...init, redirect: "manual", signal: abort.signal });
+            const answer = await fetch(url, {
+                ...init,
+                cache: "no-store",
+                redirect: "manual",
+                signal: abort.signal,
+            });
+            if (answer.status < 404) answeredAt = Date.now();
             if (answer.status < 500) return answer;
             await answer.body?.cancel();
         } catch (error) {
@@ -93,6 +113,32 @@ async function askNodes(env, path, init, timeoutMs) {
             clearTimeout(timer);
         }
         failedAt.set(node, Date.now());
+    }
+}
+
+/**
+ * Asks all nodes once more, with patience, so that load alone does not open the gate.
+ * @type {(env: Env) => Promise<boolean>}
+ */
+async function isOutage(env) {
+    if (Date.now() - answeredAt < CHECK_TIMEOUT_MS) return false;
+    if (outageSeenAt > answeredAt) return true;
+
+    const startedAt = Date.now();
+    const probe = (/** @type {string} */ NODES) =>
+        askNodes({ ...env, NODES }, "/check", {}, PROBE_TIMEOUT_MS);
+    await Promise.all(env.NODES.split(",").map(probe));
+    if (answeredAt >= startedAt) return false;
+
+    outageSeenAt = Date.now();
+    return true;
+}
+
+/** @type {(names: string[], request: Request, headers: Headers) => void} */
+function copyHeaders(names, request, headers) {
+    for (const name of names) {
+        const value = request.headers.get(name);
+        if (value) headers.set(name, value);
     }
 }
 

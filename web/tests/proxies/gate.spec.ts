@@ -2,6 +2,7 @@
 
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import http from "node:http";
 import https from "node:https";
 import { text } from "node:stream/consumers";
@@ -13,19 +14,23 @@ import { digest, type Echo, type Relay, Servers } from "./servers";
 type Options = { method?: string; headers?: http.OutgoingHttpHeaders; body?: Buffer | string };
 type Answer = { status: number; headers: http.IncomingHttpHeaders; body: string };
 
+const GUIDE = new URL("../../../docs/integrate/gate.md", import.meta.url);
+const BROWSER = { Accept: "text/html", "Upgrade-Insecure-Requests": "1" };
 const FORM: Options = { method: "POST", body: "size=42" };
 
 let servers: Servers;
 let relays: Relay[];
-let gates: Record<"shop" | "blog" | "open" | "closed" | "untrustedNodes" | "untrustedSite", Gate>;
+let gates: Record<"shop" | "blog" | "open" | "closed" | "untrustedNodes" | "untrustedSite" | "drop", Gate>;
 
 /** A client that keeps the gate's cookie, and sends paths as they are written. */
 class Visitor {
     cookie = "";
+    agent?: http.Agent;
 
     constructor(
         gate: Gate,
         readonly origin: string = gate.origins[0]!,
+        readonly kind: http.OutgoingHttpHeaders = BROWSER,
     ) {}
 
     async send(path: string, { method, headers, body }: Options = {}): Promise<Answer> {
@@ -35,10 +40,12 @@ class Visitor {
             // Cloudflare adds the address before a Worker runs.
             headers: {
                 "CF-Connecting-IP": "127.0.0.1",
+                ...this.kind,
                 ...headers,
                 cookie: (headers?.cookie ?? "a=b; ") + this.cookie,
             },
             family: 4,
+            agent: this.agent,
             rejectUnauthorized: false,
         });
         const [response] = (await once(request.end(body), "response")) as [http.IncomingMessage];
@@ -68,6 +75,13 @@ function setGate({ name }: Gate, ...args: string[]): void {
     servers.flashsale("gate", "set", name, ...args);
 }
 
+/** Creates the gate `drop` again, with default options. */
+function resetDrop(...args: string[]): Gate {
+    servers.flashsale("gate", "delete", "drop");
+    setGate(gates.drop, `--origins=${gates.drop.origins}`, "--fail-open", ...args);
+    return gates.drop;
+}
+
 /** Waits until the proxy sends checks and pages to every node of a gate. */
 async function untilHealthy(gate: Gate): Promise<void> {
     for (const path of ["/", "/_flashsale/wait"]) {
@@ -91,11 +105,17 @@ test.beforeAll(async () => {
         ca: "cluster/ca.crt",
     };
     const untrusted = await servers.echo("cluster");
-    const addresses = await freeAddresses(8);
+    const addresses = await freeAddresses(10);
     const url = () => `http://${addresses.pop()}`;
     const secure = url().replace("http://127.0.0.1", "https://localhost");
     gates = {
         shop: { ...direct, name: "My-shop_1", origins: [url(), secure], failsOpen: true },
+        drop: {
+            ...direct,
+            name: "drop",
+            origins: [url(), url().replace("127.0.0.1", "localhost")],
+            failsOpen: true,
+        },
         blog: { ...direct, name: "blog", origins: [url()], site: url() },
         open: { ...relayed, name: "open", origins: [url()], failsOpen: true },
         closed: { ...relayed, name: "closed", origins: [url()] },
@@ -108,6 +128,7 @@ test.beforeAll(async () => {
             `--origins=${gate.origins}`,
             "--max-active=100",
             "--bypass=/free",
+            "--link-origins=false",
             `--fail-open=${!!gate.failsOpen}`,
         );
     await PROXIES[test.info().project.name]!(servers, Object.values(gates));
@@ -198,7 +219,9 @@ test("no spelling of a path reaches the site or another route of a node", async 
     // A Worker gets `/free//../cart` as `/free/cart`, and so does the site.
     expect(servers.siteRequests.filter((url) => url !== "/free/cart")).toEqual([]);
     for (const { url } of relays.flatMap((relay) => relay.requests))
-        expect(url).toMatch(/^\/v1\/gates\/open\/(check(\?(status=401)?)?|_flashsale\/(wait|place))$/);
+        expect(url).toMatch(
+            /^\/v1\/gates\/open\/(check(\?(status=401&?)?(headers=forwarded)?)?|_flashsale\/(wait|place))$/,
+        );
 });
 
 test("a newcomer's form and upload arrive intact", async () => {
@@ -223,7 +246,10 @@ test("a request that is too large for a node does not open the gate", async () =
         const filler = "a".repeat(size);
         const requests: [string, Options][] = [
             [`/${filler}`, {}],
-            ["/", { headers: { filler } }],
+            ...["filler", "Origin", "Flashsale-Bypass"].map((name): [string, Options] => [
+                "/",
+                { headers: { [name]: filler } },
+            ]),
             ["/", { headers: { cookie: `flashsale_gate_${gates.shop.name}=${filler}` } }],
         ];
         for (const [path, options] of requests) {
@@ -235,6 +261,71 @@ test("a request that is too large for a node does not open the gate", async () =
     expect(servers.siteRequests).toHaveLength(0);
 });
 
+test("robots reach a site that has room, and otherwise get 429", async () => {
+    const gate = resetDrop("--max-active=1", "--bypass-secret=0123456789abcdef");
+    const origin = gate.origins[0]!;
+    const script = new Visitor(gate, origin, {});
+    expect(await script.status("/")).toBe(200);
+    expect(await new Visitor(gate, origin, { Accept: "text/html" }).status("/")).toBe(200);
+
+    servers.flashsale("gate", "pause", gate.name);
+    for (const method of ["GET", "POST", "PUT"]) {
+        const { status, headers, body } = await script.send("/a.png", { method });
+        expect([status, headers["retry-after"], headers["content-type"]]).toEqual([
+            429,
+            "5",
+            "application/problem+json",
+        ]);
+        expect(JSON.parse(body).waiting_url).toBe(`${origin}/_flashsale/wait`);
+    }
+    const preflight = { Accept: "*/*", "Access-Control-Request-Method": "PUT" };
+    expect(await script.status("/", { method: "OPTIONS", headers: preflight })).toBe(200);
+    expect(await script.status("/robots.txt")).toBe(200);
+    expect(await script.status("/", { headers: { "Flashsale-Bypass": "0123456789abcdef" } })).toBe(200);
+
+    servers.flashsale("gate", "evict", gate.name, "127.0.0.1", "--block");
+    expect(await script.status("/")).toBe(403);
+    setGate(gate, "--block-networks=", "--bypass-networks=127.0.0.0/8");
+    expect(await script.status("/")).toBe(200);
+});
+
+test("a page follows a refusal from another origin, and one turn covers both", async ({ page }) => {
+    const [first, second] = resetDrop("--max-active=1", "--bypass=/free").origins;
+    servers.flashsale("gate", "pause", "drop");
+    await page.goto(`${first}/free`);
+    const snippet = readFileSync(GUIDE, "utf8").match(/```js\n([^]*?)```/)![1];
+    await page.evaluate(`${snippet}; void gatedFetch("${second}/api")`);
+    await expect(page.getByRole("heading", { name: "You are in line" })).toBeVisible();
+
+    servers.flashsale("gate", "resume", "drop");
+    await expect(page).toHaveURL(`${first}/free`);
+    for (const origin of [first, second])
+        expect((await page.goto(`${origin}/cart`))?.url()).toBe(`${origin}/cart`);
+});
+
+test("a burst of 8,000 does not open a gate that fails open", async () => {
+    const gate = resetDrop("--max-active=100");
+    const outcomes: Record<string, number> = {};
+    const visit = async () => {
+        const visitor = new Visitor(gate);
+        visitor.agent = new http.Agent({ keepAlive: true });
+        try {
+            let answer = await visitor.send("/");
+            while (answer.status === 302)
+                answer = await visitor.send(answer.headers.location!.slice(visitor.origin.length));
+            return answer.status;
+        } finally {
+            visitor.agent.destroy();
+        }
+    };
+
+    for (const outcome of await Promise.all(Array.from({ length: 8000 }, () => visit().catch(String))))
+        outcomes[outcome] = (outcomes[outcome] ?? 0) + 1;
+    console.log(`${servers.siteRequests.length} reached the site`, outcomes);
+    expect(servers.siteRequests.length).toBeLessThanOrEqual(100);
+    expect(servers.siteRequests.length).toBeGreaterThan(0);
+});
+
 test("a WebSocket needs a pass", async ({ page }) => {
     const origin = gates.shop.origins[0]!;
     const greet = () =>
@@ -244,6 +335,7 @@ test("a WebSocket needs a pass", async ({ page }) => {
             socket.onmessage = ({ data }) => resolve(data);
             socket.onerror = () => resolve("refused");
         });
+    setGate(gates.shop, "--guest-requests-per-minute=0");
     await page.goto(`${origin}/free`);
     expect(await page.evaluate(greet)).toBe("refused");
     await page.goto(origin);

@@ -28,9 +28,11 @@ export const PROXIES: Record<string, (servers: Servers, gates: Gate[]) => Promis
         const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
             (it) => `${it}_temp_path ${it};`,
         );
+        // The first comment has what the main configuration needs.
+        const hints = [...new Set(config.match(/(?<=^# {3}).*/gm) ?? ["events {}"])];
         const file = servers.write(
             "nginx.conf",
-            `daemon off; master_process off; pid nginx.pid; error_log stderr; events {}
+            `daemon off; master_process off; pid nginx.pid; error_log stderr; ${hints.join(" ")}
             http { access_log off; ${paths.join(" ")}\n${config} }`,
         );
         await servers.spawn("nginx", ["-p", servers.cluster.directory, "-c", file], gates[0]!.origins[0]!);
