@@ -14,6 +14,22 @@ spec:
       port: 443
       targetPort: https
 ---
+# For a gate's proxy. A node without a quorum is not ready, but still accepts passes.
+apiVersion: v1
+kind: Service
+metadata:
+  name: flashsale-gates
+  labels:
+    app.kubernetes.io/name: flashsale
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: flashsale
+  ports:
+    - name: https
+      port: 443
+      targetPort: https
+---
 # Gives each node a DNS name. Nodes must resolve each other before any of them is ready.
 apiVersion: v1
 kind: Service

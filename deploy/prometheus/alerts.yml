@@ -308,6 +308,13 @@ groups:
           summary: "{{ $labels.job }}: the draw of {{ $labels.group }} was committed late and is unproven"
           runbook: docs/operate/alerts.md#late-commitment
 
+      - alert: FlashsaleGateFailingOpen
+        expr: increase(flashsale_gate_failed_open_total[5m]) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} has no quorum, and lets visitors through a gate without slots"
+          runbook: docs/operate/alerts.md#gate-failing-open
+
       - alert: FlashsaleQueueNearlyFull
         expr: max by (job, group) (flashsale_queue_fill_ratio) > 0.9
         for: 30s

@@ -389,6 +389,17 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleNodeDegraded", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleFileDamaged", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
 
+  - name: a gate that fails open; earlier passes do not fire
+    interval: 15s
+    input_series:
+      - { series: 'flashsale_gate_failed_open_total{job="flashsale", instance="a"}', values: '0x20 1+5x20' }
+      - { series: 'flashsale_gate_failed_open_total{job="flashsale", instance="b"}', values: '7x40' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 7m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleGateFailingOpen", alertstate="firing", job="flashsale", instance="a", severity="critical"}', value: 1 }
+
   - name: replica lag, frequent elections, forged events and a certificate that expires in six days
     interval: 15s
     input_series:

@@ -224,7 +224,8 @@ class ClusterTest(unittest.TestCase):
         self.kubernetes.wait_for_statefulsets()
         self.assertEqual(self.identities("pods,pvc,statefulsets"), before)
         services = self.kubernetes.get("services")["items"]
-        self.assertEqual([self.select("pods", service["spec"]["selector"]) for service in services], [STORAGE] * 2)
+        self.assertEqual([self.select("pods", service["spec"]["selector"]) for service in services], [STORAGE] * 3)
+        self.assertTrue(self.kubernetes.get("service", "flashsale-gates")["spec"]["publishNotReadyAddresses"])
         claims = self.identities("pvc")
         for pod in STORAGE:
             self.pods.recreate(pod)

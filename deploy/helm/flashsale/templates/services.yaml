@@ -21,6 +21,21 @@ spec:
     - name: {{ $scheme }}
       port: {{ eq $scheme "https" | ternary 443 80 }}
       targetPort: {{ $scheme }}
+---
+# For a gate's proxy. A node without a quorum is not ready, but still accepts passes.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-gates
+  {{- include "flashsale.metadata" . | nindent 2 }}
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: {{ $name }}{{ if eq .Values.service.target "gateways" }}-gateway{{ end }}
+  ports:
+    - name: {{ $scheme }}
+      port: {{ eq $scheme "https" | ternary 443 80 }}
+      targetPort: {{ $scheme }}
 {{- range include "flashsale.sets" . | fromYamlArray }}
 ---
 # Gives each node a DNS name. Nodes must resolve each other before any of them is ready.
