@@ -58,10 +58,70 @@ test("the page returns only to its own origin", async ({ page, site, cluster }) 
         (url) => !url.pathname.startsWith("/_flashsale/"),
         (route) => route.fulfill({ contentType: "text/html", body: "<h1>Site</h1>" }),
     );
-    for (const to of [`//${host}`, `/\\${host}`, `/\t/${host}`, `@${host}`, cluster.url]) {
+    for (const to of [`//${host}`, `/\\${host}`, `/\t/${host}`, `@${host}`]) {
         await page.goto(`${site.url}/_flashsale/wait?to=${encodeURIComponent(to)}`, { waitUntil: "commit" });
         await expect(title(page)).toHaveText("Site");
         expect(new URL(page.url()).origin).toBe(site.url);
+    }
+});
+
+test("a URL to return to must be on one of the gate's origins", async ({ page, context, site, cluster }) => {
+    const other = site.url.replace("127.0.0.1", "localhost");
+    for (const [to, expected] of [
+        [`${other}/form`, `${other}/form`],
+        [`${cluster.url}/form`, `${site.url}/`],
+    ] as const) {
+        await context.clearCookies();
+        await site.put({ origins: [site.url, other], paused: true });
+        await join(page, `${site.url}/_flashsale/wait?to=${encodeURIComponent(to)}`);
+        await site.put({ origins: [site.url, other], max_active: 2 });
+        await expect(page).toHaveURL(expected);
+    }
+});
+
+test("the page names the site, and keeps its progress through a reload", async ({ page, site }) => {
+    await join(page, site.url);
+    await expect(page.locator(".brand")).toHaveText("127.0.0.1");
+    await site.put({ paused: true, site_name: MARKUP });
+    await expect(page.locator(".brand")).toHaveText(MARKUP);
+    await expect(page.getByText("we keep your place for 60 minutes")).toBeVisible();
+
+    const place = await (await page.request.get(`${site.url}/_flashsale/place`)).json();
+    for (const ahead of [98, 49]) {
+        const json = {
+            ...place,
+            ahead,
+            site_name: "Nordlicht",
+            state: "admitting",
+            estimated_wait_seconds: 300,
+        };
+        await page.route("**/place", (route) => route.fulfill({ json }));
+        await page.reload();
+        await expect(page.getByRole("progressbar")).toHaveJSProperty("position", (99 - ahead) / 100);
+        await page.waitForFunction("history.state === 98");
+    }
+    await inspect(page, "gate-progress");
+});
+
+test("an admin sees the largest address, and blocks it", async ({ page, context, site }) => {
+    site.cluster = await Cluster.single(`[limits]\ntrusted_proxies = ["127.0.0.1"]`);
+    try {
+        await site.put({ paused: true, keep_place_seconds: null });
+        const visitor = await context.newPage();
+        await join(visitor, site.url);
+        await context.clearCookies();
+        await join(visitor, site.url);
+
+        await signIn(page, site.cluster, `#/gates/${site.name}`);
+        await expect(page.getByRole("figure", { name: "Visitors", exact: true })).toContainText("Waiting 2");
+        await expect(rowsOf(page, "Largest addresses")).toContainText(["127.0.0.1"]);
+        await inspect(page, "console-gate-addresses");
+        await (await open(page, "Evict")).getByLabel("Also block it").check();
+        await submit(page, "Evict");
+        await expect(figure(page, "Waiting")).toHaveText("0");
+        await expect(title(visitor)).toHaveText("This site cannot let you in");
+    } finally {
+        await site.cluster.stop();
     }
 });
 
@@ -241,10 +301,13 @@ test("an admin creates, pauses and deletes a gate", async ({ page, site, cluster
     await submit(page, "Save", { Message: MARKUP });
     await expect(figure(page, "Message to visitors")).toHaveText(MARKUP);
     await open(page, "Edit");
-    await submit(page, "Save", { "Admissions per minute": "60" });
+    await page.getByText("More options").click();
+    await submit(page, "Save", { "Admissions per minute": "60", "Keep absent places for": "20m" });
     expect(await cluster.call("GET", "/v1/gates/tickets")).toMatchObject({
         max_active: 1500,
         admit_per_minute: 60,
+        keep_place_seconds: 1200,
+        challenge_percent: 10,
         bypass: ["/assets", "/hooks"],
         paused: true,
         message: MARKUP,

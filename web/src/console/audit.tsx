@@ -57,7 +57,8 @@ export function AuditSection(): JSX.Element {
 }
 
 function Report({ report, time }: { report: AuditReport; time: number }): JSX.Element {
-    const { ok, violations, reached, not_reached, products, payments } = report;
+    const { ok, violations, reached, not_reached, products, payments, repaired_files, files_not_checked } =
+        report;
     const alarms = Object.values(payments.alarms).reduce((total, value) => total + value, 0);
     const captured = payments.takings.map(({ captured, currency }) => money(captured, currency));
     return (
@@ -86,10 +87,21 @@ function Report({ report, time }: { report: AuditReport; time: number }): JSX.El
                     </ul>
                 </Notice>
             )}
+            {repaired_files.length > 0 && (
+                <Notice tone="warning">
+                    These damaged files were replaced. Check the disks.
+                    <ul>
+                        {repaired_files.map((file, index) => (
+                            <li key={index}>{file}</li>
+                        ))}
+                    </ul>
+                </Notice>
+            )}
             <Details
                 items={[
                     ["Finished", dateTime(time)],
                     ["Nodes checked", reached.join(", ")],
+                    files_not_checked.length > 0 && ["Files not checked yet", nodeNames(files_not_checked)],
                     ["Products", count(new Set(products.map(({ product_id }) => product_id)).size)],
                     ["Captured payments", count(payments.orders.captured)],
                     captured.length > 0 && ["Captured amount", new Intl.ListFormat("en").format(captured)],

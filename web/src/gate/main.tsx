@@ -48,16 +48,38 @@ function heading({ isAdmitted, canResend, obstacle, place }: Visitor): Heading {
     return { icon: "people", title: t("gate.waiting.title"), lead: t("gate.waiting.lead") };
 }
 
+/** The history entry keeps the starting position through a reload. */
+function Progress({ ahead }: { ahead: number }): JSX.Element {
+    const start = Math.max(ahead, Number(history.state) || 0);
+    useEffect(() => history.replaceState(start, ""), [start]);
+    return (
+        <progress
+            class="progress"
+            aria-label={t("gate.progress")}
+            max={start + 2}
+            value={start - ahead + 1}
+        />
+    );
+}
+
 function Position({ place }: { place: GatePlace }): JSX.Element {
     const { state, ahead, opens_at } = place;
     if (state === "scheduled" && opens_at) return <Countdown label="time.starts" to={opens_at} />;
     const note = NOTES[state];
     return (
-        <Figure
-            label={t("queue.place")}
-            value={ahead === null ? "…" : count(ahead + 1)}
-            note={note ? t(note) : waitText(place.estimated_wait_seconds)}
-        />
+        <>
+            <Figure
+                label={t("queue.place")}
+                value={ahead === null ? "…" : count(ahead + 1)}
+                note={note ? t(note) : waitText(place.estimated_wait_seconds)}
+            />
+            {ahead !== null && <Progress ahead={ahead} />}
+            {place.keep_place_seconds !== null && place.keep_place_seconds >= 120 && (
+                <p class="footnote">
+                    {t("gate.keep_place", { minutes: Math.floor(place.keep_place_seconds / 60) })}
+                </p>
+            )}
+        </>
     );
 }
 
@@ -132,10 +154,16 @@ function Resend(): JSX.Element {
 
 function App(): JSX.Element {
     useUpdates();
+    const { name, logo_url } = page.shop;
+    setProfile({
+        ...page.shop,
+        name: visitor.place?.site_name ?? name ?? (logo_url ? null : location.hostname),
+    });
+
     return (
         <>
             <main class="gate stack" inert={isChallenged()}>
-                {(page.shop.name ?? page.shop.logo_url) && <Brand />}
+                <Brand />
                 <Step isPage {...heading(visitor)}>
                     {visitor.isAdmitted ? page.unsent_form && <Resend /> : <Waiting />}
                 </Step>
@@ -146,7 +174,6 @@ function App(): JSX.Element {
     );
 }
 
-setProfile(page.shop);
 setMessages({ language: document.documentElement.lang, messages: page.messages });
 visitor.start();
 render(<App />, root);

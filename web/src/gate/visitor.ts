@@ -31,9 +31,15 @@ function requestPlace(method: "GET" | "POST", body?: object): Promise<GatePlace>
     return transport.send({ method, path: "/place", body }, undefined);
 }
 
+/** The result is a URL if it is on another origin. */
+function requestedPath(): string | null {
+    const to = new URLSearchParams(location.search).get("to");
+    return to?.startsWith(`${location.origin}/`) ? to.slice(location.origin.length) : to;
+}
+
 /** Returns the URL that the visitor asked for. */
 function target(): URL {
-    const path = new URLSearchParams(location.search).get("to");
+    const path = requestedPath();
     // After an origin and a slash, no text can name another host.
     const url = new URL(location.origin + (path?.startsWith("/") ? path : "/"));
     if (location.hash) url.hash = location.hash;
@@ -68,7 +74,7 @@ function explainCode(error: unknown): Key {
 export class Visitor {
     place: GatePlace | null = null;
     /** Why the visitor has no place. */
-    obstacle: "no_cookie" | "full" | "unconfirmed" | null = null;
+    obstacle: "no_cookie" | "blocked" | "full" | "unconfirmed" | null = null;
     /** The access code from the link or the form. */
     code: { text: string; isPending: boolean; error?: Key } | null = null;
     private joinAt = 0;
@@ -125,8 +131,9 @@ export class Visitor {
 
     /** Throws the error again if the poller should back off. */
     private async handleFailure(error: unknown): Promise<void> {
-        if (error instanceof FlashsaleError && error.problem.reason === "no_cookie") {
-            this.obstacle = "no_cookie";
+        const reason = error instanceof FlashsaleError && error.problem.reason;
+        if (reason === "no_cookie" || reason === "blocked") {
+            this.obstacle = reason;
         } else if (hasCode(error, "queue_full")) {
             this.obstacle = "full";
             this.joinAt = performance.now() + FULL_RETRY_MS;
@@ -159,6 +166,10 @@ export class Visitor {
     private enter(): void {
         this.admission.abort();
         // Navigating would turn the form's POST into a GET.
-        if (!this.hasUnsentForm) location.replace(target());
+        if (this.hasUnsentForm) return;
+
+        // Only a node knows which other origins belong to the site.
+        if (requestedPath()?.startsWith("http") && this.place?.status === "admitted") location.reload();
+        else location.replace(target());
     }
 }

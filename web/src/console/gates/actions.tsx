@@ -1,11 +1,11 @@
-// Pausing a gate, changing its message and deleting it.
+// Pausing a gate, changing its message, evicting an address and deleting the gate.
 
 import type { Gate } from "@flashsale/client";
 import type { JSX } from "preact";
 import { Notice } from "../../shared/controls";
 import { plural } from "../../shared/format";
 import { client, FormDialog, href, navigate, toast } from "../kit";
-import { TextField, useForm } from "../kit/form";
+import { Checkbox, TextField, useForm } from "../kit/form";
 import { optional, parseText } from "../kit/parse";
 import { rejectField } from "./editor";
 
@@ -57,6 +57,33 @@ export function MessageDialog({ gate, onChange, onClose }: Props): JSX.Element {
                 rows={3}
                 hint="The waiting page shows it. Leave empty for none."
                 {...form.inputs.message}
+            />
+        </FormDialog>
+    );
+}
+
+export function EvictDialog({ gate, address, onChange, onClose }: Props & { address: string }): JSX.Element {
+    const form = useForm({ block: false });
+    async function submit(idempotencyKey: string): Promise<void> {
+        if (form.values.block)
+            await update(gate.name, { block_networks: [...(gate.block_networks ?? []), address] });
+        await client.gates.evict(gate.name, { address }, { idempotencyKey });
+        toast("Address evicted");
+        onChange();
+    }
+    return (
+        <FormDialog
+            title={`Evict ${address}?`}
+            submitLabel="Evict"
+            danger
+            onSubmit={submit}
+            onClose={onClose}
+        >
+            <p>Everyone at this address loses their place or pass.</p>
+            <Checkbox
+                label="Also block it"
+                hint="Otherwise they can join again at the back."
+                {...form.inputs.block}
             />
         </FormDialog>
     );

@@ -34,6 +34,29 @@ const PARSERS = {
     fail_open: Boolean,
 };
 
+/** A `PUT` keeps these unless it names them. */
+const OPTION_PARSERS = {
+    site_name: optional(parseText),
+    waiting_starts_at: timeParser(),
+    guest_requests_per_minute: optional((text) => parseCount(text, 0, 1_000_000)),
+    bypass_well_known: Boolean,
+    bypass_networks: parseLines,
+    bypass_secret: optional(parseText),
+    block_networks: parseLines,
+    link_origins: Boolean,
+    keep_place_seconds: optional(parsePassDuration),
+    challenge_percent: optional((text) => parseCount(text.replace("%", ""), 1, 100)),
+    max_per_address: optional((text) => parseCount(text, 1, 2_000_000)),
+};
+
+const NEW_GATE_OPTIONS: Partial<Gate> = {
+    guest_requests_per_minute: 600,
+    bypass_well_known: true,
+    link_origins: true,
+    keep_place_seconds: 3600,
+    challenge_percent: 10,
+};
+
 function parseLines(text: string): string[] {
     return text
         .split("\n")
@@ -48,6 +71,7 @@ function parsePassDuration(text: string): number {
 }
 
 function toValues(gate: Gate | undefined) {
+    const options = gate ?? NEW_GATE_OPTIONS;
     return {
         name: gate?.name ?? "",
         origins: gate?.origins.join("\n") ?? "",
@@ -64,6 +88,18 @@ function toValues(gate: Gate | undefined) {
         group: gate?.group ?? "",
         visitors_per_unit: String(gate?.visitors_per_unit ?? 2),
         fail_open: gate?.fail_open ?? false,
+        site_name: options.site_name ?? "",
+        waiting_starts_at: localTime(options.waiting_starts_at),
+        guest_requests_per_minute: String(options.guest_requests_per_minute ?? ""),
+        bypass_well_known: options.bypass_well_known ?? false,
+        bypass_networks: options.bypass_networks?.join("\n") ?? "",
+        // Unchanged, this placeholder is not sent. It is too short to become a secret.
+        bypass_secret: gate?.status.has_bypass_secret ? "********" : "",
+        block_networks: options.block_networks?.join("\n") ?? "",
+        link_origins: options.link_origins ?? false,
+        keep_place_seconds: options.keep_place_seconds ? formatDuration(options.keep_place_seconds) : "",
+        challenge_percent: String(options.challenge_percent ?? ""),
+        max_per_address: String(options.max_per_address ?? ""),
     };
 }
 
@@ -113,7 +149,18 @@ export function GateEditor({ gate, onChange, onClose }: Props): JSX.Element {
             name: (text) => parseName(text, []),
             opens_at: timeParser(base?.opens_at),
         });
-        return save(name, { revision: 0, ...base, ...settings }, idempotencyKey);
+
+        // A cluster that is being upgraded refuses every option.
+        const before: Record<string, unknown> = toValues(base);
+        const now: Record<string, unknown> = form.values;
+        const options = Object.entries(form.parse(OPTION_PARSERS)).filter(
+            ([key]) => now[key] !== before[key],
+        );
+        return save(
+            name,
+            { revision: 0, ...base, ...settings, ...Object.fromEntries(options) },
+            idempotencyKey,
+        );
     }
 
     return (
@@ -171,6 +218,11 @@ function Fields({ form: { inputs, values } }: { form: Form<ReturnType<typeof toV
                 hint="Visitors who come earlier are shuffled. Leave empty to start now."
                 {...inputs.opens_at}
             />
+            <TimeField
+                label="Waiting room begins"
+                hint="Until then, everyone passes. Leave empty to begin now."
+                {...inputs.waiting_starts_at}
+            />
             <div class="columns">
                 <TextField
                     label="Protected paths"
@@ -210,6 +262,53 @@ function Fields({ form: { inputs, values } }: { form: Form<ReturnType<typeof toV
                         {...inputs.max_waiting}
                     />
                 </div>
+                <div class="columns">
+                    <TextField label="Site title" hint="For the waiting page." {...inputs.site_name} />
+                    <TextField
+                        label="Keep absent places for"
+                        hint="If empty, absent visitors take slots."
+                        {...inputs.keep_place_seconds}
+                    />
+                    <TextField
+                        label="Guest rate"
+                        inputMode="numeric"
+                        hint="Crawlers' and scripts' requests per minute."
+                        {...inputs.guest_requests_per_minute}
+                    />
+                </div>
+                <div class="columns">
+                    <TextField
+                        label="Challenge an address at"
+                        hint="Percent of the slots."
+                        placeholder="Never"
+                        {...inputs.challenge_percent}
+                    />
+                    <TextField
+                        label="Visitors per address"
+                        inputMode="numeric"
+                        placeholder="No limit"
+                        {...inputs.max_per_address}
+                    />
+                    <TextField
+                        label="Bypass secret"
+                        hint="For the header Flashsale-Bypass."
+                        {...inputs.bypass_secret}
+                    />
+                </div>
+                <div class="columns">
+                    <TextField
+                        label="Bypassed networks"
+                        rows={2}
+                        placeholder="203.0.113.0/24"
+                        {...inputs.bypass_networks}
+                    />
+                    <TextField label="Blocked networks" rows={2} {...inputs.block_networks} />
+                </div>
+                <Checkbox
+                    label="Let everyone read /robots.txt and /.well-known/"
+                    {...inputs.bypass_well_known}
+                />
+                <Checkbox label="One turn covers every host" {...inputs.link_origins} />
                 <Checkbox
                     label="Let newcomers pass in an outage"
                     hint="After a change, generate the proxy's configuration again."

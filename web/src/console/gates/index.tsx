@@ -25,6 +25,7 @@ import { formatDuration, TIME_ZONE } from "../kit/parse";
 import { CodesPage } from "../products/codes";
 import { DeleteDialog, MessageDialog, PauseDialog } from "./actions";
 import { GateEditor } from "./editor";
+import { GateCharts, LargestAddresses } from "./visitors";
 
 const POLL = { pollMs: 2000 };
 
@@ -50,8 +51,14 @@ function slotsInUse({ status }: Gate): string {
     return `${count(status.active)} of ${count(status.slots)}`;
 }
 
+function isBeforeStart(gate: Gate): boolean {
+    return Date.parse(gate.waiting_starts_at ?? "") > Date.now();
+}
+
 function State({ gate }: { gate: Gate }): JSX.Element {
-    return <StatusBadge status={gate.protect.length > 0 ? gate.status.state : "off"} />;
+    return (
+        <StatusBadge status={gate.protect.length > 0 && !isBeforeStart(gate) ? gate.status.state : "off"} />
+    );
 }
 
 function GateList(): JSX.Element {
@@ -108,7 +115,12 @@ function GatePage({ name }: { name: string }): JSX.Element {
                         {gate.protect.length === 0 && (
                             <Notice tone="warning">No path is protected, so everyone passes.</Notice>
                         )}
+                        {isBeforeStart(gate) && (
+                            <Notice>Everyone passes until the waiting room begins.</Notice>
+                        )}
                         <Figures gate={gate} />
+                        <GateCharts name={name} />
+                        <LargestAddresses gate={gate} onChange={load.reload} />
                         <Settings gate={gate} />
                         <Section title="Proxy">
                             <p>
@@ -159,7 +171,11 @@ function Figures({ gate }: { gate: Gate }): JSX.Element {
                     value: slotsInUse(gate),
                     note: status.units_left !== null && `${plural(status.units_left, "unit")} left`,
                 },
-                { label: "Admitted in turn", value: count(status.admitted_total) },
+                {
+                    label: "Admitted in turn",
+                    value: count(status.admitted_total),
+                    note: `${count(status.entered_total)} entered in all`,
+                },
                 {
                     label: "Admitted by code",
                     value: count(status.admitted_by_code_total),
@@ -172,7 +188,7 @@ function Figures({ gate }: { gate: Gate }): JSX.Element {
 }
 
 function Settings({ gate }: { gate: Gate }): JSX.Element {
-    const paths = (list: string[]) =>
+    const paths = (list: string[] = []) =>
         list.length > 0 &&
         list.map((path, index) => (
             <div key={index}>
@@ -192,9 +208,29 @@ function Settings({ gate }: { gate: Gate }): JSX.Element {
                         "Admission starts",
                         gate.opens_at ? `${dateTime(gate.opens_at)} (${TIME_ZONE})` : "Immediately",
                     ],
+                    [
+                        "Waiting room begins",
+                        gate.waiting_starts_at && `${dateTime(gate.waiting_starts_at)} (${TIME_ZONE})`,
+                    ],
                     ["Size limit", count(gate.max_waiting)],
                     ["Protected paths", paths(gate.protect)],
                     ["Bypassed paths", paths(gate.bypass)],
+                    ["Bypassed networks", paths(gate.bypass_networks)],
+                    ["Bypass secret", gate.status.has_bypass_secret && "Set"],
+                    ["Blocked networks", paths(gate.block_networks)],
+                    ["Visitors per address", gate.max_per_address ? count(gate.max_per_address) : "No limit"],
+                    [
+                        "Guest requests",
+                        gate.guest_requests_per_minute
+                            ? `${count(gate.guest_requests_per_minute)} per minute`
+                            : "None",
+                    ],
+                    [
+                        "Absent visitors",
+                        gate.keep_place_seconds
+                            ? `Keep their place for ${formatDuration(gate.keep_place_seconds)}`
+                            : "Take slots",
+                    ],
                     ["Exit paths", paths(gate.exit)],
                     ["Idle time", formatDuration(gate.idle_seconds)],
                     ["Longest visit", formatDuration(gate.max_age_seconds)],
