@@ -1926,16 +1926,28 @@ export interface components {
         Gate: {
             /** Format: int64 */
             admit_per_minute: number | null;
+            block_networks?: string[];
             bypass: string[];
+            bypass_networks?: string[];
+            bypass_well_known?: boolean;
+            /** Format: int32 */
+            challenge_percent?: number | null;
             exit: string[];
             fail_open: boolean;
             group: string | null;
+            /** Format: int32 */
+            guest_requests_per_minute?: number | null;
             /** Format: int64 */
             idle_seconds: number;
+            /** Format: int64 */
+            keep_place_seconds?: number | null;
+            link_origins?: boolean;
             /** Format: int32 */
             max_active: number;
             /** Format: int64 */
             max_age_seconds: number;
+            /** Format: int32 */
+            max_per_address?: number | null;
             /** Format: int32 */
             max_waiting: number;
             message: string | null;
@@ -1952,12 +1964,23 @@ export interface components {
              * @description The number of changes so far.
              */
             revision: number;
+            site_name?: string | null;
             status: components["schemas"]["GateStatus"];
             /** Format: int32 */
             visitors_per_unit: number;
+            /** Format: date-time */
+            waiting_starts_at?: string | null;
+        };
+        /** @description The visitors from one IPv4 address or IPv6 /48. */
+        GateAddress: {
+            /** Format: int32 */
+            active: number;
+            address: string;
+            /** Format: int32 */
+            waiting: number;
         };
         /**
-         * @description The settings of a gate. An omitted field gets its default.
+         * @description The settings of a gate. An omitted field gets its default, unless it says that it is kept.
          * @example {
          *       "max_active": 500,
          *       "origins": [
@@ -1971,7 +1994,18 @@ export interface components {
              * @description Must be an integer from 1 to 4294967295, or null for no limit.
              */
             admit_per_minute?: number | null;
+            block_networks?: string[] | null;
             bypass?: string[] | null;
+            bypass_networks?: string[] | null;
+            /** @description Must be 16 to 128 visible ASCII characters, or null for none (kept if omitted). */
+            bypass_secret?: string | null;
+            /** @description Must be true or false (kept if omitted). */
+            bypass_well_known?: boolean | null;
+            /**
+             * Format: int32
+             * @description Must be an integer from 1 to 100, or null for no share (kept if omitted).
+             */
+            challenge_percent?: number | null;
             exit?: string[] | null;
             /** @description Must be true to let newcomers pass during an outage, or false. */
             fail_open?: boolean | null;
@@ -1981,9 +2015,21 @@ export interface components {
             group?: string | null;
             /**
              * Format: int32
+             * @description Must be an integer from 0 to 1000000, or null (kept if omitted).
+             */
+            guest_requests_per_minute?: number | null;
+            /**
+             * Format: int32
              * @description Must be an integer from 10 to 86400, or null for the default of 300.
              */
             idle_seconds?: number | null;
+            /**
+             * Format: int32
+             * @description Must be an integer from 10 to 86400, or null to skip nobody (kept if omitted).
+             */
+            keep_place_seconds?: number | null;
+            /** @description Must be true or false (kept if omitted). */
+            link_origins?: boolean | null;
             /**
              * Format: int32
              * @description Must be an integer from 1 to 50000.
@@ -1994,6 +2040,11 @@ export interface components {
              * @description Must be an integer from 10 to 86400, or null for the default of 3600.
              */
             max_age_seconds?: number | null;
+            /**
+             * Format: int32
+             * @description Must be an integer from 1 to 2000000, or null for no limit (kept if omitted).
+             */
+            max_per_address?: number | null;
             /**
              * Format: int32
              * @description Must be an integer from 1 to 2000000, or null for the default of 2000000.
@@ -2020,11 +2071,32 @@ export interface components {
              * @description Must be the revision that the gate must have, which is 0 for a new one, or null.
              */
             revision?: number | null;
+            /** @description Must be a text of up to 200 characters, or null for the shop's name (kept if omitted). */
+            site_name?: string | null;
             /**
              * Format: int32
              * @description Must be an integer from 1 to 1000, or null for the default of 2.
              */
             visitors_per_unit?: number | null;
+            /**
+             * @description Must be an RFC 3339 time that is not after `opens_at`, or null for now (kept if omitted).
+             * @example 2026-11-27T18:00:00Z
+             */
+            waiting_starts_at?: string | null;
+        };
+        /**
+         * @description Parameters for evicting an address.
+         * @example {
+         *       "address": "203.0.113.7"
+         *     }
+         */
+        GateEviction: {
+            /** @description Must be one IPv4 address or IPv6 /48, as in `status.largest_addresses`. */
+            address: string;
+        };
+        /** @description A gate's recent figures, oldest first. */
+        GateHistory: {
+            data: components["schemas"]["GateSample"][];
         };
         /**
          * @description Parameters for joining a gate's queue.
@@ -2046,11 +2118,17 @@ export interface components {
             /** Format: int64 */
             estimated_wait_seconds: number | null;
             has_codes: boolean;
+            /**
+             * Format: int64
+             * @description How long a visitor who stops polling keeps their position. Null if the gate does not watch for that.
+             */
+            keep_place_seconds: number | null;
             message: string | null;
             /** Format: date-time */
             opens_at: string | null;
             /** Format: int64 */
             poll_after_seconds: number;
+            site_name: string | null;
             /** @enum {string} */
             state:
                 | "scheduled"
@@ -2066,8 +2144,28 @@ export interface components {
              */
             status: "none" | "waiting" | "admitted";
         };
+        /** @description A part of a gate's status at one time. */
+        GateSample: {
+            /** Format: int32 */
+            absent: number;
+            /** Format: int32 */
+            active: number;
+            /** Format: int64 */
+            arrived_total: number;
+            /** Format: int64 */
+            entered_total: number;
+            /** Format: date-time */
+            time: string;
+            /** Format: int32 */
+            waiting: number;
+        };
         /** @description The visitors of a gate. The totals start again when it gets a new opening time. */
         GateStatus: {
+            /**
+             * Format: int32
+             * @description The visitors who have stopped polling, and still have a position. `waiting` does not count them.
+             */
+            absent: number;
             /**
              * Format: int32
              * @description The slots in use.
@@ -2084,6 +2182,16 @@ export interface components {
             admitted_total: number;
             /**
              * Format: int64
+             * @description The visitors who got a place or a pass.
+             */
+            arrived_total: number;
+            /**
+             * Format: int64
+             * @description The passes that reached their visitors, including those from codes.
+             */
+            entered_total: number;
+            /**
+             * Format: int64
              * @description The estimated wait of a visitor who joins now. Null unless `state` is `admitting`.
              */
             estimated_wait_seconds: number | null;
@@ -2092,6 +2200,9 @@ export interface components {
              * @description The passes that nodes issued without a quorum.
              */
             failed_open_total: number;
+            has_bypass_secret: boolean;
+            /** @description Up to ten addresses that have several visitors, the largest first. */
+            largest_addresses: components["schemas"]["GateAddress"][];
             /**
              * Format: int32
              * @description `max_active`, or fewer while stock is short.
@@ -5104,7 +5215,7 @@ export interface operations {
     enter_gate: {
         parameters: {
             query?: {
-                /** @description The path to return to. */
+                /** @description The path to return to, or a URL on one of the origins. */
                 to?: string;
             };
             header?: never;
@@ -5117,7 +5228,7 @@ export interface operations {
     enter_gate_with_form: {
         parameters: {
             query?: {
-                /** @description The path to return to. */
+                /** @description The path to return to, or a URL on one of the origins. */
                 to?: string;
             };
             header?: never;
@@ -5130,6 +5241,8 @@ export interface operations {
     check_gate: {
         parameters: {
             query?: {
+                /** @description With `forwarded`, a request without `Accept` is from a script. */
+                headers?: string;
                 /** @description With `401`, every refusal has that status, as nginx requires. */
                 status?: string;
             };

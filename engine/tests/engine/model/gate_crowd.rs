@@ -3,7 +3,7 @@
 
 use engine::access::{EntryStatus, QueueSettings};
 use engine::types::gate::{
-    Entrance, GateAction, GatePutExtension, GateReport, GateSettings, GateView, Visit,
+    Entrance, GateAction, GatePutExtension, GateReport, GateSettings, GateView, VISITS_PER_REPORT, Visit,
 };
 use engine::{DurationMillis, Query, ShardResponse};
 use proptest::prelude::*;
@@ -73,7 +73,7 @@ impl Crowd {
     fn run(&mut self, secs: u64) {
         for _ in 0..secs {
             self.skip(1);
-            assert!(send(&mut self.subject, GateAction::Report(std::mem::take(&mut self.unreported))));
+            self.report();
             for index in 0..self.visitors.len() {
                 if self.visitors[index].acts_at <= self.now {
                     self.visitors[index].acts_at = self.act(index);
@@ -82,6 +82,17 @@ impl Crowd {
             assert!(self.view().queue.active_count <= SLOT_COUNT);
         }
         self.subject.end_step(true);
+    }
+
+    fn report(&mut self) {
+        let GateReport { visits, extension, .. } = std::mem::take(&mut self.unreported);
+        assert!(send(&mut self.subject, GateAction::Report(GateReport { visits, ..GateReport::default() })));
+
+        for polls in extension.polls.chunks(VISITS_PER_REPORT) {
+            let mut report = GateReport::default();
+            report.extension.polls = polls.to_vec();
+            assert!(send(&mut self.subject, GateAction::Report(report)));
+        }
     }
 
     /// Returns when the visitor acts next.
