@@ -216,10 +216,15 @@ impl AdmissionSlotUsage {
         self.active_count = self.active_count.saturating_add(1);
     }
 
-    pub(crate) fn release(&mut self, now: UnixMillis, max_active: u32) {
+    /// Frees a slot whose visitor never came. Counting that as a short visit would make the line seem fast.
+    pub(crate) fn release_unused(&mut self, now: UnixMillis) {
         self.busy_ms = self.busy_ms_at(now);
         self.updated_at = now;
         self.active_count = self.active_count.saturating_sub(1);
+    }
+
+    pub(crate) fn release(&mut self, now: UnixMillis, max_active: u32) {
+        self.release_unused(now);
         self.release_count = self.release_count.saturating_add(1);
         // Halve both totals to give recent admissions more weight. Up to `max_active` unused admissions can
         // expire at once. The threshold is several times that number, so that one such wave does not dominate

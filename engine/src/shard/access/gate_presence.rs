@@ -22,7 +22,7 @@ const IDLE_RETURN_MAX: DurationMillis = DurationMillis::from_secs(900);
 /// Any batch purges entries. On an idle shard, one batch in this time does.
 const PURGE_INTERVAL: DurationMillis = DurationMillis::from_secs(60);
 /// The leave rate covers about this many roll calls.
-const REMEMBERED_ROLL_CALLS: u64 = 120;
+const REMEMBERED_ROLL_CALLS: u64 = 60;
 const ONE_VISITOR: u64 = 1_000;
 
 #[derive(Clone, Copy)]
@@ -68,10 +68,7 @@ fn expects_polls(index: &AccessIndex) -> bool {
 pub(super) fn take_step(shard: &mut Shard, id: AccessListId, step: GateStep) {
     match step {
         GateStep::CallRoll => call_roll(shard, id),
-        GateStep::MarkAbsent(slot) => {
-            change_left(shard, id, u64::saturating_add);
-            mark_absent(shard, slot);
-        }
+        GateStep::MarkAbsent(slot) => mark_absent(shard, slot),
         GateStep::Remove(slot) => {
             count_missed_turn(shard, slot);
             shard.remove_entry(slot);
@@ -167,8 +164,11 @@ fn count_missed_turn(shard: &mut Shard, slot: StorageSlot) {
 }
 
 fn mark_absent(shard: &mut Shard, slot: StorageSlot) {
+    let id = shard.access.entry(slot).list;
+    change_left(shard, id, u64::saturating_add);
+
     // Someone who joins days early need not come back before the opening.
-    let queue = shard.access.list(shard.access.entry(slot).list).queue();
+    let queue = shard.access.list(id).queue();
     let start = queue.and_then(|queue| queue.settings.opens_at).unwrap_or_default().max(shard.now);
     let until = start.after(keep_place_for(shard, slot).unwrap_or_default());
     set_away(shard, slot, EntryStatus::Expired, until);

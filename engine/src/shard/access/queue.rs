@@ -58,7 +58,9 @@ impl Shard {
     pub(super) fn release_admission_slot(&mut self, entry_slot: StorageSlot) {
         let entry = self.access.entry(entry_slot);
         let now = self.now;
-        if entry.has_admission_slot() {
+        if entry.details().visitor.is_unclaimed {
+            self.access.change_queue(entry.list, |queue| queue.admission_slots.release_unused(now));
+        } else if entry.has_admission_slot() {
             self.access.change_queue(entry.list, |queue| {
                 queue.admission_slots.release(now, queue.settings.max_active)
             });
