@@ -141,8 +141,15 @@ features! {
         GateOptions,
         /// Consecutive holds of one product are logged and journaled as one run.
         HoldRuns,
+        /// A late payment can pass an empty queue, and cannot also pay for the buyer's next hold.
+        LatePayments,
         /// A batch expires a bounded number of holds.
         PacedExpiry,
+        /// A returned unit counts toward the refunds that restock, whatever their order.
+        RestockOnce,
+        /// A count can be below the held and sold units, and can allow for later sales.
+        Shortfalls,
+        StockTokens,
     }
 }
 

@@ -96,7 +96,11 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::CrowdRounds => rules_5::crowd_rounds(case).await,
         Feature::GateOptions => rules_5::gate_options(case).await,
         Feature::HoldRuns => rules_5::hold_runs(case).await,
+        Feature::LatePayments => rules_5::late_payments(case).await,
         Feature::PacedExpiry => rules_5::paced_expiry(case).await,
+        Feature::RestockOnce => rules_5::restock_once(case).await,
+        Feature::Shortfalls => rules_5::shortfalls(case).await,
+        Feature::StockTokens => rules_5::stock_tokens(case).await,
     }
 }
 

@@ -65,3 +65,41 @@ pub(super) async fn paced_expiry(case: &Case<'_>) {
     case.await_field(&format!("GET {hold}"), "/status", json!("expired")).await;
     case.await_field("GET products/~.a", "/current_stock/held", json!(0)).await;
 }
+
+pub(super) async fn late_payments(case: &Case<'_>) {
+    case.put_product("a", json!({"hold_seconds": 1})).await;
+    let old = case.hold("ann", json!({})).await;
+    case.await_field(&format!("GET {old}"), "/status", json!("expired")).await;
+    case.put_product("a", json!({"hold_seconds": 600})).await;
+    let new = case.hold("ann", json!({"reference": "again"})).await;
+
+    let payment =
+        json!({"payment_reference": "~", "amount": 1190, "currency": "eur", "reserve_if_expired": true});
+    case.ok(&format!("POST {old}/confirm"), payment.clone()).await;
+    case.expect(&json!(case.call(&format!("POST {new}/confirm"), payment).await.status), json!([200, 409]));
+}
+
+pub(super) async fn restock_once(case: &Case<'_>) {
+    let hold = case.hold("ann", json!({})).await;
+    case.ok(&format!("PATCH {hold}"), json!({"quantity": 2})).await;
+    let order = case.confirm(&hold, 2380).await;
+    case.ok(&format!("POST {order}/returns"), json!({"quantity": 1})).await;
+
+    for restock in [false, true] {
+        let refund = json!({"lines": [{"product_id": "~.a", "quantity": 1}], "restock": restock});
+        case.ok(&format!("POST {order}/refunds"), refund).await;
+    }
+    case.expect(&case.ok(&format!("GET {order}"), json!({})).await["returned_quantity"], json!([2, 1]));
+}
+
+pub(super) async fn shortfalls(case: &Case<'_>) {
+    case.order(json!({})).await;
+    case.hold("ann", json!({})).await;
+    let count = json!({"on_hand": 1, "expected_sold": 0, "deduct_sales": true, "allow_shortfall": true, "reason": "count"});
+    let adjustment = case.needs_upgrade("POST products/~.a/stock-adjustments", count).await;
+    case.expect(&adjustment["stock"]["shortfall"], json!([null, 1]));
+}
+
+pub(super) async fn stock_tokens(case: &Case<'_>) {
+    case.needs_upgrade("POST tokens", json!({"name": "~", "role": "stock"})).await;
+}
