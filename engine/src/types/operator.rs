@@ -84,6 +84,7 @@ pub enum StaffRole {
     Viewer,
     Support,
     Admin,
+    Stock,
 }
 
 /// A token that was created through the API. These fields are not enough to use it, or to forge its sessions.

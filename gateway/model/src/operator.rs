@@ -100,9 +100,12 @@ pub struct TokenListJson {
     pub data: Vec<TokenJson>,
 }
 
-/// Permission level of an API token. Each role includes those before it, except that `Service` lacks `Support`.
+/// Permission level of an API token. Each role includes those before it, except that `Service` lacks `Support`, and
+/// only `Admin` includes `Stock`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
+    /// Reads products and adjusts their stock. It sees no buyers.
+    Stock,
     /// Read access, including metrics.
     Viewer,
     /// Corrects and refunds orders.
@@ -114,15 +117,19 @@ pub enum Role {
 }
 
 impl Role {
-    pub const ALL: [Role; 4] = [Role::Viewer, Role::Support, Role::Service, Role::Admin];
+    pub const ALL: [Role; 5] = [Role::Stock, Role::Viewer, Role::Support, Role::Service, Role::Admin];
 
     pub fn includes(self, other: Role) -> bool {
-        self >= other && (self, other) != (Role::Service, Role::Support)
+        match other {
+            Role::Stock | Role::Support => self == other || self == Role::Admin,
+            _ => self >= other,
+        }
     }
 
     /// Returns the role's name in the configuration.
     pub fn as_str(self) -> &'static str {
         match self {
+            Role::Stock => "stock",
             Role::Viewer => "viewer",
             Role::Support => "support",
             Role::Service => "service",
@@ -135,6 +142,7 @@ impl Role {
     /// id never does.
     pub fn idempotency_namespace(self) -> &'static str {
         match self {
+            Role::Stock => "role stock",
             Role::Viewer => "role viewer",
             Role::Support => "role support",
             Role::Service => "role service",
@@ -147,6 +155,7 @@ crate::api_enum!(StaffRole {
     Viewer => "viewer",
     Support => "support",
     Admin => "admin",
+    Stock => "stock",
 });
 
 pub fn role_schema() -> Object {

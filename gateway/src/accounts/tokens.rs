@@ -65,7 +65,7 @@ struct TokenBody {
 impl JsonBody for TokenBody {
     const FIELDS: &'static [FieldSpec] = &[
         ("name", "a person's name of up to 100 characters, with a letter or digit"),
-        ("role", "\"viewer\", \"support\" or \"admin\"; a service token belongs in `auth.tokens`"),
+        ("role", "\"viewer\", \"support\", \"stock\" or \"admin\"; a service token belongs in `auth.tokens`"),
     ];
 }
 

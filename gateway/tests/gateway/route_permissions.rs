@@ -125,6 +125,24 @@ async fn assert_access_matrix(fixture: &GatewayFixture, expected: impl Fn(&Acces
 }
 
 #[tokio::test]
+async fn stock_token_only_reads_the_catalog_and_adjusts_stock() {
+    let fixture = &service_auth_gateway().with_phone_product().await;
+    let created =
+        fixture.post("/v1/tokens").bearer_token(ADMIN_TOKEN).json(&json!({ "name": "ERP", "role": "stock" }));
+    let token = created.await.string_field("token");
+
+    for rule in access_rules().iter().filter(|rule| rule.expected_in_service_mode != "++++++++") {
+        let is_catalog =
+            rule.expected_in_open_mode == "++++++++" && rule.expected_in_service_mode == "11++++++";
+        let is_allowed = is_catalog || rule.path.ends_with("/stock-adjustments");
+        for caller in 0..2 {
+            let status = request_as_caller(fixture, rule, caller).bearer_token(&token).await.status;
+            assert_eq!(!matches!(status, 401 | 403), is_allowed, "{} {}: {status}", rule.method, rule.path);
+        }
+    }
+}
+
+#[tokio::test]
 async fn open_mode_enforces_access_matrix() {
     assert_access_matrix(&gateway_without_buyer_auth(), |rule| rule.expected_in_open_mode).await;
 }

@@ -15,8 +15,9 @@ pub enum Command {
     Create {
         /// The person's name, which the activity log shows.
         name: String,
-        /// viewer reads, support also corrects and refunds orders, and admin can do everything.
-        #[arg(long, value_parser = ["viewer", "support", "admin"])]
+        /// viewer reads, support also corrects and refunds orders, and admin can do everything. stock only reads products
+        /// and adjusts their stock.
+        #[arg(long, value_parser = ["viewer", "support", "admin", "stock"])]
         role: String,
         #[command(flatten)]
         connection: ConnectionArgs,

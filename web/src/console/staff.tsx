@@ -24,6 +24,7 @@ import { parseText } from "./kit/parse";
 const ROLES = {
     viewer: "Can read and export everything, including buyers' addresses, but can change nothing.",
     support: "Can read everything, and correct, refund and return orders.",
+    stock: "For an ERP. Can only read products and adjust their stock.",
     admin: "Can do everything, including changing prices, cancelling a sale and creating tokens.",
 };
 
@@ -123,7 +124,7 @@ function CreateDialog({ onChange, onClose }: DialogProps): JSX.Element {
             />
             <ChoiceField
                 label="Role"
-                options={{ viewer: "Viewer", support: "Support", admin: "Admin" }}
+                options={{ viewer: "Viewer", support: "Support", admin: "Admin", stock: "Stock" }}
                 {...form.inputs.role}
             />
             <p class="muted">{ROLES[role]}</p>

@@ -60,8 +60,8 @@ impl AuthRequirement {
                  provider did not take the order's payment."
                     .to_owned()
             }
-            AuthRequirement::Role(Role::Support) => {
-                "Requires a token with the `support` or `admin` role.".to_owned()
+            AuthRequirement::Role(role @ (Role::Stock | Role::Support)) => {
+                format!("Requires a token with the `{}` or `admin` role.", role.as_str())
             }
             AuthRequirement::Role(role) => {
                 format!("Requires a token with the `{}` role or higher.", role.as_str())

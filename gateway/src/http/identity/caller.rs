@@ -116,6 +116,9 @@ impl Authenticator {
     /// records.
     pub(crate) fn authorize_read(&self, headers: &HeaderMap) -> Result<ReadPermission, Problem> {
         let Caller { role, buyer } = self.authenticate(headers)?;
+        if role == Some(Role::Stock) {
+            return Err(role_required_problem(Role::Viewer));
+        }
         if buyer.as_ref().is_some_and(BuyerId::is_erased) {
             // Erasing a buyer's data replaces their id with one shared placeholder. Operators may
             // filter by that placeholder. A service token may not, because it relays ids from the shop's
@@ -139,7 +142,9 @@ impl Authenticator {
         let Caller { role, buyer } = self.authenticate_rejecting_erased_buyer(headers)?;
         match (role, buyer) {
             (None, None) => Err(self.missing_credentials_problem()),
-            (Some(Role::Viewer | Role::Support), None) => Err(role_required_problem(Role::Service)),
+            (Some(Role::Stock | Role::Viewer | Role::Support), None) => {
+                Err(role_required_problem(Role::Service))
+            }
             (Some(role), Some(_)) if !self.can_act_as_buyer(role) => {
                 Err(role_required_problem(Role::Service))
             }
@@ -181,7 +186,7 @@ impl Authenticator {
     /// Requires any API token of this cluster. Ignores JWTs, because checking a signature is expensive and
     /// the endpoints that call this have no rate limit.
     pub(crate) fn require_api_token(&self, headers: &HeaderMap) -> Result<(), Problem> {
-        let role = self.api_tokens.role_from_headers(headers);
+        let role = self.api_tokens.role_from_headers(headers).filter(|role| role.includes(Role::Viewer));
         role.map(|_| ()).ok_or_else(|| unauthenticated_problem("a token with the viewer role is required"))
     }
 

@@ -89,6 +89,7 @@ impl ApiToken {
     pub(crate) fn from_staff(token: StaffToken, revoked_at: Option<UnixMillis>) -> ApiToken {
         ApiToken {
             role: match token.role {
+                StaffRole::Stock => Role::Stock,
                 StaffRole::Viewer => Role::Viewer,
                 StaffRole::Support => Role::Support,
                 StaffRole::Admin => Role::Admin,
