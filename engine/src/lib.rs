@@ -17,7 +17,8 @@ pub use codec::OmittedIfDefault;
 pub use primitives::injected_bugs;
 pub use primitives::{codec, extension};
 pub use shard::{
-    AttemptCheck, Availability, DrawSnapshot, LimitClaim, PREFETCH_LOOKUP_COUNT, Shard, UncommittedStockClaim,
+    AttemptCheck, Availability, DrawSnapshot, LimitClaim, PREFETCH_LOOKUP_COUNT, Shard,
+    UncommittedStockClaim, line_refunds,
 };
 pub use snapshot::{PaymentAudit, PaymentTotals, ProductAudit, SnapshotLoader, StateSnapshot};
 pub use state::admitted_filter::{AdmittedFilter, unkeyed_hash};

@@ -13,7 +13,7 @@ mod context;
 mod group_features;
 mod hold_run;
 mod holds;
-mod line_refunds;
+pub mod line_refunds;
 mod lines;
 mod operators;
 mod outbox;

@@ -1,15 +1,17 @@
 //! Refunds of single units of an order.
 //!
 //! Units leave the packing list when their refund starts, and come back if it fails. They go back on sale only once it
-//! has succeeded. A return and a refund in one line are taken to concern the same units, so none is restocked twice.
+//! has succeeded. A return and a restocking refund in one line are taken to concern the same units, so
+//! none is restocked twice.
 
 use super::Shard;
 use super::context::ApplyContext;
 use crate::state::StorageSlot;
+use crate::state::refund::Refund;
 use crate::types::command::RefundLines;
 use crate::types::money::nearest_share;
-use crate::types::view::{OrderView, RefundStatus};
-use crate::types::{EventPayload, InvalidField, ProductId, Refusal};
+use crate::types::view::{OrderStatus, OrderView, RefundStatus, RefundView};
+use crate::types::{ConflictingStatus, EventPayload, Feature, InvalidField, ProductId, Refusal};
 
 /// Returns the units that no refund has named yet.
 pub(super) fn remaining_units(order: &OrderView) -> Vec<(ProductId, u32)> {
@@ -65,12 +67,64 @@ pub(super) fn amount_of(
     Ok(Some((amount - amount % step).min(left)))
 }
 
+/// Returns whether a refund's units are taken to be those that were returned.
+fn covers_returns(wants_restock: bool, rules: u16) -> bool {
+    wants_restock || !Feature::RestockOnce.is_in(rules)
+}
+
+/// What a refund without an amount would do, if the pending refunds succeed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RefundPreview {
+    pub amount: u64,
+    pub refundable_amount: u64,
+    /// The units that `restock` would put on sale.
+    pub restockable_units: u32,
+}
+
+/// Works on views, so that it serves archived orders too. `refunds` are all those of the order.
+///
+/// # Errors
+/// Refuses `lines` as the refund would.
+pub fn preview(
+    order: &OrderView,
+    refunds: &[RefundView],
+    lines: Option<&RefundLines>,
+    rules: u16,
+) -> Result<RefundPreview, Refusal> {
+    if matches!(order.status, OrderStatus::Refunded | OrderStatus::Cancelled) {
+        return Err(Refusal::Conflict(ConflictingStatus::Order(order.status)));
+    }
+
+    let pending = || refunds.iter().filter(|refund| refund.status == RefundStatus::Pending);
+    let spent = order.refunded_amount + pending().map(|refund| refund.price.amount).sum::<u64>();
+    let refundable_amount = order.price.amount.saturating_sub(*order.uncaptured_amount + spent);
+    let share = lines.map(|lines| amount_of(order, lines, refundable_amount)).transpose()?;
+
+    let named = lines.map_or_else(|| remaining_units(order), |lines| lines.units.clone());
+    let covering =
+        || refunds.iter().filter(|it| it.status != RefundStatus::Failed && covers_returns(it.restock, rules));
+    let mut restockable_units = 0;
+    for line in order.lines() {
+        let units_in = |lines: &[(ProductId, u32)]| {
+            lines.iter().find(|(id, _)| *id == line.product).map_or(0, |&(_, units)| units)
+        };
+        let covered = covering().map(|refund| units_in(&refund.lines)).sum();
+        restockable_units += units_in(&named).saturating_sub(line.returned_units.saturating_sub(covered));
+    }
+
+    Ok(RefundPreview {
+        amount: share.flatten().unwrap_or(refundable_amount),
+        refundable_amount,
+        restockable_units,
+    })
+}
+
 impl Shard {
     /// Sums, for each line of an order, the units in the refunds that `counts` selects.
-    fn refunded_units(&self, order: StorageSlot, counts: fn(RefundStatus) -> bool) -> Vec<u32> {
+    fn refunded_units(&self, order: StorageSlot, counts: impl Fn(&Refund) -> bool) -> Vec<u32> {
         let units_of = |&(product, _): &(StorageSlot, u32)| {
             let refunds = self.refunds.iter_for_order(order, None).map(|slot| self.refunds.at(slot));
-            let lines = refunds.filter(|refund| counts(refund.status())).flat_map(|refund| &refund.lines);
+            let lines = refunds.filter(|refund| counts(refund)).flat_map(|refund| &refund.lines);
             lines.filter(|(id, _)| *id == self.products.at(product).id).map(|&(_, units)| units).sum()
         };
         self.sold_lines(self.orders.at(order)).iter().map(units_of).collect()
@@ -88,7 +142,7 @@ impl ApplyContext<'_> {
             return;
         }
         let restocks = refund.wants_restock && refund.status() == RefundStatus::Succeeded;
-        let units = shard.refunded_units(order_slot, |status| status != RefundStatus::Failed);
+        let units = shard.refunded_units(order_slot, |refund| refund.status() != RefundStatus::Failed);
         let newest = shard
             .refunds
             .iter_for_order(order_slot, None)
@@ -117,7 +171,10 @@ impl ApplyContext<'_> {
 
     fn restock_lines(&mut self, refund_slot: StorageSlot) {
         let refund = self.shard.refunds.at(refund_slot).clone();
-        let refunded = self.shard.refunded_units(refund.order, |status| status == RefundStatus::Succeeded);
+        let rules = self.shard.state_machine_version();
+        let refunded = self.shard.refunded_units(refund.order, |it| {
+            it.status() == RefundStatus::Succeeded && covers_returns(it.wants_restock, rules)
+        });
         let order = self.shard.orders.at(refund.order);
         let buyer = order.buyer;
         let products = self.shard.sold_lines(order);

@@ -90,10 +90,13 @@ impl OrderJson {
             // Older servers send no lines.
             None => (self.quantity, self.returned_quantity.unwrap_or(0)),
         };
-        let is_void = self.sale_cancelled
-            || matches!(self.status.known(), Some(OrderStatus::Refunded | OrderStatus::Cancelled));
-        if is_void { 0 } else { quantity.saturating_sub(removed) }
+        units_to_ship(quantity, removed, self.status.known(), self.sale_cancelled)
     }
+}
+
+fn units_to_ship(quantity: u32, removed: u32, status: Option<OrderStatus>, is_sale_cancelled: bool) -> u32 {
+    let is_void = is_sale_cancelled || matches!(status, Some(OrderStatus::Refunded | OrderStatus::Cancelled));
+    if is_void { 0 } else { quantity.saturating_sub(removed) }
 }
 
 /// The units of one product in an order.
@@ -116,12 +119,17 @@ pub struct OrderLineJson {
     #[serde(default)]
     #[schema(required)]
     pub total_amount: u64,
+    /// The units that are neither returned nor refunded, or 0 if the order or its sale is void.
+    #[serde(default)]
+    #[schema(required)]
+    pub quantity_to_ship: u32,
 }
 
 impl OrderLineJson {
     pub fn all_of(order: &OrderView) -> Vec<OrderLineJson> {
         let to_json = |(index, (line, total_amount))| {
             let Line { product, sku, quantity, unit_amount, returned_units } = line;
+            let removed = returned_units.max(order.refunded_units_of(index));
             OrderLineJson {
                 product_id: product.to_string(),
                 sku: sku.map(|sku| sku.to_string()),
@@ -130,6 +138,12 @@ impl OrderLineJson {
                 returned_quantity: returned_units,
                 refunded_quantity: order.refunded_units_of(index),
                 total_amount,
+                quantity_to_ship: units_to_ship(
+                    quantity,
+                    removed,
+                    Some(order.status),
+                    *order.is_sale_cancelled,
+                ),
             }
         };
         order.lines().into_iter().zip(order.line_amounts()).enumerate().map(to_json).collect()

@@ -95,6 +95,7 @@ pub(crate) fn router(
     orders::routes::declare_routes(&mut table);
     orders::changes::declare_routes(&mut table);
     orders::notes::declare_routes(&mut table);
+    orders::refund_preview::declare_routes(&mut table);
     orders::exports::declare_routes(&mut table);
     orders::withdrawals::declare_routes(&mut table);
 

@@ -4,5 +4,6 @@ pub(crate) mod bodies;
 pub(crate) mod changes;
 pub(crate) mod exports;
 pub(crate) mod notes;
+pub(crate) mod refund_preview;
 pub(crate) mod routes;
 pub(crate) mod withdrawals;

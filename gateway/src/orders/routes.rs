@@ -5,7 +5,7 @@ use std::time::Instant;
 use api_model::{ListPageJson, OrderJson, RefundJson, ReturnJson, schemas};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::command::ReturnUnits;
+use engine::command::{Refund, ReturnUnits};
 use engine::view::{CaptureStatus, OrderStatus, OrderView};
 use engine::{Command, OmittedIfDefault, OrderId, Query, RefundId, ShardResponse};
 
@@ -105,12 +105,7 @@ async fn create_refund(PathId(order): PathId<OrderId>, mut request: ApiRequest) 
         key.into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/refunds"));
     if operator.role == Role::Service || refund.lines.is_some() {
         let order = read_changeable_order(&context, &operator, order, request.deadline).await?;
-        let limits = context.backend.payment_provider.amount_limits(order.price.currency);
-        if let Some((lines, limits)) = refund.lines.0.as_mut().zip(limits)
-            && order.capture != CaptureStatus::External
-        {
-            lines.amount_step = limits.step;
-        }
+        set_amount_step(&context, &order, &mut refund);
     }
     let command = Command::Refund(refund);
     let output = context.submit_for_order(shard, command, Some(scoped_key), request.deadline).await?;
@@ -122,9 +117,19 @@ async fn create_refund(PathId(order): PathId<OrderId>, mut request: ApiRequest) 
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
+/// The provider refunds some currencies only in steps.
+pub(super) fn set_amount_step(context: &HandlerContext, order: &OrderView, refund: &mut Refund) {
+    let limits = context.backend.payment_provider.amount_limits(order.price.currency);
+    if let Some((lines, limits)) = refund.lines.0.as_mut().zip(limits)
+        && order.capture != CaptureStatus::External
+    {
+        lines.amount_step = limits.step;
+    }
+}
+
 /// Reads an order, and refuses a `service` token if the provider took its payment. That never changes, so it can be
 /// checked before the command.
-async fn read_changeable_order(
+pub(super) async fn read_changeable_order(
     context: &HandlerContext,
     operator: &ApiTokenCaller,
     id: OrderId,

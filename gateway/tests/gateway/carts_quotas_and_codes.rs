@@ -219,6 +219,34 @@ async fn refunded_units_leave_the_packing_list() {
 }
 
 #[tokio::test]
+async fn returned_unit_is_restocked_once_as_the_preview_says() {
+    for (returned, restocks, previews) in
+        [(1, [false, true], [0, 0]), (1, [true, false], [0, 0]), (0, [false, true], [0, 1])]
+    {
+        let fixture = sale().await;
+        let order = buy_cart(&fixture, &[("gig.b", 2)], None).await;
+        if returned > 0 {
+            fixture.return_units(&order, "k", returned).await.assert_status(201);
+        }
+        assert_eq!(fixture.get_order(&order).await["lines"][0]["quantity_to_ship"], 2 - returned);
+
+        for (restock, restocked) in restocks.into_iter().zip(previews) {
+            let body = json!({ "lines": [{ "product_id": "gig.b", "quantity": 1 }], "restock": restock });
+            let post = |path| {
+                fixture.post(&format!("/v1/orders/{order}/{path}")).bearer_token(ADMIN_TOKEN).json(&body)
+            };
+            let preview = post("refunds/preview").await.assert_status(200);
+            let refund = post("refunds").idempotency_key(&restock.to_string()).await.assert_status(202);
+            assert!(
+                preview["amount"] == refund["amount"] && preview["restocked_quantity"] == restocked,
+                "{preview}"
+            );
+        }
+        assert_eq!(fixture.stock_counts("gig.b").await, [5, 4, 0, 1]);
+    }
+}
+
+#[tokio::test]
 async fn code_can_return_after_a_refund_and_only_the_shop_sees_its_set() {
     let fixture = sale().await;
     let terms = json!({ "unlocks": ["gig.vip"], "reusable_after_refund": true });

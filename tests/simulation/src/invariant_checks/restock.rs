@@ -21,6 +21,8 @@ pub(super) struct RestockTracker {
     line_refunds: BTreeMap<RefundId, RefundView>,
     /// What those have restocked since their order's last event.
     unreported_units: BTreeMap<(OrderId, ProductId), u32>,
+    /// What they have also restocked if the shard is below rules 5.
+    optional_units: BTreeMap<(OrderId, ProductId), u32>,
 }
 
 impl RestockTracker {
@@ -54,8 +56,10 @@ impl RestockTracker {
         let lines = order.lines().into_iter().map(|line| {
             let key = (order.id, line.product.clone());
             let unreported = self.unreported_units.remove(&key).unwrap_or(0);
+            let optional = self.optional_units.remove(&key).unwrap_or(0);
             let restocked = self.restocked_units.entry(key).or_default();
             let returned = returned.filter(|it| *it.product() == line.product).map_or(0, |it| it.quantity);
+            let returned = returned + optional.min(line.returned_units.saturating_sub(*restocked + returned));
             // Count at most the line's units that are not restocked yet. If the shard restocks more, the
             // simulation's stock checks report the difference.
             let units = if restocks_all { u32::MAX } else { returned }.min(line.quantity - *restocked);
@@ -74,15 +78,19 @@ impl RestockTracker {
             return;
         }
         for (product, quantity) in refund.lines.iter() {
-            let lines = self
-                .line_refunds
-                .values()
-                .filter(|it| it.order == refund.order)
-                .flat_map(|it| it.lines.iter());
-            let refunded: u32 = lines.filter(|(id, _)| id == product).map(|(_, units)| units).sum();
+            let refunded = |restock| -> u32 {
+                let refunds =
+                    self.line_refunds.values().filter(|it| it.order == refund.order && it.restock == restock);
+                refunds
+                    .flat_map(|it| it.lines.iter())
+                    .filter(|(id, _)| id == product)
+                    .map(|(_, units)| units)
+                    .sum()
+            };
             let key = (refund.order, product.clone());
             let restocked = self.restocked_units.entry(key.clone()).or_default();
-            let units = refunded.saturating_sub(*restocked).min(*quantity);
+            let units = refunded(true).saturating_sub(*restocked).min(*quantity);
+            *self.optional_units.entry(key.clone()).or_default() += refunded(false).min(quantity - units);
             *restocked += units;
             *self.unreported_units.entry(key).or_default() += units;
         }

@@ -60,6 +60,14 @@ export const refunds = (transport: Transport) => ({
         options?: IdempotentOptions,
     ): Promise<api.Refund> => transport.post(v1`/orders/${orderId}/refunds`, body, options),
 
+    /** Returns what `create` would do, and changes nothing. */
+    preview: (
+        orderId: string,
+        body: api.RefundRequest = {},
+        options?: RequestOptions,
+    ): Promise<api.RefundPreview> =>
+        transport.send({ method: "POST", path: v1`/orders/${orderId}/refunds/preview`, body }, options),
+
     list: (orderId: string, query?: api.RefundQuery, options?: RequestOptions): List<api.Refund> =>
         list(transport, v1`/orders/${orderId}/refunds`, query, options),
 

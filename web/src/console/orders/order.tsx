@@ -24,7 +24,6 @@ import { ProductLines, ProductLink, useProductNames } from "../products/names";
 import { OrderActions } from "./actions";
 import { ContactDetails, CorrectDialog, otherMetadata } from "./contact";
 import { ERASED, EraseDialog } from "./erase";
-import { unitsToShip } from "./model";
 import { NotePanel } from "./note";
 
 const POLL_MS = 2000;
@@ -123,7 +122,7 @@ function lineColumns(order: Order): Column<OrderLine>[] {
             numeric: true,
         },
         { header: "Back on sale", cell: (line) => count(line.returned_quantity), numeric: true },
-        { header: "To ship", cell: (line) => count(unitsToShip(order, line)), numeric: true },
+        { header: "To ship", cell: (line) => count(line.quantity_to_ship), numeric: true },
     ];
 }
 

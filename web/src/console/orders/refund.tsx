@@ -6,12 +6,12 @@ import type { Order, RefundRequest } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, money, plural } from "../../shared/format";
 import { isUnpaid } from "../../shared/order";
-import { client, FormDialog } from "../kit";
+import { client, errorMessage, FormDialog, useLoad } from "../kit";
 import { type Binding, Checkbox, ChoiceField, TextField, useForm } from "../kit/form";
 import { sendOnce } from "../kit/once";
 import { InputError, majorUnits, parseAmount, parseCount, tryParse } from "../kit/parse";
 import { ProductLines, useProductNames } from "../products/names";
-import { refundableUnits, restockableQuantity, shareOf, totalQuantity, type Units } from "./model";
+import { refundableUnits, totalQuantity, type Units } from "./model";
 
 type Values = {
     scope: string;
@@ -43,8 +43,11 @@ export function RefundDialog(props: Props): JSX.Element {
         return scope === "all" ? left : [];
     }
     const units = tryParse(() => parseUnits(values.quantities)) ?? [];
-    const shareOfUnits = units.length > 0 ? shareOf(order, units, refundable) : undefined;
-    const share = scope === "all" ? refundable : shareOfUnits;
+    const lines = units.map(({ line, quantity }) => ({ product_id: line.product_id, quantity }));
+    const requestPreview = async (signal?: AbortSignal) =>
+        lines.length > 0 ? client.refunds.preview(order.id, { lines, restock: true }, { signal }) : undefined;
+    const preview = useLoad(JSON.stringify(lines), requestPreview);
+    const share = scope === "all" ? refundable : preview.data?.amount;
 
     function parseRefund(text: string | null): number {
         if (text === null && share !== undefined) return share;
@@ -56,16 +59,20 @@ export function RefundDialog(props: Props): JSX.Element {
         );
     }
     const amount = tryParse(() => parseRefund(values.amount));
-    const restockable = restockableQuantity(units);
+    const restockable = preview.data?.restocked_quantity ?? 0;
     const isCancellation = refundable === 0 || amount === 0;
     const unitsText = units.length > 0 ? plural(totalQuantity(units), "unit") : "units";
 
     async function submit(): Promise<void> {
-        const { quantities } = form.parse({ quantities: parseUnits });
+        form.parse({ quantities: parseUnits });
+        if (lines.length > 0 && !preview.data && (scope === "units" || values.restock)) {
+            preview.reload();
+            throw new Error("The refund is not calculated yet. Check it, and submit again.");
+        }
+
         const { amount } = form.parse({ amount: parseRefund });
         const body: RefundRequest = { restock: values.restock && restockable > 0 };
-        if (scope === "units")
-            body.lines = quantities.map(({ line, quantity }) => ({ product_id: line.product_id, quantity }));
+        if (scope === "units") body.lines = lines;
         if (amount !== share) body.amount = amount;
         const outcome = order.capture === "external" ? "recorded" : "started";
         const success = isCancellation
@@ -121,6 +128,7 @@ export function RefundDialog(props: Props): JSX.Element {
                     value={values.amount ?? (share === undefined ? "" : majorUnits(share, currency))}
                 />
             )}
+            {!!preview.error && <Notice tone="danger">{errorMessage(preview.error)}</Notice>}
             {restockable > 0 && (
                 <Checkbox label={`Put ${plural(restockable, "unit")} back on sale`} {...inputs.restock} />
             )}
