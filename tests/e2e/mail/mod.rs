@@ -259,6 +259,7 @@ async fn refund_before_the_capture_does_not_replace_the_confirmation() {
     shop.restart().await;
     shop.smtp.wait_for_mail("ann@", CONFIRMATION).await;
     shop.smtp.wait_for_mail("ann@", "Message-ID: <refund.").await;
+    shop.smtp.wait_for_mail("ann@", " for order ").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

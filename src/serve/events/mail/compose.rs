@@ -137,6 +137,9 @@ impl Composer {
                         let lines =
                             refund.lines.iter().map(|(id, units)| format!("{units} × {}", name_of(id)));
                         draft.content.product = join_names(&Vec::from_iter(lines));
+                    } else if refund.price.amount < order.price.amount {
+                        draft.content.product =
+                            draft.messages["mail.refund.order"].replace("{number}", &order.id.number());
                     }
                 }
                 draft.finish(&address, id, None)
