@@ -66,6 +66,7 @@ pub(crate) struct QueueRecord {
     /// Set if the queue is a gate, whose name is then `group`.
     pub(crate) gate: OmittedIfDefault<Option<Box<GateRecord>>>,
     pub(crate) shuffle_seed: Option<[u8; 16]>,
+    pub(crate) extension: QueueExtension,
     /// Whether the queue has opened. The shard sets this flag at the opening time. The leader then proposes
     /// `shuffle_seed`, which puts the buyers who joined before the opening in random order.
     pub(crate) has_opened: bool,
@@ -81,6 +82,13 @@ pub(crate) struct QueueRecord {
     pub(crate) no_show_total: u64,
 }
 
+extension! {
+    pub(crate) struct QueueExtension {
+        /// Recorded from rules 5, and not for a gate.
+        1 => pub(crate) created_at: UnixMillis,
+    }
+}
+
 impl QueueRecord {
     pub(crate) fn new(group: GroupId, settings: QueueSettings) -> QueueRecord {
         QueueRecord {
@@ -88,6 +96,7 @@ impl QueueRecord {
             settings,
             gate: OmittedIfDefault(None),
             shuffle_seed: None,
+            extension: QueueExtension::default(),
             has_opened: false,
             next_admission_us: 0,
             finished_at: None,

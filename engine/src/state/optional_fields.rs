@@ -67,7 +67,16 @@ pub(crate) struct SaleRecord {
     /// The reservation that a late confirmation created in place of this expired one.
     pub(crate) replacement: OmittedIfDefault<Option<ReservationId>>,
     pub(crate) withdrawal_requested_at: Option<UnixMillis>,
+    pub(crate) extension: SaleExtension,
     pub(crate) code: Option<CodeUse>,
+}
+
+crate::extension! {
+    #[derive(Copy)]
+    pub(crate) struct SaleExtension {
+        /// For an order from a late payment, when the hold that it replaced had expired.
+        1 => pub(crate) replaced_hold_expired_at: Option<UnixMillis>,
+    }
 }
 
 /// How an order came about, and what operators have done to it.

@@ -407,6 +407,8 @@ pub(crate) struct Orders {
     orders_by_buyer: SlotLists,
     /// The first order of each list in `orders_by_buyer`, indexed by the buyer's slot.
     first_order_by_buyer: ChunkedVec<Option<StorageSlot>>,
+    /// Spares other buyers a search of their orders. It never shrinks, so it can differ between replicas.
+    buyers_with_late_orders: BTreeSet<StorageSlot>,
     /// The number of orders of each product that has any.
     counts_by_product: BTreeMap<StorageSlot, u64>,
     failed_refund_after_restock_count: u64,
@@ -563,6 +565,10 @@ impl Orders {
         self.orders_by_buyer.iter(self.first_order_by_buyer.get(buyer).copied().flatten().unwrap_or(NO_SLOT))
     }
 
+    pub(crate) fn may_have_late_order(&self, buyer: StorageSlot) -> bool {
+        self.buyers_with_late_orders.contains(&buyer)
+    }
+
     /// Iterates over the products that have orders.
     pub(crate) fn products(&self) -> impl Iterator<Item = StorageSlot> {
         self.counts_by_product.keys().copied()
@@ -587,6 +593,9 @@ impl Orders {
     /// order has just gained a provider payment, also adds it to `provider_paid_by_reservation`.
     fn index_and_count(&mut self, slot: StorageSlot, had_provider_payment: bool) {
         let order = self.records.at(slot);
+        if order.optional.sale().extension.replaced_hold_expired_at.is_some() {
+            self.buyers_with_late_orders.insert(order.buyer);
+        }
         self.failed_refund_after_restock_count += u64::from(order.has_failed_refund_after_restock());
         self.disputed_count += u64::from(order.has_open_dispute());
         self.sale_index.add(order);

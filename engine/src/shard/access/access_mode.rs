@@ -233,7 +233,13 @@ fn replace_access_mode(shard: &mut Shard, group: &GroupId, product: StorageSlot,
     let group = group.clone();
     let kind = match mode.clone() {
         AccessMode::Open => return,
-        AccessMode::Queue(settings) => AccessKind::Queue(Box::new(QueueRecord::new(group, settings))),
+        AccessMode::Queue(settings) => {
+            let mut queue = QueueRecord::new(group, settings);
+            if shard.has(Feature::LatePayments) {
+                queue.extension.created_at = shard.now;
+            }
+            AccessKind::Queue(Box::new(queue))
+        }
         AccessMode::Draw(settings) => AccessKind::Draw(Box::new(DrawRecord {
             group,
             settings,

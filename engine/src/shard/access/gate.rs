@@ -11,7 +11,7 @@ use crate::state::access_list::{
 use crate::state::access_store::StockSupply;
 use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::access::{
-    AccessConflict, AccessField, AccessListId, AccessModeKind, EntryStatus, QueueSettings, QueueState,
+    AccessConflict, AccessField, AccessListId, AccessModeKind, EntryStatus, QueueSettings,
 };
 use crate::types::access_code::CodeProblem;
 use crate::types::gate::{
@@ -404,13 +404,6 @@ impl Shard {
         } else {
             self.check_address_limit(entry.list, entry.details().visitor.address)
         }
-    }
-
-    /// Ignores the rate, because log time stands still on an idle shard. One visitor can therefore wait for it.
-    fn has_room(&self, id: AccessListId, queue: &QueueRecord) -> bool {
-        self.queue_state(self.access.list(id), queue) == QueueState::Admitting
-            && self.access.index(id).waiting.len() == 0
-            && queue.admission_slots.active_count < queue.slot_count()
     }
 
     pub(super) fn answer_gate_join(

@@ -9,12 +9,13 @@ use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
 use crate::state::access_list::{AccessList, EntryDetails, PriorityTier, QueueRecord};
 use crate::state::access_store::{ListSchedule, StockSupply};
+use crate::state::reservation::Reservation;
 use crate::state::{StorageSlot, hashing};
 use crate::types::access::{
     AccessConflict, AccessField, AccessListId, EntryStatus, QueueSettings, QueueState,
 };
 use crate::types::idempotency::keyed_hash;
-use crate::types::limits::{ACCESS_RETENTION, ADMIT_BUYERS_MAX};
+use crate::types::limits::{ACCESS_RETENTION, ADMIT_BUYERS_MAX, RECORD_RETENTION};
 use crate::types::view::ReservationStatus;
 use crate::types::{BuyerId, Feature, GroupId, InvalidField, Refusal, UnixMillis};
 
@@ -44,6 +45,29 @@ impl Shard {
         }
     }
 
+    /// Ignores the rate, because log time stands still on an idle shard. One visitor can therefore wait for it.
+    pub(super) fn has_room(&self, id: AccessListId, queue: &QueueRecord) -> bool {
+        self.queue_state(self.access.list(id), queue) == QueueState::Admitting
+            && self.access.index(id).waiting.len() == 0
+            && queue.admission_slots.active_count < queue.slot_count()
+    }
+
+    /// Returns the entry of the finished turn in which `hold` was made, if the queue would admit its buyer at once.
+    fn turn_to_repeat(&self, hold: &Reservation) -> Option<StorageSlot> {
+        let (id, queue) = self.queue_of(hold.product_slot).filter(|_| self.has(Feature::LatePayments))?;
+        let buyer = self.buyers.id(hold.buyer_slot);
+        let slot = self.find_entry(id, buyer)?;
+        let entry = self.access.entry(slot);
+
+        // Behind a queue, a hold comes from a turn, a code or a waitlist.
+        let offer = self.waitlist_of(hold.product_slot).and_then(|list| self.entry_of(list, buyer));
+        let is_from_turn = queue.extension.created_at <= hold.created_at
+            && hold.created_at.after(RECORD_RETENTION) <= entry.deadline
+            && offer.is_none_or(|offer| offer.details().reservation != Some(hold.id));
+        let is_over = matches!(entry.status, EntryStatus::Done | EntryStatus::Expired);
+        (is_over && is_from_turn && self.has_room(id, queue)).then_some(slot)
+    }
+
     /// Returns whether any buyer who joined before the opening has yet to get a random position.
     pub(super) fn has_unshuffled_entries(&self, queue: AccessListId) -> bool {
         self.access
@@ -65,6 +89,26 @@ impl Shard {
                 queue.admission_slots.release(now, queue.settings.max_active)
             });
         }
+    }
+}
+
+impl ApplyContext<'_> {
+    /// Runs `reserve` for a late payment of the hold `expired`. Its buyer counts as admitted if they could simply take
+    /// another turn. This keeps the exception out of the checks of every attempt.
+    pub(in crate::shard) fn with_repeated_turn(
+        &mut self,
+        expired: StorageSlot,
+        reserve: impl FnOnce(&mut Self) -> Result<StorageSlot, Refusal>,
+    ) -> Result<StorageSlot, Refusal> {
+        let Some(slot) = self.shard.turn_to_repeat(self.shard.reservations.at(expired)) else {
+            return reserve(self);
+        };
+        let status = self.shard.access.entry(slot).status;
+
+        self.shard.change_entry(slot, |entry| entry.status = EntryStatus::Admitted);
+        let result = reserve(self);
+        self.shard.change_entry(slot, |entry| entry.status = status);
+        result
     }
 }
 

@@ -12,8 +12,12 @@ use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
 use crate::types::cart::ReserveExtras;
 use crate::types::command::{Confirm, ReservationAttempt, Reserve};
+use crate::types::limits::RECORD_RETENTION;
 use crate::types::view::ReservationStatus;
-use crate::types::{CommandSuccess, ConflictingStatus, EditReservation, InvalidField, PaymentMode, Refusal};
+use crate::types::{
+    CommandSuccess, ConflictingStatus, EditReservation, Feature, InvalidField, PaymentMode, Refusal,
+    ReservationId, UnixMillis,
+};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResult {
     let slot = ctx.shard.find_reservation(command.reservation, command.buyer.as_ref())?;
@@ -41,6 +45,9 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Confirm) -> HandlerResul
     }
     ctx.check_status(slot, &[ReservationStatus::Held, ReservationStatus::Paying])?;
     order::check_external_payment(ctx.shard, slot)?;
+    if has_paid_for_earlier_hold(ctx.shard, hold, command) {
+        return Err(Refusal::Conflict(ConflictingStatus::PaymentUsed));
+    }
     order::check_required_extra_charges_set(ctx.shard, hold)?;
     order::check_order_id_unused(ctx.shard, command.order)?;
 
@@ -93,7 +100,7 @@ fn replace_expired(
     if shard.buyers.id(hold.buyer_slot).is_erased() {
         return Err(Refusal::ReservationExpired);
     }
-    if is_payment_used(shard, hold, command) {
+    if orders_from_payment(shard, hold, command).next().is_some() {
         return Err(Refusal::Conflict(ConflictingStatus::PaymentUsed));
     }
     order::check_external_payment(shard, expired)?;
@@ -106,15 +113,23 @@ fn replace_expired(
     let attempt = ReservationAttempt::from(&request);
     let buyer = reservation_checks::find_buyer(shard, &hash_key, &request, None);
     let product = reservation_checks::find_product(shard, &hash_key, &attempt)?;
-    reservation_checks::check_reservable(shard, &attempt, product, buyer)?;
-    order::check_required_extra_charges_set(shard, hold)?;
-    order::check_order_id_unused(shard, command.order)?;
+    let expired_at = shard
+        .has(Feature::LatePayments)
+        .then(|| UnixMillis(hold.retained_until().0.saturating_sub(RECORD_RETENTION.0)));
 
-    let slot = reserve::insert_reservation(ctx, &request, product, buyer, StockCounter::Sold)?;
+    let slot = ctx.with_repeated_turn(expired, |ctx| {
+        reservation_checks::check_reservable(ctx.shard, &attempt, product, buyer)?;
+        order::check_required_extra_charges_set(ctx.shard, hold)?;
+        order::check_order_id_unused(ctx.shard, command.order)?;
+        reserve::insert_reservation(ctx, &request, product, buyer, StockCounter::Sold)
+    })?;
     ctx.shard.change_reservation(slot, |new| {
         let code = new.optional.sale().code;
         new.optional = hold.optional.clone();
-        new.optional.change_sale(|sale| sale.code = code);
+        new.optional.change_sale(|sale| {
+            sale.code = code;
+            sale.extension.replaced_hold_expired_at = expired_at;
+        });
         new.amount = hold.amount;
         new.currency = hold.currency;
     });
@@ -125,15 +140,37 @@ fn replace_expired(
     confirmed(ctx.shard, slot)
 }
 
-/// Returns whether the payment has already bought one of the hold's products. Other products do not count,
+/// Iterates over the orders in which the payment has bought one of the hold's products. Other products do not count,
 /// because a shop can take one payment for several reservations.
-fn is_payment_used(shard: &Shard, hold: &Reservation, command: &Confirm) -> bool {
+fn orders_from_payment<'s>(
+    shard: &'s Shard,
+    hold: &Reservation,
+    command: &Confirm,
+) -> impl Iterator<Item = &'s Order> {
     let lines = shard.held_lines(hold);
-    let is_in_hold = |&(product, _): &(StorageSlot, u32)| lines.iter().any(|line| line.0 == product);
+    let is_in_hold = move |&(product, _): &(StorageSlot, u32)| lines.iter().any(|line| line.0 == product);
     let orders = shard.orders.of_buyer(hold.buyer_slot).map(|slot| shard.orders.at(slot));
     orders
         .filter(|order| order.payment_reference.as_ref() == Some(&command.payment))
-        .any(|order| shard.sold_lines(order).iter().any(is_in_hold))
+        .filter(move |order| shard.sold_lines(order).iter().any(&is_in_hold))
+}
+
+/// Returns whether `hold` was made in place of an expired hold, for which the payment has since got an order.
+fn has_paid_for_earlier_hold(shard: &Shard, hold: &Reservation, command: &Confirm) -> bool {
+    let expiry = |order: &Order| order.optional.sale().extension.replaced_hold_expired_at;
+    shard.orders.may_have_late_order(hold.buyer_slot)
+        && !shard.buyers.id(hold.buyer_slot).is_erased()
+        && orders_from_payment(shard, hold, command).filter_map(expiry).any(|time| time <= hold.created_at)
+}
+
+impl Shard {
+    /// Returns whether the reservation has expired, and no late payment has replaced it.
+    pub fn awaits_late_payment(&self, id: ReservationId) -> bool {
+        let hold = self.reservations.find(id).map(|slot| self.reservations.at(slot));
+        hold.is_some_and(|it| {
+            it.status == ReservationStatus::Expired && it.optional.sale().replacement.is_none()
+        })
+    }
 }
 
 /// Returns the request with which the buyer would reserve the same again.

@@ -108,7 +108,11 @@ impl AccessModel {
         let is_from_waitlist_or_draw =
             access_events(remaining_events).any(|event| event.entry.reservation == Some(view.id));
         let group = self.product_group_model(product_group_of(&view.product));
+        let is_late_payment = previous.is_none()
+            && view.status == ReservationStatus::Paid
+            && group.may_repeat_turn(&view.buyer);
         if !is_from_waitlist_or_draw
+            && !is_late_payment
             && previous.as_ref().is_none_or(|previous| previous.quantity < view.quantity)
         {
             group.check_admitted(&view.buyer)?;

@@ -301,6 +301,13 @@ impl ProductGroupModel {
         Ok(())
     }
 
+    /// Returns whether the buyer has had a turn, and nobody waits for one.
+    pub(super) fn may_repeat_turn(&self, buyer: &BuyerId) -> bool {
+        self.queue.as_ref().is_some_and(|queue| {
+            queue.entries.contains_key(buyer) && queue.waiting_entries().next().is_none()
+        })
+    }
+
     /// If the reservation has reached a final status, ends the waitlist entry that it was created for.
     pub(super) fn on_reservation_ended(&mut self, view: &ReservationView) {
         let status = match view.status {
