@@ -16,6 +16,7 @@ use smallvec::smallvec;
 
 use super::inflight_batches::{PendingProposal, ProposalMeta};
 use super::inflight_keys::{JoinResult, Waiter};
+use super::late_payment_fence::late_payment;
 use super::leader_state::LeaderState;
 use super::message::CoreContext;
 use super::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
@@ -160,6 +161,12 @@ impl<R> LeaderState<R> {
             }
             None => waiter,
         };
+
+        if late_payment(command).is_some_and(|confirm| self.is_payment_fenced(engine, confirm, sent_at)) {
+            let reply = LeaderReply::NotExecuted(NotExecutedReason::KeyFenced);
+            self.fence_and_reply(ctx, key, smallvec![waiter], &reply);
+            return None;
+        }
 
         // During a memory shortage, shed only the reservation requests that would succeed. A refused request
         // uses no memory, so it gets its usual refusal.

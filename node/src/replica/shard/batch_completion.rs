@@ -9,6 +9,7 @@ use std::hint::black_box;
 use engine::{ApplyOutcome, PREFETCH_LOOKUP_COUNT, Refusal, Shard};
 
 use super::inflight_batches::{InflightBatch, PendingProposal};
+use super::late_payment_fence::late_payment;
 use super::leader_state::LeaderState;
 use super::message::CoreContext;
 use super::request::{LeaderReply, NotExecutedReason};
@@ -77,8 +78,18 @@ impl<R> LeaderState<R> {
                     if let (Some(key), Some(now)) = (&proposal.key_fingerprint, self.now(ctx.clock_reading)) {
                         self.refused_key_fence.record_refusal(key.scope_hash, now);
                     }
+
+                    let is_final = late_payment(&proposal.command).is_none_or(|confirm| {
+                        self.now(ctx.clock_reading)
+                            .is_some_and(|now| self.fence_payment(confirm, &proposals[index + 1..], now))
+                    });
+                    let reply = if is_final {
+                        LeaderReply::Refused(refusal.clone())
+                    } else {
+                        LeaderReply::NotExecuted(NotExecutedReason::KeyFenced)
+                    };
                     for waiter in waiters {
-                        ctx.reply(waiter.reply_to, LeaderReply::Refused(refusal.clone()));
+                        ctx.reply(waiter.reply_to, reply.clone());
                     }
                     continue;
                 }

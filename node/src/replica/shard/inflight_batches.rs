@@ -99,6 +99,10 @@ impl<R> InflightBatches<R> {
         self.next_nonce
     }
 
+    pub(super) fn proposals(&self) -> impl Iterator<Item = &Proposal> {
+        self.by_nonce.values().flat_map(|inflight| &inflight.batch.batch.proposals)
+    }
+
     pub(super) fn has_capacity(&self) -> bool {
         self.by_nonce.len() < INFLIGHT_BATCHES_MAX
     }

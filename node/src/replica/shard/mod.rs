@@ -13,6 +13,7 @@ pub mod idempotency_key_fence;
 pub mod inbox;
 mod inflight_batches;
 mod inflight_keys;
+mod late_payment_fence;
 mod leader_clock;
 pub mod leader_info;
 mod leader_state;

@@ -7,6 +7,7 @@
 mod crowd_rounds;
 mod harness;
 mod high_volume;
+mod late_payments;
 mod log_time;
 mod payments;
 mod queue_joins;
