@@ -308,6 +308,13 @@ groups:
           summary: "{{ $labels.job }}: the draw of {{ $labels.group }} was committed late and is unproven"
           runbook: docs/operate/alerts.md#late-commitment
 
+      - alert: FlashsaleStockShortfall
+        expr: max by (job, product) (flashsale_stock_shortfall_units) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} held or sold units of {{ $labels.product }} do not exist"
+          runbook: docs/operate/alerts.md#stock-shortfall
+
       - alert: FlashsaleGateFailingOpen
         expr: increase(flashsale_gate_failed_open_total[5m]) > 0
         labels: { severity: critical }

@@ -400,6 +400,17 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="FlashsaleGateFailingOpen", alertstate="firing", job="flashsale", instance="a", severity="critical"}', value: 1 }
 
+  - name: a shortfall; one that is paid off does not fire
+    interval: 15s
+    input_series:
+      - { series: 'flashsale_stock_shortfall_units{job="flashsale", instance="a", product="x"}', values: '0x20 1x20' }
+      - { series: 'flashsale_stock_shortfall_units{job="flashsale", instance="a", product="y"}', values: '1x20 0x20' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 7m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleStockShortfall", alertstate="firing", job="flashsale", product="x", severity="warning"}', value: 1 }
+
   - name: replica lag, frequent elections, forged events and a certificate that expires in six days
     interval: 15s
     input_series:

@@ -50,6 +50,6 @@ pub(crate) fn whole_product_view(
         ProductStatus::SoldOut => ProductStatus::Open,
         status => status,
     };
-    let stock = Stock { total, available, held, sold, version };
+    let stock = Stock { total, available, held, sold, version, ..Stock::default() };
     ProductView { lane: OmittedIfDefault(None), status, stock, ..lane_zero }
 }

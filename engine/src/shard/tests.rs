@@ -185,11 +185,11 @@ fn abandoning_expired_checkout_freezes_on_inconsistent_stock() {
 fn stock_overflow_or_underflow_freezes_product() {
     let mut shard_without_held_units = external_payment_shard();
     *stock_mut(&mut shard_without_held_units) =
-        Stock { total: 2, available: 0, held: 0, sold: 2, version: 7 };
+        Stock { total: 2, available: 0, held: 0, sold: 2, version: 7, ..Default::default() };
     assert_freezes(shard_without_held_units, cancel(1));
     let mut shard_with_overflowing_stock = external_payment_shard();
     *stock_mut(&mut shard_with_overflowing_stock) =
-        Stock { total: 10, available: u64::MAX, held: 11, sold: 0, version: 7 };
+        Stock { total: 10, available: u64::MAX, held: 11, sold: 0, version: 7, ..Default::default() };
     assert_freezes(shard_with_overflowing_stock, reserve(9));
 }
 

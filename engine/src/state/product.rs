@@ -67,7 +67,14 @@ impl Product {
     pub(crate) fn new(id: ProductId, terms: SaleTerms, now: UnixMillis) -> Product {
         let units = terms.stock;
         Product {
-            stock: Stock { total: units, available: units, held: 0, sold: 0, version: 1 },
+            stock: Stock {
+                total: units,
+                available: units,
+                held: 0,
+                sold: 0,
+                version: 1,
+                ..Default::default()
+            },
             catalog_digest: digest_of_catalog_data(&id, &terms, &OmittedIfDefault::default()),
             details: OmittedIfDefault::default(),
             id,
@@ -210,11 +217,12 @@ impl Product {
             demand,
             tracking: _,
         } = self;
-        let Stock { total, available, held, sold, version } = stock;
+        let Stock { total, available, held, sold, extension, version } = stock;
         let flags = u64::from(paused) | u64::from(frozen) << 1 | u64::from(archived) << 2;
         let numbers = [catalog_digest, revision, total, available, held, sold, version, created_at.0, flags];
         let mixer = numbers.into_iter().fold(DigestMixer::new(DigestKind::Product), DigestMixer::mix_u64);
         let mixer = archived_at.map_or(mixer, |time| mixer.mix_u64(time.0));
+        let mixer = if extension.shortfall > 0 { mixer.mix_encoded(&extension) } else { mixer };
         let Demand { refused, sold_out } = demand;
         let mixer = if refused > 0 { mixer.mix_u64(refused) } else { mixer };
         let mixer = sold_out.map_or(mixer, |(time, sold)| mixer.mix_u64(time.0).mix_u64(sold));

@@ -18,7 +18,7 @@ pub(crate) fn check_invariant(stock: &Stock) -> Result<(), InvariantViolation> {
     if sum == Some(stock.total) && stock.total <= STOCK_MAX { Ok(()) } else { Err(InvariantViolation) }
 }
 
-/// Moves `units` from one counter to another.
+/// Moves `units` from one counter to another. Units that become free first pay off any shortfall.
 ///
 /// # Errors
 /// Returns [`InvariantViolation`] without changing anything if the counters do not add up or `from` has too
@@ -35,6 +35,13 @@ pub(crate) fn move_units(
     *source = source.checked_sub(u64::from(units)).ok_or(InvariantViolation)?;
     let target = counter_mut(&mut moved, to);
     *target = target.checked_add(u64::from(units)).ok_or(InvariantViolation)?;
+
+    if to == StockCounter::Available {
+        let owed = moved.shortfall().min(moved.available);
+        moved.extension.shortfall -= owed;
+        moved.available -= owed;
+        moved.total -= owed;
+    }
     *stock = moved;
     Ok(())
 }
@@ -52,7 +59,7 @@ mod tests {
     use super::*;
 
     fn stock(total: u64, available: u64, held: u64, sold: u64) -> Stock {
-        Stock { total, available, held, sold, version: 0 }
+        Stock { total, available, held, sold, version: 0, ..Default::default() }
     }
 
     #[test]

@@ -269,10 +269,21 @@ pub struct ChangeStock {
     pub change: StockChange,
     /// The operator's reason.
     pub reason: AdjustmentReason,
+    pub extension: RecountOptions,
     /// If set, the command is refused unless exactly this many units are sold.
     pub expected_sold: Option<u64>,
     /// If set, the product must be at this revision.
     pub if_revision: Option<u64>,
+}
+
+crate::extension! {
+    /// A product with lanes ignores these.
+    #[derive(Copy)]
+    pub struct RecountOptions {
+        1 => pub allows_shortfall: bool,
+        /// An on-hand count was taken when `expected_sold` units were sold, and may be older than further sales.
+        2 => pub deducts_sales: bool,
+    }
 }
 
 /// A relative or absolute stock quantity.

@@ -9,12 +9,14 @@
 use super::access::{AccessCommand, DrawTicket, JoinRequest};
 use super::access_code::CodeAction;
 use super::command::{
-    AbandonCheckout, AbandonPayment, Cancel, Checkout, Command, Confirm, Pay, Purchase, ReservationAttempt,
+    AbandonCheckout, AbandonPayment, Cancel, Checkout, Command, Confirm, Pay, Purchase, RecountOptions,
+    ReservationAttempt,
 };
 use super::feature::{Feature, INITIAL_STATE_MACHINE_VERSION};
 use super::gate::GateAction;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId, SignInId};
 use super::limits::{HOLD_DURATION_MAX, LANES_MAX};
+use super::operator::StaffRole;
 use super::product::SaleTerms;
 use super::sign_in::SignInCommand;
 use super::storefront::StorefrontCommand;
@@ -117,6 +119,9 @@ impl Command {
             | Command::SendUnits(_)
             | Command::ReceiveUnits(_)
             | Command::SettleUnits(_) => Feature::Lanes.version(),
+            Command::ChangeStock(change) if change.extension != RecountOptions::default() => {
+                Feature::Shortfalls.version()
+            }
             Command::ChangeStatus(_) | Command::ChangeGroup(_) | Command::ChangeStock(_) => {
                 Feature::CatalogEdits.version()
             }
@@ -146,6 +151,7 @@ impl Command {
             Command::CountRefusals(_) => Feature::Reports.version(),
             Command::SignIn(_) => Feature::SignIn.version(),
             Command::Storefront(_) => Feature::Storefront.version(),
+            Command::CreateToken(token) if token.role == StaffRole::Stock => Feature::StockTokens.version(),
             Command::CreateToken(_) => Feature::StaffTokens.version(),
             Command::SetOrderNote(..) => Feature::OrderNotes.version(),
             Command::ResendConfirmation(_) => Feature::ResentConfirmations.version(),

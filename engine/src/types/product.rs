@@ -138,6 +138,27 @@ pub struct Stock {
     pub held: u64,
     /// Units in orders.
     pub sold: u64,
+    pub extension: StockExtension,
     /// A counter that increases with every change to the product.
     pub version: u64,
+}
+
+crate::extension! {
+    #[derive(Copy)]
+    pub struct StockExtension {
+        /// The held and sold units that do not exist. While there are any, none is available.
+        1 => pub shortfall: u64,
+    }
+}
+
+impl Stock {
+    #[inline]
+    pub fn shortfall(&self) -> u64 {
+        self.extension.shortfall
+    }
+
+    /// Returns the units that exist, including the sold ones. Only an adjustment changes it.
+    pub fn counted_total(&self) -> u64 {
+        self.total.saturating_sub(self.shortfall())
+    }
 }

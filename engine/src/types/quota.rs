@@ -47,8 +47,10 @@ impl QuotaRoom {
     /// Returns the room in both a product's stock and its quotas.
     #[inline]
     pub fn of_product(stock: &Stock, quotas: Option<QuotaRoom>) -> QuotaRoom {
-        let own =
-            QuotaRoom { available: stock.available, unsold: stock.available.saturating_add(stock.held) };
+        let own = QuotaRoom {
+            available: stock.available,
+            unsold: stock.available.saturating_add(stock.held).saturating_sub(stock.shortfall()),
+        };
         quotas.map_or(own, |quotas| own.least(quotas))
     }
 }

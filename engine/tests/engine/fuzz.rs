@@ -369,6 +369,7 @@ fn catalog_commands() -> Vec<Command> {
         Command::AdjustStock(AdjustStock { id, product, reason, .. }) => {
             let change = StockChange::OnHand(30);
             Command::ChangeStock(Box::new(ChangeStock {
+                extension: Default::default(),
                 id,
                 product,
                 change,

@@ -250,6 +250,7 @@ impl LanesAndModel {
             }
             Action::AdjustStock(change) => {
                 let command = Command::ChangeStock(Box::new(ChangeStock {
+                    extension: Default::default(),
                     id: adjustment_id(1),
                     product: self.product_id.clone(),
                     change,
@@ -304,6 +305,7 @@ proptest! {
         let stock = system.merged_product().stock;
         prop_assert_eq!((stock.available, stock.held, stock.sold), (0, held, sold));
         system.apply_to_lane(0, Command::ChangeStock(Box::new(ChangeStock {
+extension: Default::default(),
             id: adjustment_id(1),
             product: id,
             change: StockChange::OnHand(held + 5),

@@ -202,6 +202,10 @@ pub struct StockJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub buyable: Option<u64>,
+    /// The held and sold units that a count has not found. Units that come back pay it off first.
+    #[serde(default)]
+    #[schema(required)]
+    pub shortfall: u64,
 }
 
 impl From<&ProductView> for StockJson {
@@ -212,8 +216,8 @@ impl From<&ProductView> for StockJson {
 
 impl From<Stock> for StockJson {
     fn from(stock: Stock) -> StockJson {
-        let Stock { total, available, held, sold, version } = stock;
-        StockJson { total, available, held, sold, version, buyable: None }
+        let Stock { total, available, held, sold, extension, version } = stock;
+        StockJson { total, available, held, sold, version, buyable: None, shortfall: extension.shortfall }
     }
 }
 

@@ -3,7 +3,7 @@
 use api_model::{AdjustmentJson, StockJson};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::command::{AdjustStock, ChangeStock, StockChange};
+use engine::command::{AdjustStock, ChangeStock, RecountOptions, StockChange};
 use engine::{Command, ProductId, ShardResponse};
 
 use super::edits::required_revision;
@@ -42,7 +42,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .raw_response(EVENT_STREAM_MEDIA_TYPE, "Returns an event stream.")
         .register(table, RouteCategory::SharedRead, streams::stream_stock);
     post("/v1/products/{id}/stock-adjustments", "adjust_stock", "Adjust a product's stock")
-        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .requires_auth(AuthRequirement::Role(Role::Stock))
         .requires_idempotency_key()
         .parameters([parameters::if_match_header()])
         .request_body::<StockAdjustmentBody>()
@@ -63,7 +63,9 @@ async fn adjust_stock(
     PathId(product): PathId<ProductId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (change, expected_sold, reason) = request.parse_body::<StockAdjustmentBody>().await?.validate()?;
+    let body = request.parse_body::<StockAdjustmentBody>().await?;
+    let options = body.options();
+    let (change, expected_sold, reason) = body.validate()?;
     let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     let precondition = Precondition::from_headers(&request.headers)?;
     let (context, operator) = request.authorize_operator()?;
@@ -72,13 +74,21 @@ async fn adjust_stock(
         format!("POST /v1/products/{product}/stock-adjustments"),
     );
 
+    let has_options = options != RecountOptions::default();
+    if has_options
+        && context.backend.shard_client.cached_product(&product).is_some_and(|it| it.terms.lane_count > 1)
+    {
+        let detail = "a product with lanes takes neither `allow_shortfall` nor `deduct_sales`; pause it, and adjust it without them";
+        return Err(Problem::new(ErrorCode::Conflict, detail));
+    }
+
     let if_revision = required_revision(&context, &product, request.deadline, &precondition).await?;
     let id = ids::new_adjustment_id(context.shard_of(&product));
     let command = match (change, expected_sold, if_revision) {
         // Prefer the older `AdjustStock` command, because nodes that are not upgraded yet support it. Such a
         // node may also have handled the first try of this request, and a retry matches the stored
         // idempotency record only if it uses the same command.
-        (StockChange::Delta(delta), None, None) => {
+        (StockChange::Delta(delta), None, None) if !has_options => {
             Command::AdjustStock(AdjustStock { id, product: product.clone(), delta, reason })
         }
         _ => Command::ChangeStock(Box::new(ChangeStock {
@@ -86,6 +96,7 @@ async fn adjust_stock(
             product: product.clone(),
             change,
             reason,
+            extension: options,
             expected_sold,
             if_revision,
         })),

@@ -1,7 +1,7 @@
 //! The body of `POST …/stock-adjustments`.
 
 use api_model::schemas;
-use engine::command::StockChange;
+use engine::command::{RecountOptions, StockChange};
 use engine::{AdjustmentReason, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -28,6 +28,8 @@ pub(crate) struct StockAdjustmentBody {
     on_hand: Option<u64>,
     #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     expected_sold: Option<u64>,
+    allow_shortfall: Option<bool>,
+    deduct_sales: Option<bool>,
     #[schema(schema_with = schemas::single_line_text)]
     reason: String,
 }
@@ -38,13 +40,26 @@ impl JsonBody for StockAdjustmentBody {
         ("total", "an integer from 0 to 1000000000 (available + held + sold)"),
         ("on_hand", "an integer from 0 to 1000000000 (available + held)"),
         ("expected_sold", "a non-negative integer (the `sold` value that the new quantity is based on)"),
+        ("allow_shortfall", "true to accept fewer units than are held and sold, or false"),
+        (
+            "deduct_sales",
+            "true to deduct the sales since `expected_sold` from `on_hand`, which it needs, or false",
+        ),
         ("reason", EXPECTED_SINGLE_LINE),
     ];
 }
 
 impl StockAdjustmentBody {
+    pub(crate) fn options(&self) -> RecountOptions {
+        RecountOptions {
+            allows_shortfall: self.allow_shortfall == Some(true),
+            deducts_sales: self.deduct_sales == Some(true),
+        }
+    }
+
     /// Validates the fields and returns the change, the expected number of sold units and the reason.
     pub(crate) fn validate(self) -> Result<(StockChange, Option<u64>, AdjustmentReason), Problem> {
+        Self::check_field("deduct_sales", self.deduct_sales != Some(true) || self.on_hand.is_some())?;
         let change = match (self.delta, self.total, self.on_hand) {
             (Some(delta), None, None) => {
                 Self::check_field("delta", delta != 0 && delta.unsigned_abs() <= limits::STOCK_MAX)?;

@@ -147,7 +147,14 @@ mod tests {
         ProductAudit {
             product: format!("{number:064}").parse().expect("the longest id"),
             lane: Default::default(),
-            stock: Stock { total: max, available: max, held: max, sold: max, version: max },
+            stock: Stock {
+                total: max,
+                available: max,
+                held: max,
+                sold: max,
+                version: max,
+                ..Default::default()
+            },
             counted_held: max,
             counted_sold: max,
             order_count: max,

@@ -40,7 +40,7 @@ pub(super) fn statements_for_events(
         match payload {
             EventPayload::Product(view) => _ = products.insert(&view.id, (sequence, &**view)),
             EventPayload::Adjustment(view) => {
-                _ = stock_totals.insert(&view.product, (sequence, view.stock.total))
+                _ = stock_totals.insert(&view.product, (sequence, view.stock.counted_total()))
             }
             EventPayload::Reservation(view) => _ = reservations.insert(view.id, (sequence, &**view)),
             EventPayload::Order(view)

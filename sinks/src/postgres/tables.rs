@@ -108,7 +108,7 @@ impl TableRow for ProductView {
         Text("image_url", |product| product.details.image_url.as_deref()),
         Number("price_amount", |product| Some(product.terms.price.amount)),
         Cast("currency", "text", |product| Some(product.terms.price.currency.to_string())),
-        Number("total_stock", |product| Some(product.stock.total)),
+        Number("total_stock", |product| Some(product.stock.counted_total())),
         Number("max_per_buyer", |product| Some(product.terms.max_per_buyer.into())),
         Number("max_per_buyer_in_group", |product| product.terms.max_per_buyer_in_group.map(u64::from)),
         Number("hold_seconds", |product| Some(product.terms.hold_duration.0 / 1_000)),

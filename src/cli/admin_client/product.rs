@@ -79,6 +79,12 @@ pub enum Command {
         /// Fail unless exactly this many units are sold.
         #[arg(long, value_name = "UNITS")]
         expected_sold: Option<u64>,
+        /// With --on-hand: deduct the sales since --expected-sold, instead of failing.
+        #[arg(long, requires = "on_hand")]
+        deduct_sales: bool,
+        /// Accept fewer units than are held and sold. Units that come back then pay off the shortfall.
+        #[arg(long)]
+        allow_shortfall: bool,
         /// The reason, recorded with the adjustment.
         #[arg(long, value_name = "TEXT")]
         reason: String,
@@ -215,17 +221,34 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Show { id, connection } => {
             connection.call_and_print(ApiRequest::get(path(&id, "")), format_product).await
         }
-        Command::Adjust { id, delta, total, on_hand, expected_sold, reason, precondition, connection } => {
+        Command::Adjust {
+            id,
+            delta,
+            total,
+            on_hand,
+            expected_sold,
+            deduct_sales,
+            allow_shortfall,
+            reason,
+            precondition,
+            connection,
+        } => {
             let body = object_without_empty_members([
                 ("delta", json!(delta)),
                 ("total", json!(total)),
                 ("on_hand", json!(on_hand)),
                 ("expected_sold", json!(expected_sold)),
+                ("deduct_sales", json!(deduct_sales.then_some(true))),
+                ("allow_shortfall", json!(allow_shortfall.then_some(true))),
                 ("reason", json!(reason)),
             ]);
             let request = ApiRequest::post(path(&id, "/stock-adjustments"), Some(body));
             let render = |adjustment: AdjustmentJson| {
-                format!("{id}: {:+} units ({})", adjustment.delta, adjustment.reason)
+                let text = format!("{id}: {:+} units ({})", adjustment.delta, adjustment.reason);
+                match adjustment.stock.shortfall {
+                    0 => text,
+                    units => format!("{text}; a shortfall of {units} remains"),
+                }
             };
             connection.call_and_print(precondition.add_if_match_header(request), render).await
         }

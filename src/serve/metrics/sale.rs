@@ -46,6 +46,9 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
         "Units of a product by state: available, held or sold",
         units,
     )?;
+    let shortfalls = rows.iter().map(|row| ([("product", row.product.clone())], row.stock.shortfall()));
+    let help = "Held and sold units that a count has not found";
+    writer.write_labeled_gauge("flashsale_stock_shortfall_units", help, shortfalls)?;
     let reservations = rows.iter().flat_map(|row| {
         ReservationStatus::ALL.iter().map(move |&status| {
             (label(row, "status", status.api_name()), row.stats.reservation_count(status))
@@ -135,6 +138,7 @@ impl Ranking {
         sum.stock.available += stock.available;
         sum.stock.held += stock.held;
         sum.stock.sold += stock.sold;
+        sum.stock.extension.shortfall += stock.shortfall();
         sum.stats.add(stats);
     }
 

@@ -7,7 +7,7 @@
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::stock;
-use crate::types::command::{AdjustStock, ChangeStock, StockChange};
+use crate::types::command::{AdjustStock, ChangeStock, RecountOptions, StockChange};
 use crate::types::limits::STOCK_MAX;
 use crate::types::view::Adjustment;
 use crate::types::{CommandSuccess, EventPayload, InvalidField, Refusal, Stock};
@@ -17,7 +17,15 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &AdjustStock) -> HandlerR
     let stock_change = StockChange::Delta(delta);
     change_stock(
         ctx,
-        &ChangeStock { id, product, change: stock_change, reason, expected_sold: None, if_revision: None },
+        &ChangeStock {
+            id,
+            product,
+            change: stock_change,
+            reason,
+            extension: RecountOptions::default(),
+            expected_sold: None,
+            if_revision: None,
+        },
     )
 }
 
@@ -31,10 +39,15 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     let stock_before = product.stock;
     let is_read_only = product.archived || product.frozen;
     let all_lanes_stock = product.view_across_lanes(ctx.now()).stock;
-    let delta = resolve_delta(command.change, &all_lanes_stock)?;
+    let options = if product.lane.is_none() { command.extension } else { RecountOptions::default() };
+    // A unit that was returned since the count may or may not be in it, so it is not added.
+    let sold_at_count =
+        command.expected_sold.filter(|_| options.deducts_sales).unwrap_or(u64::MAX).min(all_lanes_stock.sold);
+    let delta = resolve_delta(command.change, all_lanes_stock.counted_total(), sold_at_count)?;
+
     ctx.check_idempotency_key_unused()?;
     product_edit::check_revision(ctx, slot, command.if_revision)?;
-    if command.expected_sold.is_some_and(|sold| sold != all_lanes_stock.sold) {
+    if !options.deducts_sales && command.expected_sold.is_some_and(|sold| sold != all_lanes_stock.sold) {
         return Err(Refusal::SoldMismatch { sold: all_lanes_stock.sold });
     }
     if is_read_only {
@@ -43,8 +56,8 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     if delta != 0 {
         ctx.shard.check_no_draw_in_progress(slot)?;
     }
-    let available = stock_before.available.checked_add_signed(delta);
-    let available = available
+    let stock_after = adjusted(stock_before, delta)
+        .filter(|after| options.allows_shortfall || after.shortfall() <= stock_before.shortfall())
         .ok_or(Refusal::StockCommitted { held: all_lanes_stock.held, sold: all_lanes_stock.sold })?;
     ctx.freeze_on_violation(slot, stock::check_invariant(&stock_before))?;
 
@@ -60,27 +73,30 @@ pub(super) fn change_stock(ctx: &mut ApplyContext<'_>, command: &ChangeStock) ->
     // case.
     if delta != 0 {
         let product = ctx.shard.products.mark_changed_mut(slot);
-        product.set_stock(Stock {
-            total: stock_before.total.saturating_add_signed(delta),
-            available,
-            ..stock_before
-        });
+        product.set_stock(stock_after);
         adjustment.stock = product.view_across_lanes(adjustment.created_at).stock;
         ctx.emit(|_| EventPayload::Adjustment(adjustment.clone()));
     }
     Ok((CommandSuccess::Adjusted(adjustment), IdempotencyTarget::Admin))
 }
 
+/// Returns `None` if fewer than no units would exist.
+fn adjusted(mut stock: Stock, delta: i64) -> Option<Stock> {
+    let balance = i128::from(stock.available) - i128::from(stock.shortfall()) + i128::from(delta);
+    stock.available = u64::try_from(balance.max(0)).ok()?;
+    stock.extension.shortfall = u64::try_from((-balance).max(0)).ok()?;
+    stock.total = stock.available.saturating_add(stock.held).saturating_add(stock.sold);
+    (stock.shortfall() <= stock.total).then_some(stock)
+}
+
 /// Returns the number of units to add. Refuses a resulting total above [`STOCK_MAX`].
-fn resolve_delta(change: StockChange, stock: &Stock) -> Result<i64, Refusal> {
+fn resolve_delta(change: StockChange, old_total: u64, sold: u64) -> Result<i64, Refusal> {
     let (delta, field) = match change {
         StockChange::Delta(delta) => (Some(delta), InvalidField::Delta),
-        StockChange::Total(total) => (total.checked_signed_diff(stock.total), InvalidField::Total),
+        StockChange::Total(total) => (total.checked_signed_diff(old_total), InvalidField::Total),
         StockChange::OnHand(units) => {
-            (units.saturating_add(stock.sold).checked_signed_diff(stock.total), InvalidField::Total)
+            (units.saturating_add(sold).checked_signed_diff(old_total), InvalidField::Total)
         }
     };
-    delta
-        .filter(|&delta| stock.total.saturating_add_signed(delta) <= STOCK_MAX)
-        .ok_or(Refusal::Invalid(field))
+    delta.filter(|&delta| old_total.saturating_add_signed(delta) <= STOCK_MAX).ok_or(Refusal::Invalid(field))
 }

@@ -78,6 +78,7 @@ impl ActionResolver {
             Action::ChangeStock(product, change, sold, revision) => {
                 let product = fixtures::product_id(*product);
                 Command::ChangeStock(Box::new(ChangeStock {
+                    extension: Default::default(),
                     id: adjustment_id(self.sent_requests.len() as u64),
                     change: *change,
                     reason: parse_valid("sync"),

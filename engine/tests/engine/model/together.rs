@@ -1,4 +1,4 @@
-//! Mixes carts, tax, quotas, codes, waitlists, refunds, cancellation, erasure, archiving and snapshots. The other
+//! Mixes carts, tax, quotas, codes, waitlists, recounts, refunds, cancellation, erasure, archiving and snapshots. The other
 //! models predict each result of a few features. This one sends commands that may be refused, and checks what must
 //! hold between all of them, by recounting from the reservations and orders.
 
@@ -7,7 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engine::access::{AccessCommand, AccessMode, JoinRequest};
 use engine::access_code::CodeAction;
-use engine::command::{Cancel, Confirm, ConfirmOptions, Pay, Refund, RefundLines, Reserve, ReturnUnits};
+use engine::command::{
+    Cancel, ChangeStock, Confirm, ConfirmOptions, Pay, RecountOptions, Refund, RefundLines, Reserve,
+    ReturnUnits, StockChange,
+};
 use engine::saga::{PaymentTaskReport, PaymentTaskStep, ProviderResult};
 use engine::sale::{Rates, SaleSettings, SetSale};
 use engine::view::{CaptureStatus, OrderStatus, OrderView, ReservationStatus, ReservationView};
@@ -40,6 +43,8 @@ enum Step {
     /// Confirms an external payment for an expired hold.
     ConfirmLate(usize),
     Erase(u64),
+    /// Counts this many units of a product on hand.
+    Recount(usize, u64),
     CancelSale,
     /// Archives a product, waits out the retention, and archives the orders that allow it.
     Archive(usize),
@@ -49,6 +54,8 @@ struct Run {
     subject: Subject,
     files: FakeArchiveFiles,
     is_cancelled: bool,
+    /// The units of each recounted product that exist, including the sold ones.
+    counted_totals: BTreeMap<engine::ProductId, u64>,
     situations: BTreeSet<&'static str>,
 }
 
@@ -63,6 +70,7 @@ fn features_keep_their_invariants_together() {
             .prop_map(|(order, line, restock)| Step::RefundLine { order, line, restock }),
         6 => (0..99_usize).prop_map(Step::ConfirmLate),
         4 => (0..6_u64).prop_map(Step::Erase),
+        6 => (0..PRODUCTS.len(), 0..6_u64).prop_map(|(product, units)| Step::Recount(product, units)),
         1 => Just(Step::CancelSale),
         2 => (0..PRODUCTS.len()).prop_map(Step::Archive),
     ];
@@ -93,6 +101,7 @@ fn features_keep_their_invariants_together() {
         "paid offer",
         "refunded line",
         "restored order",
+        "shortfall",
         "used code",
     ];
     assert_eq!(situations.into_inner(), expected.into());
@@ -126,7 +135,13 @@ impl Run {
         for command in carts::set_up_commands(payment_mode).into_iter().chain([set_rates]) {
             subject.send(command).expect("accepted");
         }
-        Run { subject, files: FakeArchiveFiles::default(), is_cancelled: false, situations: BTreeSet::new() }
+        Run {
+            subject,
+            files: FakeArchiveFiles::default(),
+            is_cancelled: false,
+            counted_totals: BTreeMap::new(),
+            situations: BTreeSet::new(),
+        }
     }
 
     fn holds(&self) -> Vec<ReservationView> {
@@ -276,11 +291,32 @@ impl Run {
                 }
                 return None;
             }
+            Step::Recount(product, units) => {
+                self.recount(product_id(product), units);
+                return None;
+            }
             Step::Archive(product) => {
                 self.archive(product);
                 return None;
             }
         })
+    }
+
+    fn recount(&mut self, product: engine::ProductId, on_hand: u64) {
+        let sold = self.subject.shard.product(&product).expect("a product").stock.sold;
+        let shipped = sold / 2;
+        let count = ChangeStock {
+            id: Default::default(),
+            product: product.clone(),
+            change: StockChange::OnHand(on_hand),
+            reason: parse_valid("count"),
+            extension: RecountOptions { allows_shortfall: true, deducts_sales: true },
+            expected_sold: Some(shipped),
+            if_revision: None,
+        };
+        if self.subject.send(Command::ChangeStock(Box::new(count))).is_ok() {
+            self.counted_totals.insert(product, on_hand + shipped);
+        }
     }
 
     fn answer_calls(&mut self) {
@@ -338,6 +374,14 @@ impl Run {
         for (product, counted) in &held_and_sold {
             let stock = self.subject.shard.product(product).expect("a product").stock;
             assert_eq!([stock.held, stock.sold], *counted, "{product}");
+            if let Some(&total) = self.counted_totals.get(product) {
+                let taken = stock.held + stock.sold;
+                assert_eq!(
+                    (stock.available, stock.shortfall()),
+                    (total.saturating_sub(taken), taken.saturating_sub(total))
+                );
+                self.note("shortfall", taken > total);
+            }
         }
         let Ok(ShardResponse::Quotas(quotas)) = self.subject.shard.query(&Query::Quotas(parse_valid("x")))
         else {

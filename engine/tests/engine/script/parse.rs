@@ -488,6 +488,7 @@ fn parse_change_product_group(words: &mut Tokenizer<'_>) -> Command {
 
 fn parse_change_stock(words: &mut Tokenizer<'_>) -> Command {
     let mut command = ChangeStock {
+        extension: Default::default(),
         id: id_names::parse_adjustment_id("a1").expect("a name"),
         product: words.parse("a product"),
         change: StockChange::Delta(0),
@@ -500,6 +501,8 @@ fn parse_change_stock(words: &mut Tokenizer<'_>) -> Command {
             "by" => command.change = StockChange::Delta(words.parse("units")),
             "total" => command.change = StockChange::Total(words.parse("units")),
             "on-hand" => command.change = StockChange::OnHand(words.parse("units")),
+            "or-short" => command.extension.allows_shortfall = true,
+            "deduct" => command.extension.deducts_sales = true,
             "if-sold" => command.expected_sold = Some(words.parse("units")),
             "if-revision" => command.if_revision = Some(words.parse("a number")),
             "as" => command.id = words.parse_adjustment_id(),

@@ -279,7 +279,7 @@ fn report_response(audit: Option<AuditResult>) -> ReportResponse {
 }
 
 fn audit_result() -> AuditResult {
-    let stock = Stock { total: 100, available: 97, held: 2, sold: 1, version: 5 };
+    let stock = Stock { total: 100, available: 97, held: 2, sold: 1, version: 5, ..Default::default() };
     let product = ProductAudit {
         product: "shoe.42".parse().unwrap(),
         lane: Default::default(),

@@ -102,7 +102,8 @@ fn stock_lanes_on_several_shards_are_merged_into_one_product() {
         let mut view = product_view("a", ProductStatus::Open);
         view.terms.lane_count = 3;
         view.lane = OmittedIfDefault(Some(ProductViewLane { index, net_exported_units, sync_version: 1 }));
-        view.stock = Stock { total, available: total - sold, held: 0, sold, version: 1 };
+        view.stock =
+            Stock { total, available: total - sold, held: 0, sold, version: 1, ..Default::default() };
         view
     };
     let (first, last) = (lane(0, 4, 6, 1), lane(2, -4, 4, 2));
@@ -113,7 +114,10 @@ fn stock_lanes_on_several_shards_are_merged_into_one_product() {
     assert_eq!((cache.lane_count(id), cache.multi_lane_products()), (3, vec![id.clone()]));
     cache.update(SHARD, replica_update(1, [first.clone()]));
     let stocks = Vec::from_iter(cache.products(None, 10).iter().map(|view| view.stock));
-    assert_eq!(stocks, [Stock { total: 10, available: 7, held: 0, sold: 3, version: 2 }]);
+    assert_eq!(
+        stocks,
+        [Stock { total: 10, available: 7, held: 0, sold: 3, version: 2, ..Default::default() }]
+    );
     let stocks = Vec::from_iter(cache.lane_views(id).into_iter().map(|view| Some(view?.stock)));
     assert_eq!(stocks, [Some(first.stock), None, Some(last.stock)]);
 }

@@ -37,7 +37,7 @@ pub(super) fn format_list(products: ListPageJson<ProductJson>) -> String {
 }
 
 pub(super) fn format_product(product: ProductJson) -> String {
-    let StockJson { total, available, held, sold, .. } = product.current_stock;
+    let StockJson { total, available, held, sold, shortfall, .. } = product.current_stock;
     let rows = [
         ("product", product.id),
         ("name", product.name),
@@ -52,6 +52,7 @@ pub(super) fn format_product(product: ProductJson) -> String {
         ("revision", product.revision.to_string()),
     ];
     let optional_rows = [
+        ("shortfall", (shortfall > 0).then(|| format!("{shortfall} of the held and sold units"))),
         ("per group", product.max_per_buyer_in_group.map(|units| units.to_string())),
         ("lanes", (product.lanes > 1).then(|| product.lanes.to_string())),
         ("hold edits", product.buyer_can_edit.then(|| "allowed for buyers".to_owned())),

@@ -2,7 +2,8 @@
 //! and requests event replays. After a restore, it resumes the shards.
 
 use engine::command::{
-    AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, SaveProduct, StatusChange, StockChange,
+    AdjustStock, ChangeGroup, ChangeStatus, ChangeStock, GroupChange, RecountOptions, SaveProduct,
+    StatusChange, StockChange,
 };
 use engine::{
     AdjustmentId, Command, CommandResult, ProductDetails, Query, ScopedIdempotencyKey, ShardId,
@@ -86,13 +87,17 @@ async fn edit_catalog(client: &SimClient, round: u64) {
             product: product_id(),
             change,
             reason,
+            extension: RecountOptions {
+                allows_shortfall: rng.percent_chance(50),
+                deducts_sales: rng.percent_chance(30),
+            },
             expected_sold,
             if_revision: None,
         }))
     };
     let commands = match rng.below(5) {
         0 => vec![change_stock(StockChange::Total(view.stock.total + rng.below(3)))],
-        1 => vec![change_stock(StockChange::OnHand(view.stock.available + rng.below(3)))],
+        1 => vec![change_stock(StockChange::OnHand(rng.choose(&[0, view.stock.available]) + rng.below(3)))],
         2 => vec![pause_group(true), pause_group(false)],
         3 => {
             let pause = ChangeStatus {

@@ -91,7 +91,14 @@ mod tests {
             lane: Default::default(),
             status: engine::ProductStatus::Open,
             quota_room: Default::default(),
-            stock: engine::Stock { total: 9, available: 5, held: 4, sold: 0, version: 1 },
+            stock: engine::Stock {
+                total: 9,
+                available: 5,
+                held: 4,
+                sold: 0,
+                version: 1,
+                ..Default::default()
+            },
             created_at: UnixMillis(1),
         };
         let mut check = BuyerLimitCheck::default();

@@ -5,7 +5,7 @@ import type { Product } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
-import { ChoiceField, TextField, useForm } from "../kit/form";
+import { Checkbox, ChoiceField, TextField, useForm } from "../kit/form";
 import { sendOnce } from "../kit/once";
 import { InputError, parseCount, tryParse } from "../kit/parse";
 import { isOpenNow } from "./model";
@@ -85,16 +85,23 @@ export function ArchiveDialog({ product, onChange, onClose }: ProductDialogProps
 
 const DIRECTIONS = { add: "Add units", remove: "Remove units" };
 
-type StockChange = { direction: keyof typeof DIRECTIONS; units: string; reason: string };
+type StockChange = {
+    direction: keyof typeof DIRECTIONS;
+    units: string;
+    allowShortfall: boolean;
+    reason: string;
+};
 
 export function StockDialog({ product, onChange, onClose }: ProductDialogProps): JSX.Element {
-    const form = useForm<StockChange>({ direction: "add", units: "", reason: "" });
+    const form = useForm<StockChange>({ direction: "add", units: "", allowShortfall: false, reason: "" });
     const removes = form.values.direction === "remove";
-    const { available } = product.current_stock;
+    const { available, total, shortfall } = product.current_stock;
+    const allowsShortfall = removes && form.values.allowShortfall;
     const defaultReason = removes ? "Removed in the console" : "Restocked in the console";
 
     function parseUnits(text: string): number {
         const units = parseCount(text);
+        if (allowsShortfall) return parseCount(text, 1, total - shortfall);
         if (removes && units > available)
             throw new InputError(`Enter at most ${count(available)}. Held and sold units cannot be removed.`);
         return units;
@@ -102,7 +109,11 @@ export function StockDialog({ product, onChange, onClose }: ProductDialogProps):
 
     async function submit(): Promise<void> {
         const { units } = form.parse({ units: parseUnits });
-        const body = { delta: removes ? -units : units, reason: form.values.reason.trim() || defaultReason };
+        const body = {
+            delta: removes ? -units : units,
+            reason: form.values.reason.trim() || defaultReason,
+            ...(allowsShortfall && { allow_shortfall: true }),
+        };
         const success = `${removes ? "Removed" : "Added"} ${plural(units, "unit")}`;
         await sendOnce(`stock:${product.id}`, success, (options) =>
             client.products.adjustStock(product.id, body, options),
@@ -111,6 +122,7 @@ export function StockDialog({ product, onChange, onClose }: ProductDialogProps):
     }
 
     const units = tryParse(() => parseUnits(form.values.units));
+    const balance = available - shortfall + (removes ? -1 : 1) * (units ?? 0);
     return (
         <FormDialog
             title="Adjust stock"
@@ -126,6 +138,13 @@ export function StockDialog({ product, onChange, onClose }: ProductDialogProps):
                 hint={`${count(available)} available now`}
                 {...form.inputs.units}
             />
+            {removes && product.lanes === 1 && (
+                <Checkbox
+                    label="Allow a shortfall"
+                    hint="For a count below what is held and sold."
+                    {...form.inputs.allowShortfall}
+                />
+            )}
             <TextField
                 label="Reason"
                 placeholder={defaultReason}
@@ -134,9 +153,11 @@ export function StockDialog({ product, onChange, onClose }: ProductDialogProps):
             />
             {units !== undefined && (
                 <Notice tone={removes ? "warning" : "info"}>
-                    {removes
-                        ? `This takes ${plural(units, "unit")} off sale and leaves ${count(available - units)} available.`
-                        : `Available stock rises to ${count(available + units)}. Buyers on a waitlist are served first.`}
+                    {balance < 0
+                        ? `This leaves none available, and a shortfall of ${count(-balance)}.`
+                        : removes
+                          ? `This takes ${plural(units, "unit")} off sale and leaves ${count(balance)} available.`
+                          : `Available stock rises to ${count(balance)}. Buyers on a waitlist are served first.`}
                 </Notice>
             )}
         </FormDialog>

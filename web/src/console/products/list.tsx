@@ -87,7 +87,12 @@ const COLUMNS: Column<Product>[] = [
     },
     { header: "SKU", cell: (product) => product.sku, secondary: true },
     { header: "Price", cell: ({ price }) => money(price.amount, price.currency), numeric: true },
-    { header: "Available", cell: (product) => <Available stock={product.current_stock} />, numeric: true },
+    {
+        header: "Available",
+        cell: ({ current_stock: stock }) =>
+            stock.shortfall > 0 ? <b>{count(stock.shortfall)} short</b> : <Available stock={stock} />,
+        numeric: true,
+    },
     { header: "Held", cell: (product) => count(product.current_stock.held), numeric: true, secondary: true },
     { header: "Sold", cell: (product) => count(product.current_stock.sold), numeric: true },
 ];

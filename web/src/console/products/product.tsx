@@ -84,7 +84,7 @@ function Actions(props: { product: Product; onChange: () => void }): JSX.Element
 }
 
 function ProductDetails({ product }: { product: Product }): JSX.Element {
-    const { available, held, sold, total, buyable } = product.current_stock;
+    const { available, held, sold, total, buyable, shortfall } = product.current_stock;
     const { opens_at, closes_at, max_per_buyer_in_group, offer_seconds, hold_seconds } = product;
     const group = groupOf(product.id);
     const metadata = Object.entries(product.metadata);
@@ -94,6 +94,12 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                 <Notice tone="danger">
                     This product is frozen because its stock counts are inconsistent. Run the audit on the
                     Cluster page.
+                </Notice>
+            )}
+            {shortfall > 0 && (
+                <Notice tone="danger">
+                    There is a shortfall of {count(shortfall)}: more units are held and sold than exist. Add
+                    units, cancel holds, or refund and restock orders.
                 </Notice>
             )}
             {buyable !== undefined && buyable < available && (

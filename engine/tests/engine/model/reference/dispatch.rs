@@ -322,6 +322,7 @@ pub(crate) fn needs_state_machine_v2(result: &ProviderResult) -> bool {
 fn to_change_stock(adjust: &AdjustStock) -> ChangeStock {
     let AdjustStock { id, product, delta, reason } = adjust.clone();
     ChangeStock {
+        extension: Default::default(),
         id,
         product,
         change: StockChange::Delta(delta),

@@ -18,7 +18,7 @@ impl ModelShard {
             available: self.available_units(id),
             held: self.held_units(id),
             sold: self.sold_units(id),
-            version: 0,
+            ..Stock::default()
         }
     }
 
