@@ -187,6 +187,7 @@ fn measure_draw(reporter: &Reporter, buyer_count: u64) {
         opens_at: None,
         closes_at,
         beacon_round,
+        extension: Default::default(),
         offer_duration: None,
         message: None,
     }))]);

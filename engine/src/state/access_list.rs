@@ -13,10 +13,11 @@ use super::state_hash::{self, DigestKind, DigestMixer};
 use crate::codec::OmittedIfDefault;
 use crate::extension;
 use crate::types::access::{
-    AccessListId, DrawProgress, DrawSettings, DrawTicket, EntryStatus, QueueSettings,
+    AccessListId, DrawExtension, DrawProgress, DrawSettings, DrawTicket, EntryStatus, QueueSettings,
 };
 use crate::types::gate::{GateSettings, GateStock, VisitorAddress};
 use crate::types::gate_options::GateOptions;
+use crate::types::view::ReservationStatus;
 use crate::types::{BuyerId, DurationMillis, GroupId, ReservationId, UnixMillis};
 
 #[derive(Clone, Encode, Decode)]
@@ -182,11 +183,13 @@ pub(crate) struct RollCall {
 
 extension! {
     #[derive(Copy)]
-    pub(crate) struct VisitorRecord {
+    pub(crate) struct EntryExtension {
         1 => pub(crate) address: Option<VisitorAddress>,
         /// Whether the visitor's turn has come, and no node has reported them since.
         2 => pub(crate) is_unclaimed: bool,
         3 => pub(crate) was_absent: bool,
+        /// What became of the hold of a draw's entrant. The entry outlives the reservation's record.
+        4 => pub(crate) outcome: Option<ReservationStatus>,
     }
 }
 
@@ -256,6 +259,7 @@ pub(crate) struct DrawRecord {
     pub(crate) progress: DrawProgress,
     /// The closing times that were moved later, oldest first.
     pub(crate) earlier_closing_times: OmittedIfDefault<Vec<UnixMillis>>,
+    pub(crate) extension: DrawExtension,
     /// Whether the product group is still sold through this draw. Otherwise the draw is over and is kept so
     /// that its result can be verified.
     pub(crate) is_current_access_mode: bool,
@@ -313,7 +317,7 @@ pub(crate) struct EntryDetails {
     pub(crate) kept_place: OmittedIfDefault<Option<u64>>,
     pub(crate) ticket: Option<DrawTicket>,
     pub(crate) pass: OmittedIfDefault<PassRecord>,
-    pub(crate) visitor: VisitorRecord,
+    pub(crate) extension: EntryExtension,
     pub(crate) reservation: Option<ReservationId>,
 }
 
@@ -343,8 +347,9 @@ impl AccessEntry {
             .mix_u64(self.sort_key)
             .mix_u64(self.deadline.0)
             .mix_u32_pair(self.product, self.quantity);
-        let EntryDetails { kept_place, ticket, pass, visitor, reservation } = self.details();
-        let mixer = if visitor == VisitorRecord::default() { mixer } else { mixer.mix_encoded(&visitor) };
+        let EntryDetails { kept_place, ticket, pass, extension, reservation } = self.details();
+        let mixer =
+            if extension == EntryExtension::default() { mixer } else { mixer.mix_encoded(&extension) };
         let mixer = if pass.ends_at.0 > 0 {
             mixer.mix_u64(pass.ends_at.0).mix_u64(pass.is_idle.into())
         } else {

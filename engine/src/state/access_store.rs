@@ -12,7 +12,10 @@ use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::waiting_buyers::{SortedWaiters, Waiter};
 use super::{NO_SLOT, StorageSlot, hashing};
 use crate::types::access::{AccessListId, EntryStatus};
-use crate::types::{GroupId, UnixMillis};
+use crate::types::{BuyerId, GroupId, UnixMillis};
+
+/// The keyed hash of an entry's mailbox, whether the entry is excluded, and its slot.
+type MailboxKey = (u64, bool, StorageSlot);
 
 /// A list's entries by status.
 #[derive(Default)]
@@ -26,6 +29,8 @@ pub(crate) struct AccessIndex {
     pub(crate) other_entries: BTreeSet<(UnixMillis, u64, StorageSlot)>,
     /// Empty unless the list is a gate.
     pub(crate) visitors: VisitorIndex,
+    /// A draw's entries whose buyers have a mailbox.
+    mailboxes: BTreeSet<MailboxKey>,
     /// The list's contribution to the state hash as of the last [`Access::flush_digests`].
     flushed_digest: u64,
     schedule: ListSchedule,
@@ -254,6 +259,18 @@ impl Access {
         })
     }
 
+    /// Returns whether a draw has excluded an entry of the buyer's mailbox, or `None` if the mailbox has no entry.
+    pub(crate) fn is_mailbox_excluded(
+        &self,
+        hash_key: &[u8; 16],
+        draw: AccessListId,
+        buyer: &BuyerId,
+    ) -> Option<bool> {
+        let hash = hashing::hash_text(hash_key, &buyer.mailbox()?);
+        let mut entries = self.index(draw).mailboxes.range((hash, false, 0)..=(hash, true, StorageSlot::MAX));
+        entries.next_back().map(|&(_, is_excluded, _)| is_excluded)
+    }
+
     pub(crate) fn get_entry(&self, slot: StorageSlot) -> Option<&AccessEntry> {
         self.entries.get(slot)
     }
@@ -276,11 +293,19 @@ impl Access {
         if let Some(hash) = hash {
             self.entries_by_buyer.insert(hash, slot);
         }
+
+        let entry = self.entries.at(slot);
+        if let Some(key) = mailbox_key(hash_key, entry, slot)
+            && let Some(index) = self.indexes.get_mut(&entry.list)
+        {
+            index.mailboxes.insert(key);
+        }
+
         self.index_entry(slot, state_hash);
         slot
     }
 
-    /// Changes an entry and updates its indexes. `change` must not change the entry's buyer or list.
+    /// Changes an entry and updates its indexes. `change` must not change the entry's buyer or list, or exclude it.
     pub(crate) fn change_entry(
         &mut self,
         slot: StorageSlot,
@@ -301,6 +326,12 @@ impl Access {
         self.unindex_entry(slot, state_hash);
         let entry = self.entries.remove(slot).expect("the entry was just read");
         self.entries_by_buyer.remove(entry_hash(hash_key, entry.list, &entry.buyer), slot);
+
+        if let Some(key) = mailbox_key(hash_key, &entry, slot)
+            && let Some(index) = self.indexes.get_mut(&entry.list)
+        {
+            index.mailboxes.remove(&key);
+        }
         entry
     }
 
@@ -411,6 +442,12 @@ fn digest_of_next_list_id(next_list_id: AccessListId) -> u64 {
 /// A gate's entries have no product.
 fn admits_to_products(entry: &AccessEntry) -> bool {
     entry.status == EntryStatus::Admitted && entry.product != NO_SLOT
+}
+
+fn mailbox_key(hash_key: &[u8; 16], entry: &AccessEntry, slot: StorageSlot) -> Option<MailboxKey> {
+    // Only a draw's entries have tickets.
+    let mailbox = entry.details.as_ref()?.ticket.and_then(|_| entry.buyer.mailbox())?;
+    Some((hashing::hash_text(hash_key, &mailbox), entry.status == EntryStatus::Excluded, slot))
 }
 
 fn entry_hash(hash_key: &[u8; 16], list: AccessListId, buyer: &str) -> u64 {

@@ -26,7 +26,7 @@ pub(crate) struct VisitorIndex {
 impl VisitorIndex {
     /// Adds `entry` if `change` is 1, and removes it if `change` is -1.
     pub(super) fn count(&mut self, entry: &AccessEntry, slot: StorageSlot, change: i32) {
-        let visitor = entry.details().visitor;
+        let visitor = entry.details().extension;
         let adjust = |count: &mut u32| *count = count.saturating_add_signed(change);
         match entry.status {
             EntryStatus::Waiting if entry.deadline != UnixMillis::NEVER => {

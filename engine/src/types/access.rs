@@ -18,7 +18,9 @@ use super::gate::GateAction;
 use super::id::ReservationId;
 use super::text::{BuyerId, GroupId, MessageToBuyers, ProductId};
 use super::time::{DurationMillis, UnixMillis};
+use super::view::ReservationStatus;
 use crate::codec::OmittedIfDefault;
+use crate::extension;
 
 /// Identifies a list within its shard. Ids are never reused.
 pub type AccessListId = u32;
@@ -76,10 +78,18 @@ pub struct DrawSettings {
     pub opens_at: Option<UnixMillis>,
     pub closes_at: UnixMillis,
     pub beacon_round: BeaconRound,
+    pub extension: DrawSettingsExtension,
     /// How long a winner's units are held for payment. If `None`, the product's setting for waitlist offers
     /// applies.
     pub offer_duration: Option<DurationMillis>,
     pub message: Option<MessageToBuyers>,
+}
+
+extension! {
+    pub struct DrawSettingsExtension {
+        /// Whether a buyer is refused if their [`BuyerId::mailbox`] has an entry.
+        1 => pub one_entry_per_mailbox: bool,
+    }
 }
 
 /// The round of a public randomness beacon that decides a draw.
@@ -148,6 +158,11 @@ pub enum AccessCommand {
         entries: Vec<u32>,
     },
     Gate(GroupId, GateAction),
+    /// Takes these buyers' entries out of an open draw for good. Buyers without an entry are skipped.
+    ExcludeEntrants {
+        group: GroupId,
+        buyers: Vec<BuyerId>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -177,6 +192,10 @@ pub enum AccessConflict {
     Stale,
     /// A group cannot have a queue or draw while a product's stock is split into lanes.
     Lanes,
+    /// Another buyer with the same mailbox has entered the draw.
+    MailboxEntered,
+    /// The buyer, or another with the same mailbox, was excluded from the draw.
+    Excluded,
 }
 
 /// The invalid field of an [`AccessCommand`]. Each variant's comment gives the valid values.
@@ -286,7 +305,14 @@ pub struct DrawView {
     pub progress: DrawProgress,
     /// The closing times that were moved later while entries were open, oldest first.
     pub earlier_closing_times: OmittedIfDefault<Vec<UnixMillis>>,
+    pub extension: DrawExtension,
     pub entry_count: u32,
+}
+
+extension! {
+    pub struct DrawExtension {
+        1 => pub excluded_count: u32,
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -352,7 +378,15 @@ pub struct EntryView {
 pub struct ListedEntry {
     pub cursor: EntryCursor,
     pub buyer: BuyerId,
+    pub extension: ListedEntryExtension,
     pub entry: EntryView,
+}
+
+extension! {
+    pub struct ListedEntryExtension {
+        /// What became of the hold that a draw's entrant won, or was offered as a runner-up.
+        1 => pub outcome: Option<ReservationStatus>,
+    }
 }
 
 /// A position in the pages of a list. It stays valid when its entry is removed.
@@ -406,6 +440,8 @@ pub enum EntryStatus {
     SaleEnded,
     Won,
     Lost,
+    /// Draw: an operator took the entry out. Only the pages of the list show it.
+    Excluded,
 }
 
 /// Reports that a buyer was admitted from a queue, was offered a hold by a waitlist, or won or lost a draw.

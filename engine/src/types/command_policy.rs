@@ -6,7 +6,7 @@
 //! needs.
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use super::access::{AccessCommand, DrawTicket, JoinRequest};
+use super::access::{AccessCommand, AccessMode, DrawTicket, JoinRequest};
 use super::access_code::CodeAction;
 use super::command::{
     AbandonCheckout, AbandonPayment, Cancel, Checkout, Command, Confirm, Pay, Purchase, RecountOptions,
@@ -88,9 +88,6 @@ impl Command {
                 Feature::ReusableCodes.version()
             }
             Command::SetSale(sale) => sale.settings.required_state_machine_version(),
-            Command::Access(command) if let AccessCommand::Gate(_, action) = &**command => {
-                action.required_feature().version()
-            }
             Command::Confirm(confirm) if confirm.options.is_some() => Feature::ConfirmOptions.version(),
             Command::Cancel(Cancel { buyer, .. })
             | Command::Checkout(Checkout { buyer, .. })
@@ -137,7 +134,7 @@ impl Command {
             }
             Command::SetCasRegister(_) => Feature::ClusterLayout.version(),
             Command::EraseBuyer(_) => Feature::Erasure.version(),
-            Command::Access(_) => Feature::FairAccess.version(),
+            Command::Access(command) => command.required_feature().version(),
             Command::ResumeShard => Feature::Recovery.version(),
             Command::RequestWithdrawal(..) => Feature::Withdrawals.version(),
             Command::SetQuota(_) => Feature::Quotas.version(),
@@ -401,6 +398,17 @@ impl Command {
 }
 
 impl AccessCommand {
+    fn required_feature(&self) -> Feature {
+        if let AccessCommand::Gate(_, action) = self {
+            return action.required_feature();
+        }
+
+        let screens_entrants = matches!(self, AccessCommand::ExcludeEntrants { .. })
+            || matches!(self, AccessCommand::SetMode { mode: AccessMode::Draw(draw), .. }
+                if draw.extension.one_entry_per_mailbox);
+        if screens_entrants { Feature::DrawEntrants } else { Feature::FairAccess }
+    }
+
     pub fn is_join(&self) -> bool {
         matches!(self, AccessCommand::Join(..) | AccessCommand::Gate(_, GateAction::Join(..)))
     }
@@ -427,6 +435,7 @@ impl AccessCommand {
             AccessCommand::SetMode { .. }
             | AccessCommand::ChangeQueue(..)
             | AccessCommand::Admit { .. }
+            | AccessCommand::ExcludeEntrants { .. }
             | AccessCommand::ClearWaitlist(_)
             | AccessCommand::Leave(..) => false,
             AccessCommand::Gate(_, action) => matches!(action, GateAction::Join(..)),

@@ -137,6 +137,8 @@ features! {
     5 => {
         /// Followers also refuse attempts for a product that some buyers can reserve.
         CrowdRounds,
+        /// A draw can take one entry per mailbox and exclude entrants, and records who paid.
+        DrawEntrants,
         /// A gate has options, knows its visitors' addresses, and skips those who are absent.
         GateOptions,
         /// Consecutive holds of one product are logged and journaled as one run.

@@ -488,6 +488,15 @@ impl BuyerId {
         self.strip_prefix(BuyerId::EMAIL_PREFIX)
     }
 
+    /// If the id is an address, returns it in lower case and without its `+tag`. Draws compare the results, so a change
+    /// needs a new rules version.
+    pub fn mailbox(&self) -> Option<String> {
+        let id: &str = self;
+        let (name, domain) = self.email_address().unwrap_or(id).rsplit_once('@')?;
+        let untagged = name.split('+').next().filter(|untagged| !untagged.is_empty()).unwrap_or(name);
+        Some(format!("{untagged}@{domain}").to_ascii_lowercase())
+    }
+
     /// Returns the placeholder id. All records of erased buyers carry this id, so no client may use it.
     pub fn erased() -> BuyerId {
         BuyerId::new(ERASED_BUYER).expect("the placeholder is a valid id")

@@ -135,6 +135,7 @@ pub(crate) fn draw_mode(closes_at: UnixMillis) -> AccessMode {
         opens_at: None,
         closes_at,
         beacon_round,
+        extension: Default::default(),
         offer_duration: None,
         message: None,
     })

@@ -126,6 +126,8 @@ const REQUIRED_REFUSALS: &[&str] = &[
     "conflict, waitlist disabled",
     "conflict, units available",
     "conflict, entry exists",
+    "conflict, mailbox entered",
+    "conflict, excluded",
     "conflict, the draw is open",
     "conflict, the draw is closed",
     "conflict, the draw is committed",

@@ -126,6 +126,7 @@ async fn open_and_enter_draw(node: &Node, group_number: usize, buyer_count: u16)
         opens_at: None,
         closes_at,
         beacon_round,
+        extension: Default::default(),
         offer_duration: None,
         message: None,
     });

@@ -56,21 +56,25 @@ pub(super) fn set_access_mode(
 }
 
 impl Shard {
-    /// Refuses to move a draw's closing time later if it has passed by `wall_clock`. Log time can lag far behind
+    /// Refuses to postpone a draw or exclude its entrants if it has closed by `wall_clock`. Log time can lag far behind
     /// the beacon, and an operator who had seen the result could otherwise get another. Only the leader calls this,
     /// before it proposes `command`.
     ///
     /// # Errors
     /// Returns a conflict that says that the draw is closed.
-    pub fn check_postponement(&self, command: &AccessCommand, wall_clock: UnixMillis) -> Result<(), Refusal> {
-        let AccessCommand::SetMode { group, mode: AccessMode::Draw(new), .. } = command else {
-            return Ok(());
+    pub fn check_draw_change(&self, command: &AccessCommand, wall_clock: UnixMillis) -> Result<(), Refusal> {
+        let (group, new_closing) = match command {
+            AccessCommand::SetMode { group, mode: AccessMode::Draw(new), .. } => (group, Some(new.closes_at)),
+            AccessCommand::ExcludeEntrants { group, .. } => (group, None),
+            _ => return Ok(()),
         };
         let draw = self.products.oldest_in_group(group).and_then(|product| self.draw_of(product));
         // Not `draw_postponed_by`: its other conditions can become true before the command is applied.
         match draw.map(|(_, draw)| draw.settings.closes_at) {
             Some(closes_at)
-                if self.now < closes_at && closes_at <= wall_clock && closes_at < new.closes_at =>
+                if self.now < closes_at
+                    && closes_at <= wall_clock
+                    && new_closing.is_none_or(|new| closes_at < new) =>
             {
                 Err(conflict_refusal(AccessConflict::DrawPhase(DrawPhase::Closed)))
             }
@@ -245,6 +249,7 @@ fn replace_access_mode(shard: &mut Shard, group: &GroupId, product: StorageSlot,
             settings,
             progress: DrawProgress::default(),
             earlier_closing_times: Default::default(),
+            extension: Default::default(),
             is_current_access_mode: true,
             stock: Default::default(),
             done_at: None,

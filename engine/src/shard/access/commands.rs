@@ -1,7 +1,7 @@
 //! Dispatches the commands for the three kinds of access list: queues, waitlists and draws. Also handles a
 //! buyer's request to join or leave a list.
 
-use super::{access_mode, conflict_refusal, draw, gate, queue, waitlist};
+use super::{access_mode, conflict_refusal, draw, draw_entrants, gate, queue, waitlist};
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::state::StorageSlot;
@@ -39,6 +39,7 @@ fn dispatch(ctx: &mut ApplyContext<'_>, command: &AccessCommand) -> HandlerResul
         AccessCommand::Admit { group, buyers, expires_at } => {
             queue::admit_by_operator(ctx, group, buyers, *expires_at)?
         }
+        AccessCommand::ExcludeEntrants { group, buyers } => draw_entrants::exclude(ctx.shard, group, buyers)?,
         AccessCommand::ClearWaitlist(product) => {
             return waitlist::clear_waitlist(ctx.shard, product).and(OK_NO_RESPONSE);
         }

@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 
 use super::commands::{EntryPosition, JoinPlan};
-use super::{IMMEDIATELY, conflict_refusal};
+use super::{IMMEDIATELY, conflict_refusal, draw_entrants};
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
 use crate::state::StorageSlot;
@@ -26,15 +26,23 @@ pub(super) fn plan_join(
     quantity: u32,
 ) -> Result<JoinPlan, Refusal> {
     let product = shard.find_product_to_join(product, quantity)?;
-    let draw = shard.draw_of(product).filter(|(_, draw)| draw.is_current_access_mode);
-    let (id, draw) =
-        draw.ok_or_else(|| conflict_refusal(AccessConflict::Mode(shard.access_mode_of(product))))?;
+    let (id, draw) = require_current(shard, product)?;
+    draw_entrants::check_eligible(shard, id, draw, buyer)?;
     if let Some(slot) = shard.find_entry(id, buyer) {
         return shard.plan_repeated_join(slot, product, quantity);
     }
     check_open(shard, draw)?;
     shard.check_can_buy(product, buyer, quantity)?;
     Ok(JoinPlan::New { list: Some(id), product, position: EntryPosition::EndOfTier(PriorityTier::Early) })
+}
+
+/// Returns the draw that sells the product.
+pub(super) fn require_current(
+    shard: &Shard,
+    product: StorageSlot,
+) -> Result<(AccessListId, &DrawRecord), Refusal> {
+    let draw = shard.draw_of(product).filter(|(_, draw)| draw.is_current_access_mode);
+    draw.ok_or_else(|| conflict_refusal(AccessConflict::Mode(shard.access_mode_of(product))))
 }
 
 /// Refuses unless the draw accepts entries now. It checks the clock, because the draw's stored phase can be

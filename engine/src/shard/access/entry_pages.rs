@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use crate::shard::Shard;
 use crate::state::StorageSlot;
-use crate::types::access::{AccessListName, EntryCursor, EntryView, ListedEntry};
+use crate::types::access::{AccessListName, EntryCursor, EntryView, ListedEntry, ListedEntryExtension};
 use crate::types::{Refusal, UnixMillis};
 
 impl Shard {
@@ -41,7 +41,8 @@ impl Shard {
         let listed = entries.take(limit).map(|(cursor, slot)| {
             let entry = self.access.entry(slot);
             let view = EntryView { queue: None, ..self.entry_view(entry) };
-            ListedEntry { cursor, buyer: entry.buyer.clone(), entry: view }
+            let extension = ListedEntryExtension { outcome: entry.details().extension.outcome };
+            ListedEntry { cursor, buyer: entry.buyer.clone(), extension, entry: view }
         });
         Ok(listed.collect())
     }

@@ -177,7 +177,7 @@ fn join(
         GateJoin::Return(slot) => gate_presence::mark_present(shard, slot, UnixMillis::NEVER),
         GateJoin::New { position, code } => {
             let mut details = EntryDetails::default();
-            details.visitor.address = address;
+            details.extension.address = address;
             let details = address.map(|_| Box::new(details));
             let slot = shard.add_waiting_entry(list, visitor, position, (NO_SLOT, 1), details);
             if let Some(code) = code {
@@ -200,7 +200,7 @@ fn join(
 /// The response tells the visitor of their pass, or when to poll.
 fn count_join_as_poll(shard: &mut Shard, list: AccessListId, name: &GroupId, visitor: &BuyerId) {
     let Some(slot) = shard.find_entry(list, visitor) else { return };
-    if shard.access.entry(slot).details().visitor.is_unclaimed {
+    if shard.access.entry(slot).details().extension.is_unclaimed {
         start_pass(shard, slot);
     } else if let Some(presence) = shard.gate_place(name, visitor).and_then(|it| it.presence_to_report()) {
         gate_presence::mark_present(shard, slot, shard.now.after(presence));
@@ -228,14 +228,14 @@ pub(super) fn start_pass(shard: &mut Shard, slot: StorageSlot) {
         entry.deadline = deadline;
         let details = entry.details.get_or_insert_default();
         details.pass.0.ends_at = ends_at;
-        details.visitor.is_unclaimed = false;
+        details.extension.is_unclaimed = false;
     });
 }
 
 /// An idle pass ends only after the nodes have had a quorum for long enough to report its use.
 pub(super) fn end_pass(shard: &mut Shard, slot: StorageSlot) {
     let entry = shard.access.entry(slot);
-    if entry.details().visitor.is_unclaimed {
+    if entry.details().extension.is_unclaimed {
         return gate_presence::end_unclaimed_turn(shard, slot);
     }
 
@@ -266,7 +266,7 @@ fn apply_report(shard: &mut Shard, name: &GroupId, report: &GateReport) -> Resul
             continue;
         }
 
-        if entry.details().visitor.is_unclaimed {
+        if entry.details().extension.is_unclaimed {
             start_pass(shard, slot);
         }
 
@@ -402,7 +402,7 @@ impl Shard {
         if gate_presence::had_code(self, slot) {
             self.check_code_pass(entry.list)
         } else {
-            self.check_address_limit(entry.list, entry.details().visitor.address)
+            self.check_address_limit(entry.list, entry.details().extension.address)
         }
     }
 

@@ -137,7 +137,7 @@ pub(super) fn offer_turn(shard: &mut Shard, slot: StorageSlot, present_until: Un
     let deadline = present_until.clamp(shard.now.after(REPORT_DELAY_MAX), shard.now.after(TURN_MAX));
     shard.change_entry(slot, |entry| {
         entry.deadline = deadline;
-        entry.details.get_or_insert_default().visitor.is_unclaimed = true;
+        entry.details.get_or_insert_default().extension.is_unclaimed = true;
     });
 }
 
@@ -156,7 +156,7 @@ pub(super) fn end_unclaimed_turn(shard: &mut Shard, slot: StorageSlot) {
 
 fn count_missed_turn(shard: &mut Shard, slot: StorageSlot) {
     let entry = shard.access.entry(slot);
-    if entry.details().visitor.is_unclaimed {
+    if entry.details().extension.is_unclaimed {
         shard
             .access
             .change_queue(entry.list, |queue| queue.no_show_total = queue.no_show_total.saturating_add(1));
@@ -189,8 +189,8 @@ fn set_away(shard: &mut Shard, slot: StorageSlot, status: EntryStatus, until: Un
     shard.change_entry(slot, |entry| {
         let details = entry.details.get_or_insert_default();
         details.pass.0.is_idle = false;
-        details.visitor.is_unclaimed = false;
-        details.visitor.was_absent |= status == EntryStatus::Expired;
+        details.extension.is_unclaimed = false;
+        details.extension.was_absent |= status == EntryStatus::Expired;
         entry.deadline = details.pass.end().map_or(until, |end| end.min(until));
         entry.status = status;
     });

@@ -33,7 +33,7 @@ impl Shard {
             record.status == EntryStatus::Waiting && gate.extension.options.keep_place_for.is_some();
         let extension = GatePlaceExtension {
             present_for: is_watched.then(|| record.deadline.since(self.now)),
-            was_absent: record.details().visitor.was_absent,
+            was_absent: record.details().extension.was_absent,
             leave_rate: leave_rate(gate),
         };
         Some(Box::new(GatePlace {
@@ -90,7 +90,7 @@ impl Shard {
             let entry = self.access.entry(slot);
             let idle_at = match entry.details() {
                 // A node must report the first use at once.
-                details if details.visitor.is_unclaimed => UnixMillis(0),
+                details if details.extension.is_unclaimed => UnixMillis(0),
                 details if deadline < details.pass.ends_at => deadline,
                 _ => UnixMillis::NEVER,
             };

@@ -11,6 +11,7 @@
 mod access_mode;
 mod commands;
 mod draw;
+mod draw_entrants;
 mod entry_pages;
 mod gate;
 mod gate_presence;
@@ -450,8 +451,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Updates the buyer's queue entry and waitlist entry after `reservation` has stopped holding its units.
+    /// Updates the buyer's entries after `reservation` has stopped holding its units.
     pub(super) fn end_entries_of_hold(&mut self, reservation: StorageSlot) {
+        draw_entrants::record_outcome(self.shard, reservation);
         waitlist::on_hold_ended(self.shard, reservation);
         queue::on_hold_ended(self.shard, reservation);
     }

@@ -77,7 +77,9 @@ impl Shard {
         name: &AccessListName,
         buyer: &BuyerId,
     ) -> Result<StorageSlot, Refusal> {
-        self.find_named_list(name)?.and_then(|list| self.find_entry(list, buyer)).ok_or(Refusal::NotFound)
+        let slot = self.find_named_list(name)?.and_then(|list| self.find_entry(list, buyer));
+        // A buyer who could withdraw an excluded entry could enter again.
+        slot.filter(|&slot| self.access.entry(slot).status != EntryStatus::Excluded).ok_or(Refusal::NotFound)
     }
 
     /// Returns `None` for a product that has no waitlist yet.
@@ -138,6 +140,7 @@ impl Shard {
             settings: draw.settings.clone(),
             progress: draw.progress,
             earlier_closing_times: draw.earlier_closing_times.clone(),
+            extension: draw.extension.clone(),
             entry_count: self.access.index(list.id).waiting.len().saturating_add(draw.progress.decided_count),
         })
     }
@@ -194,7 +197,10 @@ impl DrawSnapshot {
     /// Collects and sorts the draw's entries. This scans all access list entries of the shard, so do not
     /// call it on the shard's thread.
     pub fn into_contents(self) -> DrawContents {
-        let entries = self.entries.iter().filter(|entry| entry.list == self.view.id);
+        let entries = self
+            .entries
+            .iter()
+            .filter(|entry| entry.list == self.view.id && entry.status != EntryStatus::Excluded);
         let mut entries: Vec<DrawEntry> = entries
             .map(|entry| DrawEntry {
                 number: entry.number(),

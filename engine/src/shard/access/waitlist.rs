@@ -5,7 +5,7 @@
 //! let buyers bypass that queue or draw.
 
 use super::commands::{EntryPosition, JoinPlan};
-use super::{IMMEDIATELY, conflict_refusal, queue};
+use super::{IMMEDIATELY, conflict_refusal, draw_entrants, queue};
 use crate::shard::Shard;
 use crate::shard::commands::{reservation_checks, reserve};
 use crate::shard::context::ApplyContext;
@@ -191,7 +191,7 @@ fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Re
         };
     }
 
-    let Some((draw_list_id, _)) = shard.draw_of(product).filter(|(_, draw)| draw.is_current_access_mode)
+    let Some((draw_list_id, draw)) = shard.draw_of(product).filter(|(_, draw)| draw.is_current_access_mode)
     else {
         return at_end;
     };
@@ -203,6 +203,7 @@ fn waitlist_position(shard: &Shard, product: StorageSlot, buyer: &BuyerId) -> Re
     if shard.undecided_draw_phase(product).is_some() || (has_won && has_units) {
         return Err(Refusal::NotAdmitted(AccessModeKind::Draw));
     }
+    draw_entrants::check_eligible(shard, draw_list_id, draw, buyer)?;
     at_end
 }
 
@@ -292,6 +293,7 @@ impl ApplyContext<'_> {
             entry.status = status;
             entry.set_reservation(reservation_id);
         });
+        draw_entrants::record_outcome(self.shard, hold);
         self.emit_entry_event(entry_slot);
         Some(hold)
     }

@@ -155,6 +155,7 @@ impl ModeSpec {
                     opens_at: opens_in_ms.map(time),
                     closes_at,
                     beacon_round: current_settings.map_or(round, |draw| draw.beacon_round),
+                    extension: Default::default(),
                     offer_duration: offer_ms.map(DurationMillis),
                     message: None,
                 })

@@ -33,6 +33,7 @@ mod archiving;
 pub(crate) mod carts;
 mod compare;
 mod coverage;
+mod draw_entrants;
 mod fixtures;
 mod gate_crowd;
 mod gates;

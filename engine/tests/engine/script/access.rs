@@ -3,8 +3,8 @@
 
 use engine::access::{
     AccessCommand, AccessConflict, AccessEvent, AccessListName, AccessMode, AccessTask, AccessView,
-    BeaconRound, DrawContents, DrawSettings, DrawView, EntryView, JoinRequest, QueuePatch, QueueSettings,
-    QueueView,
+    BeaconRound, DrawContents, DrawSettings, DrawSettingsExtension, DrawView, EntryView, JoinRequest,
+    ListedEntry, QueuePatch, QueueSettings, QueueView,
 };
 use engine::types::gate::{
     Entrance, GateAction, GatePutExtension, GateReport, GateSettings, GateStock, GateView, Visit,
@@ -35,6 +35,10 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Acc
             buyers: words.parse_with("buyers like alice,bob or 50*b", parse_buyers),
             expires_at: (words.next_word() == Some("expires")).then(|| words.parse_time()),
         },
+        "exclude" => AccessCommand::ExcludeEntrants {
+            group: words.parse("a group"),
+            buyers: words.parse_with("buyers like alice,bob or 50*b", parse_buyers),
+        },
         "clear-waitlist" => AccessCommand::ClearWaitlist(words.parse("a product")),
         "join" => AccessCommand::Join(words.parse("a buyer"), parse_join_request(words)),
         "leave" => AccessCommand::Leave(words.parse("a buyer"), parse_list_name(words)),
@@ -57,11 +61,13 @@ fn parse_set_access_mode(words: &mut Tokenizer<'_>) -> AccessCommand {
     let (mut patch, mut force) = (QueuePatch::default(), false);
     let (mut opens_at, mut closes_at, mut beacon_due_at, mut offer_duration) =
         (None, UnixMillis(0), None, None);
+    let mut extension = DrawSettingsExtension::default();
     while let Some(word) = words.next_word() {
         match word {
             "force" => force = true,
             "opens" => opens_at = Some(words.parse_time()),
             "closes" => closes_at = words.parse_time(),
+            "per-mailbox" => extension.one_entry_per_mailbox = true,
             "due" => beacon_due_at = Some(words.parse_time()),
             "offer" => offer_duration = Some(words.parse_duration()),
             _ => parse_queue_setting(word, words, &mut patch),
@@ -75,7 +81,14 @@ fn parse_set_access_mode(words: &mut Tokenizer<'_>) -> AccessCommand {
             let due_at = beacon_due_at.unwrap_or(closes_at.after(DurationMillis::from_secs(300)));
             let message = patch.message.flatten();
             let beacon_round = BeaconRound { chain_hash: [4; 32], round: due_at.0 / 1_000, due_at };
-            AccessMode::Draw(DrawSettings { opens_at, closes_at, beacon_round, offer_duration, message })
+            AccessMode::Draw(DrawSettings {
+                opens_at,
+                closes_at,
+                beacon_round,
+                extension,
+                offer_duration,
+                message,
+            })
         }
         _ => words.panic_expected("open, queue or draw"),
     };
@@ -222,6 +235,15 @@ pub(crate) fn parse_entry_query(words: &mut Tokenizer<'_>) -> Query {
     Query::Entry(parse_list_name(words), buyer)
 }
 
+pub(crate) fn parse_entries_query(words: &mut Tokenizer<'_>) -> Query {
+    Query::Entries { list: parse_list_name(words), after: None, limit: u8::MAX }
+}
+
+pub(crate) fn format_listed_entry(listed: &ListedEntry) -> String {
+    format!("{} {}", listed.buyer, variant_to_words(listed.entry.status))
+        + &format_optional(" and ", listed.extension.outcome.map(variant_to_words))
+}
+
 pub(crate) fn format_access(view: &AccessView) -> String {
     format!("{} in {} mode", view.group, variant_to_words(view.mode))
         + &format_optional("; ", view.queue.as_ref().map(format_queue))
@@ -258,6 +280,7 @@ fn format_draw(view: &DrawView) -> String {
     let progress = view.progress;
     let results = format!("{} decided, {} won", progress.decided_count, progress.winner_count);
     format!("draw {} {}, {} entries", view.id, variant_to_words(progress.phase), view.entry_count)
+        + &format_optional(", excluded: ", Some(view.extension.excluded_count).filter(|&count| count > 0))
         + &format_optional(", ", progress.signature.map(|_| results))
         + &format_optional(", message: ", view.settings.message.as_ref())
         + &String::from_iter(

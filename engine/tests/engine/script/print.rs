@@ -63,7 +63,7 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
             format!("number {}: {}", place.number, access::format_entry(&place.entry))
         }
         ShardResponse::Entry(view) => access::format_entry(view),
-        ShardResponse::Entries(entries) => format_list(entries, |listed| access::format_entry(&listed.entry)),
+        ShardResponse::Entries(entries) => format_list(entries, access::format_listed_entry),
         ShardResponse::Sale(view) => sale::format_settings(view),
         ShardResponse::Sales(views) => format_list(views, sale::format_settings),
         ShardResponse::Orders(views) => format_list(views, format_order),

@@ -165,6 +165,7 @@ impl ScriptSession {
             "place" => vec![
                 self.format_query_result(&Query::GatePlace(words.parse("a gate"), words.parse("a visitor"))),
             ],
+            "entries" => vec![self.format_query_result(&access::parse_entries_query(words))],
             "entry" => vec![self.format_query_result(&access::parse_entry_query(words))],
             "settings" => vec![self.format_query_result(&Query::Sale(words.parse("a group")))],
             "quotas" => vec![self.format_query_result(&Query::Quotas(words.parse("a group")))],

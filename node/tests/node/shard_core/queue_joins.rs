@@ -98,8 +98,14 @@ fn draw_is_postponed_only_before_it_closes_by_the_wall_clock() {
         let beacon_round = BeaconRound { chain_hash: [1; 32], round: seconds, due_at };
         // The last request's opening is in the future by log time, and past by the wall clock.
         let opens_at = (seconds == 300).then(|| start.after(DurationMillis::from_secs(150)));
-        let settings =
-            DrawSettings { opens_at, closes_at, beacon_round, offer_duration: None, message: None };
+        let settings = DrawSettings {
+            opens_at,
+            closes_at,
+            beacon_round,
+            extension: Default::default(),
+            offer_duration: None,
+            message: None,
+        };
         let (group, mode) = ("shoe".parse().expect("valid id"), AccessMode::Draw(settings));
         access_op(AccessCommand::SetMode { group, mode, force: true })
     };

@@ -144,6 +144,7 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         Command::Access(command) => match **command {
             AccessCommand::SetMode { .. } => "modes set",
             AccessCommand::ChangeQueue(..) => "queues changed",
+            AccessCommand::ExcludeEntrants { .. } => "draw exclusions",
             AccessCommand::Admit { .. } => "presales",
             AccessCommand::ClearWaitlist(_) => "waitlists cleared",
             AccessCommand::Join(..) => "lists joined",

@@ -86,6 +86,7 @@ impl AccessOperator {
                         .sale
                         .randomness_beacon
                         .round_at_or_after(closes_at.after(DurationMillis(200))),
+                    extension: Default::default(),
                     offer_duration: rng.percent_chance(50).then(|| self.random_duration()),
                     message: None,
                 })
@@ -122,6 +123,13 @@ impl AccessOperator {
                 if draw.is_some_and(|draw| draw.progress.phase == DrawPhase::Open) =>
             {
                 _ = self.start_sale(false).await;
+            }
+            // This can race with the close of entries.
+            (AccessModeKind::Draw, 60..80)
+                if draw.is_some_and(|draw| draw.progress.phase == DrawPhase::Open) =>
+            {
+                let buyers = vec![buyer_id(&self.sale, rng.below(BUYERS_PER_SALE))];
+                self.submit(AccessCommand::ExcludeEntrants { group: self.sale.group.clone(), buyers }).await;
             }
             // Submit the signature unless the shard's leader can fetch it from a beacon relay without delay.
             // If the relay is slow, the operator and the leader may both submit it.

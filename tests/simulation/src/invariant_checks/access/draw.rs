@@ -4,7 +4,7 @@
 //! stock. A randomness beacon then publishes the signature that determines the order of the entries. This
 //! model recomputes the result from the logged entries and the simulated beacon's key.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use draw::{LocalRandomnessBeacon, Manifest, Proof, Signature};
 use engine::access::{DrawSettings, EntryStatus};
@@ -16,6 +16,7 @@ use super::list::{ExpectedAccessList, ExpectedEntry};
 pub(super) struct DrawModel {
     pub(super) settings: DrawSettings,
     pub(super) entries: ExpectedAccessList,
+    pub(super) excluded: BTreeSet<BuyerId>,
     /// Each product's available units when the draw closed to new entries.
     pub(super) stock_at_close: Option<BTreeMap<String, u64>>,
     /// The data from which anyone can repeat the draw. `None` until the commitment is logged.
@@ -30,6 +31,7 @@ impl DrawModel {
         DrawModel {
             settings,
             entries: ExpectedAccessList::default(),
+            excluded: BTreeSet::new(),
             stock_at_close: None,
             proof: None,
             pending_results: None,
@@ -44,6 +46,16 @@ impl DrawModel {
     pub(super) fn check_open(&self, now: UnixMillis) -> Result<(), String> {
         let is_open = self.settings.opens_at <= Some(now) && now < self.settings.closes_at;
         if is_open { Ok(()) } else { Err(format!("an entry changed at {now:?}: {:?}", self.settings)) }
+    }
+
+    pub(super) fn exclude(&mut self, buyers: &[BuyerId], now: UnixMillis) -> Result<(), String> {
+        self.check_open(now)?;
+        for buyer in buyers {
+            if self.entries.entries.remove(buyer).is_some() {
+                self.excluded.insert(buyer.clone());
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn on_commitment(&mut self, group: &GroupId, commitment: [u8; 32]) -> Result<(), String> {

@@ -72,8 +72,9 @@ impl AccessModel {
                     self.on_access_event(list_event, &events[position..], state)?
                 }
                 EventPayload::Erasure(buyer) => {
-                    let lists = self.product_groups.values_mut().flat_map(ProductGroupModel::lists);
-                    lists.for_each(|(_, list)| drop(list.entries.remove(buyer)));
+                    for group in self.product_groups.values_mut() {
+                        group.erase(buyer);
+                    }
                 }
                 _ => {}
             }

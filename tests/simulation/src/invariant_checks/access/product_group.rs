@@ -52,6 +52,15 @@ impl ProductGroupModel {
         queue.into_iter().chain(draw).chain(waitlists)
     }
 
+    pub(super) fn erase(&mut self, buyer: &BuyerId) {
+        for (_, list) in self.lists() {
+            list.entries.remove(buyer);
+        }
+        if let Some(draw) = &mut self.draw {
+            draw.excluded.remove(buyer);
+        }
+    }
+
     fn require_queue(&mut self) -> Result<&mut QueueModel, &'static str> {
         self.queue.as_mut().ok_or("the group has no queue")
     }
@@ -94,6 +103,7 @@ impl ProductGroupModel {
                     self.require_queue()?.admit_by_operator(buyer, *expires_at, shard, rank_number);
                 }
             }
+            AccessCommand::ExcludeEntrants { buyers, .. } => self.require_draw()?.exclude(buyers, now)?,
             AccessCommand::ClearWaitlist(product) => self.waitlist(product).entries.clear(),
             AccessCommand::Join(buyer, request) => self.join(buyer, request, shard)?,
             AccessCommand::Leave(buyer, name) => {
@@ -198,6 +208,9 @@ impl ProductGroupModel {
             }
             JoinRequest::Draw { product, quantity, ticket } => {
                 let draw = self.require_draw()?;
+                if draw.excluded.contains(buyer) {
+                    return Err(format!("{buyer} entered again after an exclusion"));
+                }
                 if draw.entries.status_of(buyer).is_none() {
                     draw.check_open(now)?;
                     let entry =

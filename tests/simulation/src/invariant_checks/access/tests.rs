@@ -241,6 +241,7 @@ fn closed_draw() -> (DrawModel, [u8; 32], [BuyerId; 2]) {
         opens_at: None,
         closes_at: UnixMillis(5_000),
         beacon_round: round,
+        extension: Default::default(),
         offer_duration: None,
         message: None,
     };

@@ -82,6 +82,7 @@ impl Draw {
             settings,
             progress,
             earlier_closing_times,
+            extension: Default::default(),
             entry_count: count_u32(self.entries.iter()),
         }
     }

@@ -130,6 +130,7 @@ impl ModelShard {
                 }
             }
             AccessCommand::Gate(..) => unreachable!("gates have their own model"),
+            AccessCommand::ExcludeEntrants { .. } => unreachable!("exclusions have their own model"),
             AccessCommand::Shuffle { queue, .. } => self.check_shuffle(*queue),
             AccessCommand::CommitDraw { draw, .. } => self.check_commit_draw(*draw),
             AccessCommand::RevealDraw { draw, .. } => self.check_reveal_draw(*draw),
@@ -171,6 +172,7 @@ impl ModelShard {
                 return CommandSuccess::NoResponse;
             }
             AccessCommand::Gate(..) => unreachable!("gates have their own model"),
+            AccessCommand::ExcludeEntrants { .. } => unreachable!("exclusions have their own model"),
             AccessCommand::Shuffle { queue, seed } => {
                 self.shuffle(*queue, *seed);
                 return CommandSuccess::NoResponse;
