@@ -65,6 +65,14 @@ pub struct DrawJson {
     pub draw_delay_seconds: u64,
     /// The number of buyers who have entered the draw.
     pub entries: u32,
+    /// The number of entries that the operator excluded before entries closed. They are not in `entries` or the proof.
+    #[serde(default)]
+    #[schema(required)]
+    pub excluded: u32,
+    /// Whether an address is refused if it differs from an entrant's only by a `+tag`.
+    #[serde(default)]
+    #[schema(required)]
+    pub one_entry_per_mailbox: bool,
     /// The hash of the entries and the stock, in hexadecimal. Save it before `round_due_at`, so that you can
     /// later check the draw's published proof against it.
     #[schema(required)]
@@ -102,6 +110,8 @@ impl From<&DrawView> for DrawJson {
             draw_delay_seconds: (settings.beacon_round.due_at.since(settings.closes_at).0 / 1_000)
                 .min(DRAW_DELAY_SECONDS_MAX),
             entries: draw.entry_count,
+            excluded: draw.extension.excluded_count,
+            one_entry_per_mailbox: settings.extension.one_entry_per_mailbox,
             commitment: progress.commitment.map(hex::encode),
             committed_at: progress.committed_at.map(time_text),
             late: draw.is_committed_late(),

@@ -1,6 +1,7 @@
 //! A buyer's entry in a queue, waitlist or draw, as the buyer and as an operator see it.
 
 use engine::access::{AccessListName, EntryStatus, EntryView, ListedEntry, QueueState};
+use engine::view::ReservationStatus;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -11,7 +12,7 @@ use crate::{EntryWord, Word, schemas, time_text};
 #[schema(as = ListedEntry)]
 pub struct ListedEntryJson {
     pub buyer_id: String,
-    /// The `status` that the buyer sees in the `Place`, `WaitlistEntry` or `DrawEntry`.
+    /// The `status` that the buyer sees in the `Place`, `WaitlistEntry` or `DrawEntry`, or `excluded`.
     #[schema(value_type = String)]
     pub status: Word<EntryWord>,
     /// Null unless the entry is waiting in a waitlist or a shuffled queue.
@@ -30,10 +31,14 @@ pub struct ListedEntryJson {
     /// The entry's identifier in the proof of a draw.
     #[schema(required)]
     pub ticket: Option<String>,
+    /// In a draw, what became of the hold that the buyer won or was offered as a runner-up. Omitted if there was none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = schemas::enum_of::<ReservationStatus>)]
+    pub outcome: Option<Word<ReservationStatus>>,
 }
 
 impl ListedEntryJson {
-    pub fn new(list: &AccessListName, ListedEntry { buyer, entry, .. }: &ListedEntry) -> Self {
+    pub fn new(list: &AccessListName, ListedEntry { buyer, extension, entry, .. }: &ListedEntry) -> Self {
         let status = match (entry.status, list) {
             (EntryStatus::Waiting, AccessListName::Draw(_)) => EntryWord::Entered,
             (EntryStatus::Waiting, _) => EntryWord::Waiting,
@@ -47,6 +52,7 @@ impl ListedEntryJson {
             (EntryStatus::SaleEnded, _) => EntryWord::SaleEnded,
             (EntryStatus::Won, _) => EntryWord::Won,
             (EntryStatus::Lost, _) => EntryWord::Lost,
+            (EntryStatus::Excluded, _) => EntryWord::Excluded,
         };
         ListedEntryJson {
             buyer_id: buyer.to_string(),
@@ -57,8 +63,29 @@ impl ListedEntryJson {
             reservation_id: entry.reservation.as_ref().map(ToString::to_string),
             expires_at: entry.expires_at.map(time_text),
             ticket: entry.ticket.map(hex::encode),
+            outcome: extension.outcome.map(Word::from),
         }
     }
+}
+
+/// The mailboxes and domains that have several entries in a draw. Each list has the 50 largest, largest first.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = DrawClusters)]
+pub struct DrawClustersJson {
+    pub mailboxes: Vec<EntryClusterJson>,
+    pub domains: Vec<EntryClusterJson>,
+    /// False if only the first 200,000 entries were compared.
+    pub complete: bool,
+}
+
+/// The entries of one mailbox or domain.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = EntryCluster)]
+pub struct EntryClusterJson {
+    pub name: String,
+    pub entries: u32,
+    /// The first 1,000 entrants.
+    pub buyer_ids: Vec<String>,
 }
 
 /// A buyer's place in a queue.
@@ -133,7 +160,9 @@ impl WaitlistEntryJson {
             EntryStatus::Expired => EntryWord::Expired,
             EntryStatus::LimitReached => EntryWord::LimitReached,
             EntryStatus::SaleEnded => EntryWord::SaleEnded,
-            EntryStatus::Admitted | EntryStatus::Won | EntryStatus::Lost => return None,
+            EntryStatus::Admitted | EntryStatus::Won | EntryStatus::Lost | EntryStatus::Excluded => {
+                return None;
+            }
         };
         Some(WaitlistEntryJson {
             product_id: product.to_string(),

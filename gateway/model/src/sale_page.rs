@@ -32,6 +32,10 @@ pub struct SalePageProductJson {
     #[schema(required)]
     pub max_per_buyer_in_group: Option<u32>,
     pub hold_seconds: u64,
+    /// The time to pay for a waitlist's offer or a draw's win. Omitted if `hold_seconds` applies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub offer_seconds: Option<u64>,
     #[schema(schema_with = schemas::enum_of::<PaymentMode>)]
     pub payment: Word<PaymentMode>,
     pub waitlist: bool,
@@ -79,7 +83,7 @@ impl SalePageProductJson {
             buyer_can_edit: _,
             require_charges,
             has_waitlist,
-            offer_duration: _,
+            offer_duration,
             total_min: _,
         } = **details;
 
@@ -95,6 +99,7 @@ impl SalePageProductJson {
             max_per_buyer,
             max_per_buyer_in_group,
             hold_seconds: hold_duration.0 / 1_000,
+            offer_seconds: offer_duration.map(|offer| offer.0 / 1_000),
             payment: payment_mode.into(),
             waitlist: has_waitlist,
             require_charges,

@@ -130,6 +130,7 @@ pub enum EntryWord {
     SaleEnded,
     Won,
     Lost,
+    Excluded,
 }
 
 api_enum!(EntryWord {
@@ -145,6 +146,7 @@ api_enum!(EntryWord {
     SaleEnded => "sale_ended",
     Won => "won",
     Lost => "lost",
+    Excluded => "excluded",
 });
 
 api_enum!(AttentionReason {

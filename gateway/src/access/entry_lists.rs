@@ -23,9 +23,19 @@ use crate::http::path_id::{PathId, PathParam};
 use crate::http::problem::{ErrorCode, Problem};
 
 /// The shard's actor reads a page between two batches of commands, so pages stay small.
-const EXPORT_PAGE_SIZE: usize = 250;
-const COLUMNS: [&str; 8] =
-    ["buyer_id", "status", "position", "product_id", "quantity", "reservation_id", "expires_at", "ticket"];
+pub(super) const EXPORT_PAGE_SIZE: usize = 250;
+/// Only a draw has the last one.
+static COLUMNS: [&str; 9] = [
+    "buyer_id",
+    "status",
+    "position",
+    "product_id",
+    "quantity",
+    "reservation_id",
+    "expires_at",
+    "ticket",
+    "outcome",
+];
 
 pub(crate) fn declare_routes(table: &mut RouteTable) {
     declare(
@@ -95,13 +105,18 @@ async fn export_entries(list: AccessListName, request: ApiRequest) -> Result<Res
     let options = FileOptions::parse(&request.parse_query(&["format", "timezone", "delimiter", "bom"])?)?;
     let context = request.authorize()?;
     let permit = context.downloads.admit()?;
-    let mut download = context.downloads.start(permit, options, COLUMNS.map(String::from).into()).await?;
+
+    let column_count =
+        if matches!(list, AccessListName::Draw(_)) { COLUMNS.len() } else { COLUMNS.len() - 1 };
+    let headings = Vec::from_iter(COLUMNS[..column_count].iter().map(ToString::to_string));
+    let mut download = context.downloads.start(permit, options, headings).await?;
     let mut after = None;
     loop {
         let (entries, has_more) =
             read_page(&context, &list, after, EXPORT_PAGE_SIZE, page_deadline()).await?;
         let objects = entries.iter().map(|entry| json!(ListedEntryJson::new(&list, entry))).collect();
-        download = download.append(objects, |entry| Ok(vec![row(&entry)])).await?;
+        download =
+            download.append(objects, move |entry| Ok(vec![row(&entry, &COLUMNS[..column_count])])).await?;
         if !has_more {
             break;
         }
@@ -115,17 +130,17 @@ async fn export_entries(list: AccessListName, request: ApiRequest) -> Result<Res
     download.into_response(file_stem).await
 }
 
-fn row(entry: &Value) -> Vec<Cell> {
-    let cell = |column| match &entry[column] {
+fn row(entry: &Value, columns: &[&str]) -> Vec<Cell> {
+    let cell = |column: &str| match &entry[column] {
         Value::Number(number) => Cell::Number(number.to_string()),
         Value::String(text) if column == "expires_at" => export::time_cell(Some(text)),
         other => Cell::Text(other.as_str().unwrap_or_default().to_owned()),
     };
-    COLUMNS.map(cell).into()
+    columns.iter().copied().map(cell).collect()
 }
 
 /// Returns a page, and whether another follows.
-async fn read_page(
+pub(super) async fn read_page(
     context: &HandlerContext,
     list: &AccessListName,
     after: Option<EntryCursor>,

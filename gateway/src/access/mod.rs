@@ -4,6 +4,7 @@ mod code_body;
 pub(crate) mod codes;
 pub(crate) mod draw;
 mod draw_body;
+pub(crate) mod draw_entrants;
 pub(crate) mod draw_entries;
 mod entries;
 mod entry_body;

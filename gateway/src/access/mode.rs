@@ -22,9 +22,9 @@ use crate::http::path_id::{PathId, PathIds};
 use crate::http::problem::{ErrorCode, Problem};
 
 const ACCESS_MODE_PATH: &str = "/v1/groups/{group}/access";
-/// Body size limit for admitting buyers. It fits 1,000 of the longest buyer ids, even if every character is
+/// Body size limit for a list of buyers. It fits 1,000 of the longest buyer ids, even if every character is
 /// escaped with a backslash.
-const ADMISSIONS_BODY_BYTES_MAX: usize = 512 * 1024;
+pub(super) const BUYER_LIST_BYTES_MAX: usize = 512 * 1024;
 
 pub(crate) fn declare_routes(table: &mut RouteTable) {
     get(ACCESS_MODE_PATH, "get_access", "Retrieve a group's access mode")
@@ -106,7 +106,7 @@ async fn update_queue(PathId(group): PathId<GroupId>, mut request: ApiRequest) -
 }
 
 async fn admit_buyers(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
-    request.raise_body_limit(ADMISSIONS_BODY_BYTES_MAX);
+    request.raise_body_limit(BUYER_LIST_BYTES_MAX);
     let (buyers, expires_at) =
         request.parse_body::<AdmissionBody>().await?.validate(&request.unchecked_context().authenticator)?;
     let context = request.authorize()?;
@@ -137,7 +137,7 @@ async fn remove_buyer(
     .await
 }
 
-async fn submit_access_command(
+pub(super) async fn submit_access_command(
     group: &GroupId,
     request: ApiRequest,
     action: &str,

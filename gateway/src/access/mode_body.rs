@@ -2,7 +2,9 @@
 //! admit buyers. The access mode decides how buyers get units: `open`, `queue` or `draw`.
 
 use api_model::{ApiEnum, DRAW_DELAY_SECONDS_MAX, schemas};
-use engine::access::{AccessMode, AccessModeKind, BeaconRound, DrawSettings, QueuePatch, QueueSettings};
+use engine::access::{
+    AccessMode, AccessModeKind, BeaconRound, DrawSettings, DrawSettingsExtension, QueuePatch, QueueSettings,
+};
 use engine::limits::{
     self, ACCESS_ENTRIES_MAX, ADMIT_BUYERS_MAX, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX,
 };
@@ -28,6 +30,8 @@ const DRAW_DELAY_SECONDS_DEFAULT: u64 = 300;
 /// and save a hash of the draw's entries and stock before anyone knows the value.
 const PUBLIC_DRAW_DELAY_SECONDS_MIN: u64 = 60;
 
+const BUYER_IDS_FIELD: FieldSpec =
+    ("buyer_ids", "a list of 1 to 1000 buyer ids, each of 1 to 255 visible ASCII characters");
 const MAX_ACTIVE_FIELD: FieldSpec = ("max_active", "an integer from 1 to 2000000");
 pub(crate) const ADMIT_PER_MINUTE_FIELD: FieldSpec =
     ("admit_per_minute", "an integer from 1 to 4294967295, or null for no limit");
@@ -75,6 +79,7 @@ pub(crate) struct AccessModeBody {
     #[schema(minimum = 1, maximum = 1_209_600)]
     #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     offer_seconds: Option<u64>,
+    one_entry_per_mailbox: Option<bool>,
 }
 
 impl JsonBody for AccessModeBody {
@@ -94,6 +99,7 @@ impl JsonBody for AccessModeBody {
             "an integer from 60 (1 if the beacon is not drand quicknet) to 604800, or null for the default of 300",
         ),
         ("offer_seconds", "an integer from 1 to 1209600, or null to use each product's `offer_seconds`"),
+        ("one_entry_per_mailbox", "true to treat addresses that differ only by a `+tag` as one, or false"),
     ];
 }
 
@@ -128,6 +134,9 @@ impl AccessModeBody {
                     opens_at,
                     closes_at,
                     beacon_round,
+                    extension: DrawSettingsExtension {
+                        one_entry_per_mailbox: self.one_entry_per_mailbox.unwrap_or_default(),
+                    },
                     offer_duration: offer_duration.transpose()?,
                     message,
                 })
@@ -151,6 +160,7 @@ impl AccessModeBody {
             ("closes_at", self.closes_at.is_some(), is_draw),
             ("draw_delay_seconds", self.draw_delay_seconds.is_some(), is_draw),
             ("offer_seconds", self.offer_seconds.is_some(), is_draw),
+            ("one_entry_per_mailbox", self.one_entry_per_mailbox.is_some(), is_draw),
         ];
         match fields.into_iter().find(|&(_, is_present, applies)| is_present && !applies) {
             None => Ok(()),
@@ -235,7 +245,7 @@ pub(crate) struct AdmissionBody {
 
 impl JsonBody for AdmissionBody {
     const FIELDS: &'static [FieldSpec] = &[
-        ("buyer_ids", "a list of 1 to 1000 buyer ids, each of 1 to 255 visible ASCII characters"),
+        BUYER_IDS_FIELD,
         (
             "expires_at",
             "an RFC 3339 time in the future, or null for `admission_seconds` after now or after the queue's \
@@ -266,6 +276,26 @@ impl AdmissionBody {
         };
         let buyers = self.buyer_ids.iter().enumerate().map(parse).collect::<Result<_, _>>()?;
         Ok((buyers, parse_time::<Self>("expires_at", self.expires_at.as_deref())?))
+    }
+}
+
+/// The entrants to exclude from a draw.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = ExclusionRequest)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ExclusionBody {
+    #[schema(schema_with = buyer_ids_schema)]
+    buyer_ids: Vec<String>,
+}
+
+impl JsonBody for ExclusionBody {
+    const FIELDS: &'static [FieldSpec] = &[BUYER_IDS_FIELD];
+}
+
+impl ExclusionBody {
+    pub(crate) fn validate(self, authenticator: &Authenticator) -> Result<Vec<NamedBuyer>, Problem> {
+        let list = AdmissionBody { buyer_ids: self.buyer_ids, expires_at: None };
+        list.validate(authenticator).map(|(buyers, _)| buyers)
     }
 }
 

@@ -60,6 +60,7 @@ pub(crate) fn router(
     access::queue_status::declare_routes(&mut table);
     access::waitlist::declare_routes(&mut table);
     access::draw_entries::declare_routes(&mut table);
+    access::draw_entrants::declare_routes(&mut table);
     access::draw::declare_routes(&mut table);
     access::entry_lists::declare_routes(&mut table);
     access::codes::declare_routes(&mut table);

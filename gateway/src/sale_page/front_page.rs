@@ -46,13 +46,20 @@ impl HandlerContext {
         let mut sales = try_join_all(reads).await?.concat();
         sales.retain(|sale| self.check_group_has_page(&sale.group).is_ok());
         sales.sort_by(|a, b| a.group.cmp(&b.group));
-        let sales = sales
-            .iter()
-            .filter_map(|sale| ListedSaleJson::new(self, sale, &self.products_on_page(&sale.group).ok()?.0));
+
+        let mut listed = Vec::new();
+        for sale in &sales {
+            let status = self.public_group_status(&sale.group, deadline).await.ok();
+            let access = status.as_ref().map(|status| &status.access);
+            if let Ok(products) = self.products_on_page(&sale.group) {
+                listed.extend(ListedSaleJson::new(self, sale, access, &products.0));
+            }
+        }
+
         let config = self.sale_page_config()?;
         let (language, messages) = config.messages(None);
         let shop = config.profile.with_brand(self.storefront().brand, "");
-        to_json_bytes(&FrontPageJson { shop, language, messages, sales: sales.collect() })
+        to_json_bytes(&FrontPageJson { shop, language, messages, sales: listed })
             .map_err(|_| Problem::internal())
     }
 }

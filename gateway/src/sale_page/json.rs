@@ -8,7 +8,7 @@ use api_model::{
     optional_opens_at, schemas, time_text,
 };
 use engine::ProductStatus;
-use engine::access::{AccessModeKind, AccessView};
+use engine::access::{AccessModeKind, AccessView, DrawPhase};
 use engine::sale::SaleView;
 use engine::view::ProductView;
 use serde::Serialize;
@@ -85,6 +85,10 @@ pub(crate) struct ListedSaleJson {
     sold_out: bool,
     #[schema(schema_with = schemas::time_or_null, required)]
     opens_at: Option<String>,
+    /// Present if the group is sold by a draw. Nobody can then reserve, whatever `status` is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = schemas::enum_of::<DrawPhase>)]
+    draw_status: Option<&'static str>,
 }
 
 impl ListedSaleJson {
@@ -92,6 +96,7 @@ impl ListedSaleJson {
     pub(crate) fn new(
         context: &HandlerContext,
         sale: &SaleView,
+        access: Option<&AccessView>,
         products: &[Arc<ProductView>],
     ) -> Option<ListedSaleJson> {
         let price = products.iter().map(|product| product.terms.price).min_by_key(|price| price.amount)?;
@@ -103,6 +108,7 @@ impl ListedSaleJson {
             )
         })?;
         let preview = link_preview(context, sale, products);
+        let draw = access.filter(|it| it.mode == AccessModeKind::Draw).and_then(|it| it.draw.as_ref());
         Some(ListedSaleJson {
             group: sale.group.to_string(),
             title: preview.title.to_owned(),
@@ -113,6 +119,7 @@ impl ListedSaleJson {
             status: lead.status.api_name(),
             sold_out: products.iter().all(|product| product.room().unsold == 0),
             opens_at: optional_opens_at(lead.terms.opens_at),
+            draw_status: draw.map(|draw| draw.progress.phase.api_name()),
         })
     }
 }

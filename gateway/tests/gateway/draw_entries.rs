@@ -105,3 +105,56 @@ async fn refused_draw_requests_state_the_reason() {
         assert_eq!(request.await.assert_problem(409, "conflict")["current_status"], "closed");
     }
 }
+
+#[tokio::test]
+async fn operator_excludes_a_cluster_only_until_entries_close() {
+    let fixture = gateway_with_scheduled_draw().await;
+    let clusters = || fixture.get("/v1/groups/shoe/draw/clusters").bearer_token(ADMIN_TOKEN);
+    let exclude = |ids: &Value| {
+        fixture
+            .post("/v1/groups/shoe/draw/exclusions")
+            .bearer_token(ADMIN_TOKEN)
+            .json(&json!({ "buyer_ids": ids }))
+    };
+    fixture.backend.advance_secs(10);
+    for number in 0..30 {
+        for buyer in [format!("sam+{number}@sam.example"), format!("fan{number}@fans.example")] {
+            enter_draw(&fixture, &buyer, "shoe.42", None).await.assert_status(200);
+        }
+    }
+
+    let found = clusters().await.assert_status(200);
+    let sam = &found["mailboxes"][0];
+    assert_eq!(json!([sam["name"], sam["entries"], found["complete"]]), json!(["sam@sam.example", 30, true]));
+    assert_eq!([&found["domains"][0]["name"], &found["domains"][1]["name"]], ["fans.example", "sam.example"]);
+
+    exclude(&json!([])).await.assert_invalid_request(&["`buyer_ids`"]);
+    exclude(&sam["buyer_ids"]).await.assert_status(200);
+    let draw = fixture.get("/v1/groups/shoe/draw").await.assert_status(200);
+    assert_eq!(json!([draw["entries"], draw["excluded"]]), json!([30, 30]));
+    assert_eq!(clusters().await.assert_status(200)["mailboxes"], json!([]));
+    let again = enter_draw(&fixture, "sam+30@sam.example", "shoe.42", None).await;
+    assert_eq!(again.assert_status(409)["reason"], "excluded");
+
+    fixture.backend.advance_secs(50);
+    exclude(&json!(["fan0@fans.example"])).await.assert_problem_detail(409, "conflict", &["closed"]);
+}
+
+#[tokio::test]
+async fn outcome_of_a_win_outlives_its_reservation() {
+    let fixture = gateway_with_scheduled_draw().await;
+    fixture.backend.advance_secs(10);
+    enter_draw(&fixture, "ann", "shoe.42", None).await.assert_status(200);
+    fixture.backend.advance_secs(360);
+    fixture.backend.finish_draws();
+
+    for (seconds, outcome) in [(1, "held"), (90, "expired"), (3 * 86_400, "expired")] {
+        fixture.backend.advance_secs(seconds);
+        let page = fixture
+            .get("/v1/groups/shoe/draw/entries/all")
+            .bearer_token(ADMIN_TOKEN)
+            .await
+            .assert_status(200);
+        assert_eq!([&page["data"][0]["status"], &page["data"][0]["outcome"]], ["won", outcome]);
+    }
+}

@@ -70,6 +70,7 @@ async fn draw_is_public_in_every_phase() {
         "chain": hex::encode(BEACON_CHAIN_HASH), "round": round, "round_due_at": open_draw_json["round_due_at"], "entries": 2,
         "commitment": null, "committed_at": null, "late": false, "signature": null, "winners": 0,
         "offer_seconds": 90, "message": "Good luck", "draw_delay_seconds": 300, "earlier_closing_times": [],
+        "excluded": 0, "one_entry_per_mailbox": false,
     });
     assert_eq!(open_draw_json, expected, "a new draw is found although the cache has none");
 

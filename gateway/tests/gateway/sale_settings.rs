@@ -5,6 +5,7 @@ use gateway::{BuyerAuth, Config, SalePageConfig, ShopProfile};
 use serde_json::{Value, json};
 
 use crate::client::{TestRequest, TestResponse};
+use crate::draw_proof::open_draw;
 use crate::email_sign_in::sign_in_config;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, VIEWER_TOKEN, gateway_without_buyer_auth, test_config};
 
@@ -125,6 +126,20 @@ async fn listed_sale_is_on_the_front_page_and_has_a_link_preview() {
     assert_eq!(json!([sales[0]["title"], sales[0]["amount"], sales[1]]), json!(["\"><b>", 3_998, null]));
     let page = fixture.get("/shop/phone").await;
     assert!(page.text().contains(r#""og:title" content="&quot;&gt;&lt;b&gt;""#), "{}", page.text());
+}
+
+#[tokio::test]
+async fn pages_learn_of_a_draw_and_its_time_to_pay() {
+    let fixture = shop().await;
+    patch(&fixture, json!({ "listed": true })).await.assert_status(200);
+    fixture.patch_product("phone", &json!({ "offer_seconds": 43_200 })).await.assert_status(200);
+    open_draw(&fixture, &[]).await;
+
+    assert_eq!(fixture.get("/v1/shop").await.assert_status(200)["sales"][0]["draw_status"], "open");
+    assert_eq!(
+        fixture.get("/v1/shop/phone").await.assert_status(200)["products"][0]["offer_seconds"],
+        43_200
+    );
 }
 
 #[tokio::test]

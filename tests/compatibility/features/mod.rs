@@ -94,6 +94,7 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::UnpaidCancellations => rules_4::unpaid_cancellations(case).await,
         Feature::UrgentDisputes => rules_4::urgent_disputes(case).await,
         Feature::CrowdRounds => rules_5::crowd_rounds(case).await,
+        Feature::DrawEntrants => rules_5::draw_entrants(case).await,
         Feature::GateOptions => rules_5::gate_options(case).await,
         Feature::HoldRuns => rules_5::hold_runs(case).await,
         Feature::LatePayments => rules_5::late_payments(case).await,

@@ -41,6 +41,18 @@ pub(super) async fn crowd_rounds(case: &Case<'_>) {
     .await;
 }
 
+pub(super) async fn draw_entrants(case: &Case<'_>) {
+    let mut draw =
+        json!({"mode": "draw", "closes_at": "2090-01-01T00:00:00Z", "one_entry_per_mailbox": false});
+    case.ok("PUT groups/~/access", draw.clone()).await;
+    case.ok("POST groups/~/draw/entries ann", json!({"product_id": "~.a"})).await;
+
+    draw["one_entry_per_mailbox"] = json!(true);
+    case.needs_upgrade("PUT groups/~/access", draw).await;
+    let access = case.needs_upgrade("POST groups/~/draw/exclusions", json!({"buyer_ids": ["ann"]})).await;
+    case.expect(&access["draw"]["excluded"], json!([null, 1]));
+}
+
 pub(super) async fn gate_options(case: &Case<'_>) {
     let gate = case.ok("PUT gates/~", json!({"origins": ["https://shop.example"], "max_active": 1})).await;
     case.expect(&gate["keep_place_seconds"], json!([null, 3600]));

@@ -101,6 +101,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ("CodeList", json!({"codes": ["K7QM-2XWD-9HTB"]})),
         ("CodeCheckRequest", json!({"access_code": "K7QM-2XWD-9HTB"})),
         ("WaitlistRequest", json!({"quantity": 1})),
+        ("ExclusionRequest", json!({"buyer_ids": ["email:sam+1@example.org"]})),
         ("DrawEntryRequest", json!({"product_id": PRODUCT_ID, "quantity": 1})),
     ]
 }

@@ -45,6 +45,14 @@ pub(super) fn conflict_problem(conflict: AccessConflict) -> Problem {
                 .with_extension(ProblemExtension::WaitingBuyers(count));
         }
         AccessConflict::DrawPhase(phase) => return wrong_phase_problem(phase),
+        AccessConflict::MailboxEntered => {
+            let detail = "this draw takes one entry per mailbox; use the address that has already entered";
+            return entrant_problem("mailbox_entered", detail);
+        }
+        AccessConflict::Excluded => {
+            let detail = "the seller has excluded this buyer or mailbox from the draw; contact the seller";
+            return entrant_problem("excluded", detail);
+        }
         AccessConflict::WaitlistDisabled => {
             "this product has no waitlist; an operator can enable it by setting the product's `waitlist` to true"
         }
@@ -66,6 +74,11 @@ pub(super) fn conflict_problem(conflict: AccessConflict) -> Problem {
         }
     };
     Problem::new(ErrorCode::Conflict, detail)
+}
+
+fn entrant_problem(reason: &str, detail: &'static str) -> Problem {
+    let reason = ProblemExtension::Reason(Box::new((reason.to_owned(), Vec::new())));
+    Problem::new(ErrorCode::Conflict, detail).with_extension(reason)
 }
 
 fn wrong_mode_problem(mode: AccessModeKind) -> Problem {

@@ -1,0 +1,126 @@
+//! Routes with which an operator finds a draw's related entries, and excludes entrants.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use api_model::{AccessModeJson, DrawClustersJson, EntryClusterJson};
+use axum::http::StatusCode;
+use axum::response::Response;
+use engine::access::{AccessCommand, AccessListName, EntryStatus};
+use engine::limits::ADMIT_BUYERS_MAX;
+use engine::{BuyerId, GroupId};
+
+use super::entry_lists::{EXPORT_PAGE_SIZE, read_page};
+use super::mode::{BUYER_LIST_BYTES_MAX, submit_access_command};
+use super::mode_body::ExclusionBody;
+use crate::handler::api_request::ApiRequest;
+use crate::handler::download::page_deadline;
+use crate::handler::openapi::{AuthRequirement, ResponseObject, get, post};
+use crate::handler::responses::json_response;
+use crate::handler::route_table::{RouteCategory, RouteTable};
+use crate::http::identity::Role;
+use crate::http::path_id::PathId;
+use crate::http::problem::{ErrorCode, Problem};
+
+/// Bounds a request's time and memory.
+const COMPARED_ENTRIES_MAX: usize = 200_000;
+const CLUSTERS_MAX: usize = 50;
+
+pub(crate) fn declare_routes(table: &mut RouteTable) {
+    get("/v1/groups/{group}/draw/clusters", "get_draw_clusters", "Find a draw's related entries")
+        .requires_auth(AuthRequirement::Role(Role::Viewer))
+        .description("Compares the buyer IDs that are email addresses, without excluded entries.")
+        .json_response::<DrawClustersJson>(200, "Returns the mailboxes and domains with several entries.")
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::RateLimited])
+        .register(table, RouteCategory::Operator, get_clusters);
+
+    post("/v1/groups/{group}/draw/exclusions", "exclude_entrants", "Exclude entrants from a draw")
+        .accepts_idempotency_key()
+        .requires_auth(AuthRequirement::Role(Role::Admin))
+        .description(
+            "This works only while entries are open, and cannot be undone. The buyers cannot enter again, even \
+             with another `+tag`. Buyers without an entry are skipped.",
+        )
+        .request_body::<ExclusionBody>()
+        .json_response::<AccessModeJson>(200, "The entrants are excluded, and the draw publishes how many.")
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::SaleNotStarted])
+        .register(table, RouteCategory::Operator, exclude_entrants);
+}
+
+impl ResponseObject for DrawClustersJson {}
+
+async fn exclude_entrants(
+    PathId(group): PathId<GroupId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    request.raise_body_limit(BUYER_LIST_BYTES_MAX);
+    let buyers =
+        request.parse_body::<ExclusionBody>().await?.validate(&request.unchecked_context().authenticator)?;
+    let context = request.authorize()?;
+
+    let buyers = context.resolve_buyers(buyers, request.deadline).await?;
+    let command = AccessCommand::ExcludeEntrants { group: group.clone(), buyers };
+    submit_access_command(&group, request, "exclude", command).await
+}
+
+async fn get_clusters(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
+    let context = request.authorize()?;
+    let _permit = context.downloads.admit()?;
+
+    let list = AccessListName::Draw(group);
+    let mut mailboxes = Clusters::default();
+    let mut domains = Clusters::default();
+    let mut after = None;
+    for _ in 0..COMPARED_ENTRIES_MAX / EXPORT_PAGE_SIZE {
+        let (entries, has_more) =
+            read_page(&context, &list, after, EXPORT_PAGE_SIZE, page_deadline()).await?;
+        for listed in &entries {
+            if listed.entry.status != EntryStatus::Excluded
+                && let Some(mailbox) = listed.buyer.mailbox()
+                && let Some((_, domain)) = mailbox.rsplit_once('@')
+            {
+                mailboxes.add(&mailbox, &listed.buyer);
+                domains.add(domain, &listed.buyer);
+            }
+        }
+
+        after = entries.last().filter(|_| has_more).map(|last| last.cursor);
+        if after.is_none() {
+            break;
+        }
+    }
+
+    let clusters = DrawClustersJson {
+        mailboxes: mailboxes.largest(),
+        domains: domains.largest(),
+        complete: after.is_none(),
+    };
+    Ok(json_response(StatusCode::OK, &clusters))
+}
+
+/// The number of entries and the first entrants of each mailbox or domain.
+#[derive(Default)]
+struct Clusters(BTreeMap<String, (u32, Vec<String>)>);
+
+impl Clusters {
+    fn add(&mut self, name: &str, buyer: &BuyerId) {
+        let (count, buyer_ids) = self.0.entry(name.to_owned()).or_insert_with(|| (0, Vec::with_capacity(1)));
+        *count += 1;
+        // One request can exclude this many.
+        if buyer_ids.len() < ADMIT_BUYERS_MAX {
+            buyer_ids.push(buyer.to_string());
+        }
+    }
+
+    fn largest(self) -> Vec<EntryClusterJson> {
+        let all = self.0.into_iter().map(|(name, (entries, buyer_ids))| EntryClusterJson {
+            name,
+            entries,
+            buyer_ids,
+        });
+        let mut clusters = Vec::from_iter(all.filter(|cluster| cluster.entries > 1));
+        clusters.sort_by_key(|cluster| Reverse(cluster.entries));
+        clusters.truncate(CLUSTERS_MAX);
+        clusters
+    }
+}
