@@ -144,7 +144,9 @@ async fn operator_completes_a_draw_while_the_beacon_is_unreachable() {
         format!("draw verify '{proof}' --chain '{chain}' --commitment {commitment} --ticket {ticket}");
     assert_eq!(field_values(&fixture.run_json(&verify_command), &["entries", "winners"]), json!([2, 1]));
 
-    fixture.run_expecting("draw list shoe", 0, "won");
+    fixture.run_expecting("draw list shoe", 0, "won, held");
+    fixture.run_expecting("draw export shoe", 0, "outcome");
+    fixture.run_expecting("draw export shoe", 0, "held");
     fixture.run_expecting("draw export shoe", 0, ticket);
     fixture.run_expecting("waitlist list shoe", 0, "waiting         1  shoe");
     assert_eq!(
@@ -171,6 +173,14 @@ async fn commands_warn_about_effects_that_the_operator_may_not_expect() {
     .await;
     fixture.run_json("product put cap --name Cap --price 100 --currency EUR --stock 1 --payment external");
     for (command_line, warning) in [
+        ("access draw cap --closes-at 2090-01-01T00:00Z", "winners have only 10m to pay"),
+        ("access draw cap --closes-at 2090-01-01T00:00Z --offer-seconds 12h", "runners-up have 10m"),
+        ("product update cap --offer-seconds 12h", ""),
+        ("access draw cap --closes-at 2090-01-01T00:00Z", ""),
+        ("product pause cap", ""),
+        ("access draw cap --closes-at 2090-01-01T00:00Z", "cap is paused"),
+        ("product resume cap", ""),
+        ("access open cap", ""),
         ("product schedule cap --opens-at '2090-07-01 10:00' --timezone EST", "America/New_York"),
         ("product schedule cap --opens-at '2090-01-01 10:00' --timezone EST", ""),
         ("product schedule cap --closes-at 2090-07-31 --timezone UTC", "that whole last day is lost"),
@@ -199,4 +209,24 @@ async fn a_draw_that_closes_later_keeps_its_entries() {
     assert_eq!(field_values(&moved, &["entries", "earlier_closing_times"]), json!([1, [first["closes_at"]]]));
     assert!(moved["round"].as_u64() > first["round"].as_u64(), "{moved}");
     fixture.run_expecting("access show shoe", 0, "moved from");
+}
+
+#[tokio::test]
+async fn operator_limits_mailboxes_and_excludes_entrants() {
+    let fixture = start_with_product(None).await;
+    let enter = async |buyer| {
+        let body = Some(json!({ "product_id": "shoe" }));
+        call_as_buyer(&fixture, Method::POST, "/v1/groups/shoe/draw/entries", buyer, body).await
+    };
+    let command_line = "access draw shoe --closes-at 2090-01-01T00:00Z --one-entry-per-mailbox";
+    fixture.run_expecting(command_line, 0, "one entry per mailbox");
+
+    assert_eq!(enter("sam+0@sam.example").await["status"], "entered");
+    assert_eq!(enter("sam+1@sam.example").await["reason"], "mailbox_entered");
+    assert_eq!(enter("sue@sam.example").await["status"], "entered");
+
+    fixture.run_expecting("draw clusters shoe", 0, "domain  sam.example");
+    let draw = fixture.run_json("draw exclude shoe sue@sam.example nobody")["draw"].take();
+    assert_eq!(field_values(&draw, &["entries", "excluded"]), json!([1, 1]));
+    fixture.run_expecting("draw export shoe", 0, "excluded");
 }

@@ -3,6 +3,7 @@
 
 mod display;
 pub(super) mod draw;
+mod draw_warnings;
 mod entries;
 pub(super) mod queue;
 mod queue_admit;
@@ -57,9 +58,12 @@ pub enum Command {
         /// 300 or 5m; 5m if unset.
         #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
         draw_delay_seconds: Option<u64>,
-        /// How long a winner has to pay; if unset, as long as a buyer from the product's waitlist has.
+        /// How long a winner has to pay. Prefer the product's --offer-seconds, which also covers runners-up.
         #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
         offer_seconds: Option<u64>,
+        /// Refuse an email address that differs from an entrant's only by a +tag.
+        #[arg(long)]
+        one_entry_per_mailbox: bool,
         #[command(flatten)]
         opening: QueueOrDrawArgs,
         #[command(flatten)]
@@ -114,14 +118,27 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             }
             change.send("queue", body).await
         }
-        Command::Draw { closes_at, draw_delay_seconds, offer_seconds, opening, change } => {
+        Command::Draw {
+            closes_at,
+            draw_delay_seconds,
+            offer_seconds,
+            one_entry_per_mailbox,
+            opening,
+            change,
+        } => {
             let mut body = object_without_empty_members([
                 ("closes_at", parse_time_flag("--closes-at", &closes_at, opening.timezone.as_ref())?),
                 ("draw_delay_seconds", json!(draw_delay_seconds)),
                 ("offer_seconds", json!(offer_seconds)),
+                // An older server refuses the field.
+                ("one_entry_per_mailbox", json!(one_entry_per_mailbox.then_some(true))),
             ]);
             opening.add_to_body(&mut body, &change.group, "draw").await?;
-            change.send("draw", body).await
+            let products = change.group.unended_products().await?;
+
+            change.send("draw", body).await?;
+            draw_warnings::print(&change.group.name, &products, offer_seconds);
+            Ok(())
         }
     }
 }
@@ -137,15 +154,28 @@ impl GroupArgs {
         self.connection.call_and_print(request, display::format_access_mode).await
     }
 
+    async fn unended_products(&self) -> Result<Vec<ProductJson>, Error> {
+        let api = self.connection.api_client()?;
+        let mut products = Vec::new();
+        let mut after: Option<String> = None;
+        loop {
+            let request =
+                ApiRequest::get("/v1/products").query("group", Some(&self.name)).query("limit", Some("100"));
+            let request = request.query("consistent", Some("true")).query("after", after);
+            let page: ListPageJson<ProductJson> = api.call(request).await?.json()?;
+            products.extend(page.data.into_iter().filter(|product| {
+                !matches!(product.status.known(), Some(ProductStatus::Closed | ProductStatus::Archived))
+            }));
+
+            if !page.has_more {
+                return Ok(products);
+            }
+            after = page.next_cursor;
+        }
+    }
+
     async fn warn_if_products_open_later(&self) -> Result<(), Error> {
-        let request =
-            ApiRequest::get("/v1/products").query("group", Some(&self.name)).query("limit", Some("100"));
-        let request = request.query("consistent", Some("true"));
-        let products: ListPageJson<ProductJson> =
-            self.connection.api_client()?.call(request).await?.json()?;
-        let unended = products.data.into_iter().filter(|product| {
-            !matches!(product.status.known(), Some(ProductStatus::Closed | ProductStatus::Archived))
-        });
+        let unended = self.unended_products().await?.into_iter();
         let opening = unended.map(|product| parse_time(&product.opens_at?, None).ok()).min().flatten();
         if let Some(time) = opening.filter(|time| *time > now()) {
             output::print_note(format_args!(

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use api_model::{AccessModeJson, DrawJson, QueueJson, QueueStatusJson};
+use api_model::{AccessModeJson, DrawClustersJson, DrawJson, QueueJson, QueueStatusJson};
 use engine::access::QueueState;
 
 use crate::admin_client::table;
@@ -53,6 +53,19 @@ pub(super) fn format_draw(draw: DrawJson) -> String {
     render_lines([("group", Some(draw.group.clone()))].into_iter().chain(draw_lines(draw)))
 }
 
+pub(super) fn format_clusters(found: DrawClustersJson) -> String {
+    let mut table = table::Table::new(["kind", "name", "entries"]);
+    for (kind, clusters) in [("mailbox", found.mailboxes), ("domain", found.domains)] {
+        for cluster in clusters {
+            table.push_row([&kind, &cluster.name, &cluster.entries]);
+        }
+    }
+
+    let note =
+        if found.complete { "" } else { "\nonly the first entries were compared; `draw export` has all" };
+    table.render() + note
+}
+
 fn queue_lines(queue: QueueJson) -> [LabeledLine; 9] {
     let QueueJson { state, waiting, max_waiting, active, max_active, admitted_total, no_show_total, .. } =
         queue;
@@ -76,11 +89,13 @@ fn queue_lines(queue: QueueJson) -> [LabeledLine; 9] {
     ]
 }
 
-fn draw_lines(draw: DrawJson) -> [LabeledLine; 14] {
+fn draw_lines(draw: DrawJson) -> [LabeledLine; 16] {
     let late_note = if draw.late { ", after the round was due: the draw is unproven" } else { "" };
     [
         ("draw", Some(draw.status.to_string())),
         ("entries", Some(draw.entries.to_string())),
+        ("excluded", (draw.excluded > 0).then(|| draw.excluded.to_string())),
+        ("limit", draw.one_entry_per_mailbox.then(|| "one entry per mailbox".to_owned())),
         ("winners", draw.signature.as_ref().map(|_| draw.winners.to_string())),
         ("opens", draw.opens_at),
         ("closes", Some(draw.closes_at)),
@@ -101,6 +116,6 @@ fn render_lines(lines: impl IntoIterator<Item = LabeledLine>) -> String {
     table::render_labeled_values(lines.into_iter().filter_map(|(label, value)| Some((label, value?))))
 }
 
-fn format_seconds(seconds: u64) -> String {
+pub(super) fn format_seconds(seconds: u64) -> String {
     humantime::format_duration(Duration::from_secs(seconds)).to_string()
 }

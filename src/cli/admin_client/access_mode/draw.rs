@@ -38,6 +38,18 @@ pub enum Command {
         #[command(flatten)]
         file: entries::ExportArgs,
     },
+    /// Shows the mailboxes and domains that have several entries. --json includes their buyers.
+    Clusters(GroupArgs),
+    /// Excludes entrants, who cannot enter again. The draw publishes how many.
+    ///
+    /// This works only until entries close, and cannot be undone. Buyers without an entry are skipped.
+    Exclude {
+        #[command(flatten)]
+        group: GroupArgs,
+        /// Up to 1000 buyer ids. Put `--` before an id that starts with a hyphen.
+        #[arg(value_name = "BUYER", required = true, value_parser = catalog::buyers::parse_id)]
+        buyers: Vec<String>,
+    },
     /// Downloads the proof of a group's draw, for `draw verify`. It needs no token.
     ///
     /// The proof is available once the draw is committed. Until the draw is done, it has no signature and no
@@ -78,6 +90,14 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
         }
         Command::Export { group, file } => {
             file.run(group.api_path("/draw/entries/export"), &group.connection).await
+        }
+        Command::Clusters(group) => {
+            let request = ApiRequest::get(group.api_path("/draw/clusters"));
+            group.connection.call_and_print(request, display::format_clusters).await
+        }
+        Command::Exclude { group, buyers } => {
+            let body = json!({ "buyer_ids": buyers });
+            group.call_and_print(ApiRequest::post(group.api_path("/draw/exclusions"), Some(body))).await
         }
         Command::Proof { group, out } => {
             download_proof(&group, out.filter(|out| out != Path::new("-"))).await

@@ -27,7 +27,10 @@ impl ListArgs {
 
 fn format_list(page: ListPageJson<ListedEntryJson>) -> String {
     let mut table = Table::new(["buyer", "status", "position", "product", "units", "expires"]);
-    for ListedEntryJson { buyer_id, status, position, product_id, quantity, expires_at, .. } in page.data {
+    for ListedEntryJson { buyer_id, status, position, product_id, quantity, expires_at, outcome, .. } in
+        page.data
+    {
+        let status = outcome.map_or_else(|| status.to_string(), |outcome| format!("{status}, {outcome}"));
         let [position, units] =
             [position, quantity].map(|it| it.map(|it| it.to_string()).unwrap_or_default());
         let [product, expires] = [product_id, expires_at].map(Option::unwrap_or_default);
