@@ -521,6 +521,34 @@ test("runs a queue and a draw", async ({ page, cluster }) => {
     await expect(page.getByRole("table", { name: "Products" })).toContainText("Paused");
 });
 
+test("a new draw favours fans, and its rest can be sold", async ({ page, cluster }) => {
+    const get = (path: string) => cluster.call("GET", `/v1/${path}`);
+    await cluster.product("raffle.42", { stock: 5 });
+    await signIn(page, cluster, "#/products/groups/raffle");
+    await open(page, "Change mode");
+    await page.getByRole("dialog").getByLabel("Draw", { exact: true }).check();
+    await submit(page, "Save", { "Entries close (Europe/Berlin)": "2030-11-27T10:00" });
+    await expect(figure(page, "Orders per card")).toHaveText("1");
+    expect((await get("groups/raffle/access")).draw).toMatchObject({
+        one_entry_per_mailbox: true,
+        offer_seconds: null,
+    });
+    expect((await get("products/raffle.42?consistent=true")).offer_seconds).toBe(43_200);
+
+    for (const buyer of ["a@sam.example", "b@sam.example", "ann@fans.example"])
+        await cluster.call("POST", "/v1/groups/raffle/draw/entries", { product_id: "raffle.42" }, { buyer });
+    await open(page, "Review entrants");
+    await page.getByLabel("Domain sam.example: 2 entries").check();
+    await inspect(page, "group-exclude");
+    await submit(page, "Exclude");
+    await expect(figure(page, "Excluded")).toHaveText("2");
+
+    await enterShortDraw(cluster, "raffle.42");
+    await open(page, "Sell the rest");
+    await submit(page, "Open the sale");
+    expect((await get("groups/raffle/access")).mode).toBe("open");
+});
+
 test("a viewer can change nothing", async ({ page, cluster }) => {
     await cluster.product("vase", { payment: "none" });
     const { order_id } = await cluster.call(

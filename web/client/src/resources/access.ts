@@ -165,6 +165,17 @@ export function draws(transport: Transport) {
             options?: RequestOptions,
         ): Promise<Blob> => transport.download(v1`/groups/${group}/draw/entries/export`, query, options),
 
+        /** Returns the mailboxes and domains that have several entries, for an operator. */
+        clusters: (group: string, options?: RequestOptions): Promise<api.DrawClusters> =>
+            transport.get(v1`/groups/${group}/draw/clusters`, options),
+
+        /** Excludes entrants, who cannot enter again. It works only until entries close. */
+        exclude: (
+            group: string,
+            body: api.ExclusionRequest,
+            options?: IdempotentOptions,
+        ): Promise<api.Access> => transport.post(v1`/groups/${group}/draw/exclusions`, body, options),
+
         /** Returns the proof that `flashsale draw verify` checks. */
         proof: (group: string, options?: RequestOptions): Promise<api.DrawProof> =>
             transport.send(

@@ -12,7 +12,7 @@ import {
 import { Notice } from "../../shared/controls";
 import { count, plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
-import { ChoiceField, type Form, TextField, TimeField, useForm } from "../kit/form";
+import { Checkbox, ChoiceField, type Form, TextField, TimeField, useForm } from "../kit/form";
 import {
     closingParser,
     formatDuration,
@@ -31,6 +31,7 @@ export const MODES = {
 };
 
 const LIST_MAX = 2_000_000;
+const NEW_DRAW_OFFER_SECONDS = 12 * 3600;
 
 const QUEUE_PARSERS = {
     max_active: (text: string) => parseCount(text, 1, LIST_MAX),
@@ -40,8 +41,19 @@ const QUEUE_PARSERS = {
     message: optional(parseText),
 };
 
-function toValues({ mode, queue, draw: latestDraw }: Access) {
-    const draw = mode === "draw" ? latestDraw : null;
+function undecidedDraw({ draw }: Access): Access["draw"] {
+    return draw?.status === "done" || draw?.status === "purged" ? null : draw;
+}
+
+function toValues(access: Access, products: Product[]) {
+    const { mode, queue } = access;
+    const draw = mode === "draw" ? access.draw : null;
+    const running = undecidedDraw(access);
+    const product = products.find(({ status }) => status !== "archived");
+    const offerSeconds = running
+        ? (running.offer_seconds ?? product?.offer_seconds ?? product?.hold_seconds)
+        : NEW_DRAW_OFFER_SECONDS;
+
     return {
         mode,
         opens_at: localTime((queue ?? draw)?.opens_at),
@@ -52,7 +64,9 @@ function toValues({ mode, queue, draw: latestDraw }: Access) {
         max_waiting: queue && queue.max_waiting < LIST_MAX ? String(queue.max_waiting) : "",
         closes_at: localTime(draw?.closes_at),
         draw_delay_seconds: formatDuration(draw?.draw_delay_seconds ?? 300),
-        offer_seconds: formatDuration(draw?.offer_seconds ?? 0),
+        offer_seconds: formatDuration(offerSeconds ?? 0),
+        one_entry_per_mailbox: running?.one_entry_per_mailbox ?? true,
+        limits_cards: !running,
     };
 }
 
@@ -83,7 +97,20 @@ function toBody(
         offer_seconds: optional(parseDuration),
         message: optional(parseText),
     });
-    return { mode, ...settings };
+    return { mode, ...settings, one_entry_per_mailbox: form.values.one_entry_per_mailbox };
+}
+
+/** The products' time to pay covers winners and runners-up, whereas the draw's covers only winners. */
+async function setTimeToPay(group: string, offer_seconds: number): Promise<void> {
+    for await (const product of client.products.list({ group, limit: 100, consistent: true })) {
+        if (product.status !== "archived" && product.offer_seconds !== offer_seconds)
+            await client.products.update(product.id, { offer_seconds });
+    }
+}
+
+async function limitCards(group: string): Promise<void> {
+    const { max_orders_per_card } = await client.groups.retrieve(group);
+    if (!max_orders_per_card) await client.groups.update(group, { max_orders_per_card: 1 });
 }
 
 type Props = {
@@ -102,7 +129,8 @@ export function AccessDialog({
     onClose,
 }: Props): JSX.Element {
     const [base] = useState(access);
-    const initial = toValues(base);
+    const [initial] = useState(() => toValues(base, products));
+    const running = undecidedDraw(base);
     const form = useForm(initial);
     const [refused, setRefused] = useState<{ body: AccessDescription; waiting: number }>();
     const { values, inputs } = form;
@@ -125,6 +153,18 @@ export function AccessDialog({
         onClose();
     }
 
+    async function setAccess({ offer_seconds, ...body }: AccessDescription): Promise<void> {
+        const keepsTime = body.mode === "draw" && running && values.offer_seconds === initial.offer_seconds;
+        // The mode comes first, so that nothing has changed if it is refused.
+        await client.groups.setAccess(
+            base.group,
+            keepsTime ? { ...body, offer_seconds: running.offer_seconds } : body,
+        );
+
+        if (offer_seconds && !keepsTime) await setTimeToPay(base.group, offer_seconds);
+        if (body.mode === "draw" && values.limits_cards) await limitCards(base.group);
+    }
+
     async function submit(): Promise<void> {
         const body = toBody(form, base, access.queue?.paused, values.mode === "queue" ? opening : undefined);
         if (base.queue && values.mode === "queue" && values.opens_at === initial.opens_at) {
@@ -135,7 +175,7 @@ export function AccessDialog({
             return changed.length ? save(client.queue.update(base.group, patch)) : undefined;
         }
         try {
-            await save(client.groups.setAccess(base.group, body));
+            await save(setAccess(body));
         } catch (error) {
             if (!(error instanceof FlashsaleError && error.code === "buyers_waiting")) throw error;
             setRefused({ body, waiting: error.problem.waiting ?? 0 });
@@ -157,7 +197,7 @@ export function AccessDialog({
                 />
                 <p class="muted">{MODES[values.mode].summary}</p>
                 {values.mode === "queue" && <QueueFields form={form} />}
-                {values.mode === "draw" && <DrawFields form={form} />}
+                {values.mode === "draw" && <DrawFields form={form} isNew={!running} />}
                 {values.mode !== "open" && message}
                 {values.mode === "open" && base.mode !== "open" && (
                     <Notice tone="warning">
@@ -178,9 +218,7 @@ export function AccessDialog({
                     title={`Discard ${plural(refused.waiting, "waiting buyer")}?`}
                     submitLabel="Discard and save"
                     danger
-                    onSubmit={() =>
-                        save(client.groups.setAccess(base.group, { ...refused.body, force: true }))
-                    }
+                    onSubmit={() => save(setAccess({ ...refused.body, force: true }))}
                     onClose={() => setRefused(undefined)}
                 >
                     <p>
@@ -230,7 +268,7 @@ function QueueFields({ form: { inputs } }: { form: Form<Values> }): JSX.Element 
     );
 }
 
-function DrawFields({ form: { inputs } }: { form: Form<Values> }): JSX.Element {
+function DrawFields({ form: { inputs }, isNew }: { form: Form<Values>; isNew: boolean }): JSX.Element {
     return (
         <>
             <div class="columns times">
@@ -244,11 +282,24 @@ function DrawFields({ form: { inputs } }: { form: Form<Values> }): JSX.Element {
                     {...inputs.draw_delay_seconds}
                 />
                 <TextField
-                    label="Time for winners to pay"
-                    placeholder="Same as for a waitlist offer"
+                    label="Time to pay"
+                    hint="For winners and runners-up. It is saved in each product."
+                    placeholder="Keep each product's time"
                     {...inputs.offer_seconds}
                 />
             </div>
+            <Checkbox
+                label="One entry per mailbox"
+                hint="sam+1@ and sam+2@ count as one. Someone with many mailboxes still gets many entries."
+                {...inputs.one_entry_per_mailbox}
+            />
+            {isNew && (
+                <Checkbox
+                    label="Limit orders per card"
+                    hint="To one, unless the sale already has a limit. Someone with many cards can use each."
+                    {...inputs.limits_cards}
+                />
+            )}
         </>
     );
 }

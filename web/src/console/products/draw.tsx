@@ -1,26 +1,44 @@
 // The live state of a group's draw.
 
 import type { JSX } from "preact";
-import type { Draw } from "@flashsale/client";
+import type { Draw, Product } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
-import { count, dateTime } from "../../shared/format";
+import { count, dateTime, plural } from "../../shared/format";
 import { client, Details, FormDialog, href, Section, StatusBadge, Tiles, toast, useSession } from "../kit";
 import { DialogButton, TextField, useForm } from "../kit/form";
 import { formatDuration, parseSignature, TIME_ZONE } from "../kit/parse";
+import { ExclusionDialog } from "./exclusions";
 
 /** A leader normally has the round within seconds. */
 const OVERDUE_MS = 30_000;
 
-type PanelProps = { draw: Draw; isCurrent: boolean; onChange: () => void };
+type PanelProps = { draw: Draw; products: Product[]; isCurrent: boolean; onChange: () => void };
 
-export function DrawPanel({ draw, isCurrent, onChange }: PanelProps): JSX.Element {
+export function DrawPanel({ draw, products, isCurrent, onChange }: PanelProps): JSX.Element {
     const { canEdit } = useSession();
     const { group, status, commitment, offer_seconds } = draw;
     const time = (at: string): string => `${dateTime(at)} (${TIME_ZONE})`;
-    const actions = canEdit && status === "committed" && (
-        <DialogButton label="Submit beacon">
-            {(close) => <BeaconDialog draw={draw} onChange={onChange} onClose={close} />}
-        </DialogButton>
+    const isOver = isCurrent && (status === "done" || status === "purged");
+    const onSale = products.filter((product) => product.status === "open");
+    const unsold = isOver ? onSale.reduce((sum, product) => sum + product.current_stock.available, 0) : 0;
+    const actions = canEdit && (
+        <>
+            {status === "open" && (
+                <DialogButton label="Review entrants">
+                    {(close) => <ExclusionDialog group={group} onChange={onChange} onClose={close} />}
+                </DialogButton>
+            )}
+            {status === "committed" && (
+                <DialogButton label="Submit beacon">
+                    {(close) => <BeaconDialog draw={draw} onChange={onChange} onClose={close} />}
+                </DialogButton>
+            )}
+            {unsold > 0 && (
+                <DialogButton label="Sell the rest">
+                    {(close) => <SellRestDialog draw={draw} onChange={onChange} onClose={close} />}
+                </DialogButton>
+            )}
+        </>
     );
     const proof = commitment && status !== "purged" && (
         <a href={`/v1/groups/${group}/draw/proof`} download={`${group}-proof.json`}>
@@ -35,6 +53,11 @@ export function DrawPanel({ draw, isCurrent, onChange }: PanelProps): JSX.Elemen
                     cannot reach a relay, an admin can submit the round's signature.
                 </Notice>
             )}
+            {unsold > 0 && (
+                <Notice tone="warning">
+                    The draw left {plural(unsold, "unit")}, which buyers cannot reserve in draw mode.
+                </Notice>
+            )}
             {draw.late && (
                 <Notice tone="warning">
                     The commitment was made after the round was due, so the result is unproven.
@@ -43,6 +66,7 @@ export function DrawPanel({ draw, isCurrent, onChange }: PanelProps): JSX.Elemen
             <Tiles
                 items={[
                     { label: "Entries", value: count(draw.entries) },
+                    { label: "Excluded", value: count(draw.excluded) },
                     { label: "Winners", value: count(draw.winners) },
                 ]}
             />
@@ -61,6 +85,7 @@ export function DrawPanel({ draw, isCurrent, onChange }: PanelProps): JSX.Elemen
                         "Time for winners to pay",
                         offer_seconds ? formatDuration(offer_seconds) : "Same as for a waitlist offer",
                     ],
+                    ["Limit per mailbox", draw.one_entry_per_mailbox ? "One entry" : "None"],
                     ["Message to buyers", draw.message],
                     ["Commitment", commitment ? <code>{commitment}</code> : "Published when entries close"],
                     !!proof && ["Proof", proof],
@@ -70,9 +95,25 @@ export function DrawPanel({ draw, isCurrent, onChange }: PanelProps): JSX.Elemen
     );
 }
 
-type BeaconProps = { draw: Draw; onChange: () => void; onClose: () => void };
+type DialogProps = { draw: Draw; onChange: () => void; onClose: () => void };
 
-function BeaconDialog({ draw, onChange, onClose }: BeaconProps): JSX.Element {
+function SellRestDialog({ draw, onChange, onClose }: DialogProps): JSX.Element {
+    async function submit(): Promise<void> {
+        await client.groups.setAccess(draw.group, { mode: "open" });
+        toast("The rest is on sale");
+        onChange();
+    }
+    return (
+        <FormDialog title="Sell the rest?" submitLabel="Open the sale" onSubmit={submit} onClose={onClose}>
+            <p>
+                Any buyer can then reserve the free units, even one whom you excluded. Winners keep their
+                holds, runners-up keep their places, and the proof stays.
+            </p>
+        </FormDialog>
+    );
+}
+
+function BeaconDialog({ draw, onChange, onClose }: DialogProps): JSX.Element {
     const form = useForm({ signature: "" });
     async function submit(): Promise<void> {
         await client.draws.submitBeacon(draw.group, form.parse({ signature: parseSignature }));

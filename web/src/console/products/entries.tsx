@@ -23,6 +23,10 @@ const PRODUCT: Column<ListedEntry> = {
     header: "Product",
     cell: ({ product_id }) => product_id && <ProductLink id={product_id} />,
 };
+const OUTCOME: Column<ListedEntry> = {
+    header: "Outcome",
+    cell: ({ outcome }) => outcome && <StatusBadge status={outcome} />,
+};
 const EXPIRY: Column<ListedEntry> = {
     header: "Turn ends",
     cell: ({ expires_at }) => expires_at && dateTime(expires_at),
@@ -37,7 +41,12 @@ const KINDS = {
         parent: "items",
         columns: [POSITION, UNITS, EXPIRY],
     },
-    draw: { title: "Draw entries", api: client.draws, parent: "groups", columns: [PRODUCT, UNITS, EXPIRY] },
+    draw: {
+        title: "Draw entries",
+        api: client.draws,
+        parent: "groups",
+        columns: [OUTCOME, PRODUCT, UNITS, EXPIRY],
+    },
 };
 
 /** `id` is the product of a waitlist, or else the group. */

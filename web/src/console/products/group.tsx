@@ -1,6 +1,7 @@
 // A group of products: who may buy, and actions on all its products.
 
 import type { JSX } from "preact";
+import { useState } from "preact/hooks";
 import type { Access, Product } from "@flashsale/client";
 import { Badge, Notice } from "../../shared/controls";
 import { count, plural } from "../../shared/format";
@@ -44,7 +45,10 @@ export function GroupPage({ group }: { group: string }): JSX.Element {
     });
     const products = pages.data?.data ?? [];
     const example = products.find((product) => product.status !== "archived");
+    // A new draw also changes the settings, which are not polled.
+    const [changes, setChanges] = useState(0);
     function reload(): void {
+        setChanges((number) => number + 1);
         access.reload();
         pages.reload();
     }
@@ -86,11 +90,12 @@ export function GroupPage({ group }: { group: string }): JSX.Element {
                         {access.draw && (
                             <DrawPanel
                                 draw={access.draw}
+                                products={products}
                                 isCurrent={access.mode === "draw"}
                                 onChange={reload}
                             />
                         )}
-                        <SettingsPanel group={group} currency={example?.price.currency} />
+                        <SettingsPanel key={changes} group={group} currency={example?.price.currency} />
                         <QuotaPanel group={group} />
                         <Section
                             title="Products"
