@@ -3,7 +3,7 @@
 A storefront calls `reserve`, `start_payment` and `give_up`. Only the provider's webhook creates an order, because the
 buyer can close the browser after paying. docs/integrate/tutorial.md shows how to run this file.
 
-It does one thing at a time. A shop with several workers must hold a lock per reservation in each method of `Shop`.
+It does one thing at a time. A shop with several workers must hold a lock per cart in each method of `Shop`.
 """
 
 import argparse
@@ -111,9 +111,17 @@ class Shop:
         self.db.row_factory = sqlite3.Row
         self.db.execute(SCHEMA)
 
-    def reserve(self, buyer: str, cart: str, product: str, quantity: int) -> str:
-        body = {"quantity": quantity, "reference": cart}
-        hold = self.flashsale.call("POST", f"/v1/products/{product}/reservations", body, key=cart, buyer=buyer)
+    def reserve(self, buyer: str, cart: str, product: str, quantity: int, country: str = "DE") -> str:
+        """Returns the cart's reservation, or a new one if that has ended. Call `give_up` before changing a cart."""
+        query = urlencode({"reference": cart, "consistent": "true"})
+        for hold in self.flashsale.call("GET", f"/v1/reservations?{query}", buyer=buyer)["data"]:
+            is_same = hold["product_id"] == product and hold["quantity"] == quantity
+            if is_same and hold["status"] not in ("expired", "cancelled"):
+                return str(hold["id"])
+
+        # Each attempt has a new key. With the cart's id as the key, an ended hold would be replayed as `held`.
+        body = {"quantity": quantity, "reference": cart, "metadata": {"country": country}}
+        hold = self.flashsale.call("POST", f"/v1/products/{product}/reservations", body, buyer=buyer)
         return str(hold["id"])
 
     def start_payment(self, reservation: str) -> Json:
@@ -122,10 +130,12 @@ class Shop:
         # The key of an earlier attempt would only replay `paying`, and the hold would get no grace period.
         key = str(uuid4())
         hold = self.flashsale.call("POST", f"/v1/reservations/{reservation}/checkout", key=key)
-        subtotal = sum(line["unit_amount"] * line["quantity"] for line in hold["lines"])
-        body = {"amount": subtotal + SHIPPING, "currency": hold["currency"]}
+
+        # The amount includes the hold's charges, such as the group's shipping and tax. Ours would replace them.
+        shipping = SHIPPING if hold["charges"] is None else 0
+        body = {"amount": hold["amount"] + shipping, "currency": hold["currency"]}
         intent = self.stripe.call("POST", "/v1/payment_intents", body, key=key)
-        self.db.execute("INSERT INTO payments VALUES (?, ?, ?, 'open', NULL)", (intent["id"], reservation, SHIPPING))
+        self.db.execute("INSERT INTO payments VALUES (?, ?, ?, 'open', NULL)", (intent["id"], reservation, shipping))
         return intent
 
     def end_attempt(self, reservation: str) -> None:
@@ -179,9 +189,11 @@ class Shop:
             "payment_reference": payment["id"],
             "amount": intent["amount_received"],
             "currency": intent["currency"],
-            "charges": [{"type": "shipping", "amount": payment["shipping"]}],
             "reserve_if_expired": True,
         }
+        if payment["shipping"]:
+            body["charges"] = [{"type": "shipping", "amount": payment["shipping"]}]
+
         try:
             paid = self.flashsale.call("POST", f"/v1/reservations/{payment['reservation_id']}/confirm", body)
             return str(paid["order_id"])

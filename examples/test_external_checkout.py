@@ -176,6 +176,32 @@ class ExternalCheckout(unittest.TestCase):
         run = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         self.assertEqual(run.stdout, f"{DECLINED}: cancelled\npm_card_visa: ordered\n", run.stderr)
 
+    def test_a_cart_gets_a_new_hold_only_after_its_hold_ended(self):
+        for end in [lambda: self.shop.give_up(self.hold), self.expire]:
+            self.assertEqual(self.shop.reserve("alice", "cart-1", self.product, 1), self.hold)
+            end()
+            with losing_response(self.service, "/reservations"):
+                self.assertRaises(OSError, self.shop.reserve, "alice", "cart-1", self.product, 1)
+            self.hold = self.shop.reserve("alice", "cart-1", self.product, 1)
+            self.assertEqual(self.status(), "held")
+
+    def test_a_payment_keeps_the_charges_of_its_hold(self):
+        for is_included, is_late, total in [(False, False, 11781), (False, True, 11781), (True, False, 9900)]:
+            self.product = self.create_product(uuid4())
+            rates = {"tax_rates": {"DE": 19}, "tax_included": is_included}
+            self.admin.call("PATCH", f"/v1/groups/{self.product}", rates)
+            self.hold = self.shop.reserve("alice", "cart-2", self.product, 1)
+            charges = self.read(f"reservations/{self.hold}")["charges"]
+            intent = self.pay()
+            if is_late:
+                self.expire()
+            self.deliver(self.event(intent))
+
+            [order] = self.orders()
+            self.assertEqual((order["amount"], order["charges"]), (total, charges))
+            self.shop.refund_line(order["id"], self.product)
+            self.assertEqual(self.refunds(intent), [total])
+
     def test_a_repeated_event_creates_one_order(self):
         intent = self.pay()
         self.receive_webhook(intent)
