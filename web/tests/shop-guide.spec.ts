@@ -270,6 +270,17 @@ test("the guide leads from photos and a sheet to a refund by a staff member", as
     await expect(rowsOf(page, "Activity").first()).toHaveText(/refund.*€63\.90.*Sam Lee/);
     expect(await page.getByRole("main").innerText()).not.toContain("hoodie.m");
     await inspect(page, "guide-console-refunded");
+
+    const unrefunded = async () => (await shop.json("flashsale order list --status confirmed")).data;
+    await shop.run(`flashsale order refund ${(await unrefunded())[0].id} --restock`);
+    await expect.poll(unrefunded).toEqual([]);
+    // Like live keys, those of another account cannot see the test payments.
+    shop.edit("tokens.env", (text) => text.replace("sk_test_flashsale_0001", "sk_test_flashsale_0002"));
+    expect(await shop.json("flashsale reconcile --config cluster.toml")).toMatchObject({
+        ok: true,
+        payments: 0,
+        refunded_elsewhere: 2,
+    });
 });
 
 test("on three nodes, the sale survives a leader kill and an SMTP outage", async ({ shop, page }) => {

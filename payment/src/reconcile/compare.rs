@@ -69,7 +69,13 @@ impl Comparison {
     /// when the listing began.
     pub(super) fn finish(mut self) -> ReconciliationReport {
         for paid_order in std::mem::take(&mut self.unmatched_orders).into_values() {
-            if paid_order.is_in_period && paid_order.capture != CaptureState::Failed {
+            if !paid_order.is_in_period || paid_order.capture == CaptureState::Failed {
+                continue;
+            }
+            // Live keys cannot see a sandbox's test orders. After a full refund, neither side has any money.
+            if paid_order.refunded_amount >= paid_order.paid_amount.amount {
+                self.report.refunded_elsewhere_count += 1;
+            } else {
                 self.report.push(check::missing_charge_difference(&paid_order, None));
             }
         }
@@ -220,6 +226,15 @@ mod tests {
         let report = compare(&paid_orders, &intents);
         assert!(report.is_clean(), "{report:?}");
         assert_eq!((report.order_count, report.intent_count, report.foreign_intent_count), (6, 7, 1));
+    }
+
+    #[test]
+    fn order_paid_with_other_keys_is_a_difference_until_fully_refunded() {
+        let report = compare(&[paid_order_record(1, CaptureState::Captured, 500)], &[]);
+        assert!(report.is_clean(), "{report:?}");
+        assert_eq!(report.refunded_elsewhere_count, 1);
+
+        assert!(!compare(&[paid_order_record(1, CaptureState::Captured, 499)], &[]).is_clean());
     }
 
     #[test]

@@ -85,6 +85,8 @@ pub struct ReconciliationReport {
     pub unlisted_difference_count: u64,
     /// Number of orders compared.
     pub order_count: u64,
+    /// Number of fully refunded orders whose intent the provider does not list. They are not differences.
+    pub refunded_elsewhere_count: u64,
     /// Number of payment intents at the provider that flashsale created.
     pub intent_count: u64,
     /// Number of intents that other software created with the same accounts.

@@ -94,6 +94,12 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     for note in &notes {
         crate::output::print_note(note);
     }
+    if result.differences.iter().any(|it| matches!(it, Difference::MissingPayment { status: None, .. })) {
+        crate::output::print_note(
+            "if the missing payments were made with other keys, such as a sandbox's, pass --since with the time \
+             at which you changed the keys",
+        );
+    }
     if !is_paused && !result.without_order_by_product.is_empty() {
         crate::output::print_note(
             "the commands that correct stock and quotas are printed only after `restore --paused`, until the cluster \

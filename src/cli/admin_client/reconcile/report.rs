@@ -47,6 +47,12 @@ pub(super) fn to_text(
         );
         lines.extend(commands.iter().map(|command| escape_for_terminal(&format!("  {command}"))));
     }
+    if report.refunded_elsewhere_count > 0 {
+        lines.push(format!(
+            "{} fully refunded orders have no payment under these keys, as is usual for a sandbox's test orders",
+            report.refunded_elsewhere_count
+        ));
+    }
     let ReconciliationReport {
         order_count, intent_count, foreign_intent_count: unrelated_payment_count, ..
     } = report;
@@ -134,6 +140,7 @@ pub(super) fn to_json(report: &ReconciliationReport, commands: &[String]) -> Val
         "differences": differences,
         "unlisted": report.unlisted_difference_count,
         "orders": report.order_count,
+        "refunded_elsewhere": report.refunded_elsewhere_count,
         "payments": report.intent_count,
         "payments_of_others": report.foreign_intent_count,
     })
