@@ -102,7 +102,9 @@ impl ResponseObject for BuyerTokenJson<'_> {}
 impl ResponseObject for RevocationJson {}
 
 async fn start(context: HandlerContext, mut request: ApiRequest) -> Result<Response, Problem> {
-    let (address, group) = request.parse_body::<EmailSignInBody>().await?.validate()?;
+    let body = request.parse_body::<EmailSignInBody>().await?;
+    let state = body.state()?;
+    let (address, group) = body.validate()?;
     let key = IdempotencyKey::from_optional_header(&request.headers)?;
     let config = config(&context)?;
     let is_allowed = config.allowed_domains.is_empty() || address.is_at(&config.allowed_domains);
@@ -117,11 +119,13 @@ async fn start(context: HandlerContext, mut request: ApiRequest) -> Result<Respo
     let limit = context.sign_in_limit.as_ref().zip(request.client_ip);
     let suspicion_level = limit.map_or(Ok(0), |(limit, client)| limit.admit(client))?;
     let shard_client = &*context.backend.shard_client;
+    // Each state makes another id and mail, so one solution must not serve several.
+    let operation = state.map_or_else(|| "sign-in".to_owned(), |state| format!("sign-in {state}"));
     let scope = ChallengeScope {
         route: START_PATH,
         buyer: &buyer.id.clone(),
         product_or_group: &ProductId::new("sign-in").expect("a valid id"),
-        idempotency_key: &IdempotencyKey::derive_for_request("sign-in", key.as_ref()),
+        idempotency_key: &IdempotencyKey::derive_for_request(&operation, key.as_ref()),
     };
     let headers = &request.headers;
     let challenge = |level| context.challenge_enforcer.enforce_always(shard_client, headers, scope, level);
@@ -136,6 +140,8 @@ async fn start(context: HandlerContext, mut request: ApiRequest) -> Result<Respo
     let period = time::now().0 / (SIGN_IN_LIFETIME.0 / 2);
     let (high, low) =
         config.tokens.keyed_hash(&format!("{period} {buyer} {}", key_or_random(key.as_ref())))?;
+    // The id keeps 78 bits that a stranger cannot guess.
+    let low = state.map_or(low, |state| (low << 32) | u64::from(state));
     let id = SignInId::new(SIGN_IN_SHARD, high >> 16, low);
 
     let mail_period = context.mail_interval.unwrap_or_default();

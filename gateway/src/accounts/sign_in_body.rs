@@ -42,16 +42,26 @@ pub(crate) struct EmailSignInBody {
     email: String,
     #[schema(schema_with = product_group_id_or_null_schema)]
     group: Option<String>,
+    #[schema(pattern = "^[0-9a-f]{8}$")]
+    state: Option<String>,
 }
 
 impl JsonBody for EmailSignInBody {
     const FIELDS: &'static [FieldSpec] = &[
         ("email", "one email address, like ann@example.org, with only ASCII before the @"),
         ("group", "the group whose sale page the mail links to, or null"),
+        ("state", "eight lowercase hex digits with which the id in the link will end, or null"),
     ];
 }
 
 impl EmailSignInBody {
+    pub(crate) fn state(&self) -> Result<Option<u32>, Problem> {
+        let Some(text) = self.state.as_deref() else { return Ok(None) };
+        let state = u32::from_str_radix(text, 16).ok().filter(|state| format!("{state:08x}") == text);
+        Self::check_field("state", state.is_some())?;
+        Ok(state)
+    }
+
     pub(crate) fn validate(self) -> Result<(BuyerAddress, Option<GroupId>), Problem> {
         let address = BuyerAddress::parse(&self.email).ok_or_else(|| Self::invalid_field("email"))?;
         Ok((address, Self::parse_optional_field("group", self.group.as_deref())?))

@@ -1,14 +1,15 @@
 // Signing in: by a code or link in an email, or at the shop.
 
-import { Flashsale, FlashsaleError } from "@flashsale/client";
+import { Flashsale, FlashsaleError, type SignIn as Started } from "@flashsale/client";
 import type { JSX } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Button, Field, Notice } from "../shared/controls";
 import { solveCaptcha } from "./captcha";
 import { until } from "./clock";
 import { explain, hasCode } from "./errors";
 import { endLink, handOverUrl, signIn } from "./identity";
 import { type Intent, setIntent } from "./intent";
+import { choiceState, restoreChoice } from "./linked-choice";
 import { type Key, t } from "./messages";
 import { Form, Step } from "./parts";
 import { sale } from "./sale";
@@ -30,6 +31,18 @@ function explainVerify(error: unknown): string | null {
     if (hasCode(error, "unauthenticated", "invalid_request")) return t("sign_in.wrong_code");
     if (hasCode(error, "forbidden")) return t("sign_in.too_many_codes");
     return hasCode(error, "not_found") ? t("sign_in.ended") : explain(error);
+}
+
+async function requestMail(email: string): Promise<Started> {
+    const body = { email, group: sale.group };
+    const withChoice = { ...body, state: choiceState() };
+    try {
+        return await client.signIn.start(withChoice);
+    } catch (error) {
+        // A node of an earlier release refuses `state`.
+        if (!hasCode(error, "invalid_request") || !String(error).includes("state")) throw error;
+        return client.signIn.start(body);
+    }
 }
 
 async function verify(sign_in_id: string, code: string): Promise<void> {
@@ -90,7 +103,7 @@ function EmailForm({ label, joins }: SignInProps): JSX.Element {
     }, [pending?.id]);
 
     const start = async () => {
-        const { sign_in_id, expires_at } = await client.signIn.start({ email, group: sale.group });
+        const { sign_in_id, expires_at } = await requestMail(email);
         store("sign-in", { id: sign_in_id, email: email.trim(), expiresAt: expires_at } satisfies Pending);
         setCode("");
         setIntent(joins);
@@ -162,6 +175,11 @@ function EmailForm({ label, joins }: SignInProps): JSX.Element {
 export function FinishSignIn({ link }: { link: string }): JSX.Element {
     const { busy, error, run } = useAction();
     const [id = "", secret = ""] = link.split(".");
+    useLayoutEffect(() => {
+        // The browser that asked for the mail can have a newer choice.
+        if (load<Pending>("sign-in")?.id !== id) restoreChoice(id);
+    }, [id]);
+
     // A mail app may open the link in a browser that knows no intent. Only a queue can be joined without a choice.
     const joinsQueue = !load("sign-in") && sale.needsTurn(sale.items) && sale.queue?.state !== "ended";
     const finish = () => {

@@ -1,0 +1,29 @@
+// Carries the buyer's choice in a sign-in's `state`, because a mail app can open the link in another browser.
+// Of its eight hex digits, six identify the product and two are the quantity.
+
+import { sale } from "./sale";
+import { selection } from "./selection";
+
+const QUANTITY_MAX = 0xff;
+
+const hex = (value: number, digits: number) => value.toString(16).padStart(digits, "0");
+
+/** FNV-1a. Unlike a position in the list, a hash stays valid when the products change. */
+function tagOf(productId: string): string {
+    let hash = 0x811c9dc5;
+    for (const character of productId) hash = Math.imul(hash ^ character.charCodeAt(0), 0x01000193);
+    return hex(hash & 0xffffff, 6);
+}
+
+export function choiceState(): string | undefined {
+    const item = selection.item(null);
+    return item && tagOf(item.id) + hex(Math.min(selection.quantityOf(item), QUANTITY_MAX), 2);
+}
+
+export function restoreChoice(signInId: string): void {
+    const item = sale.items.find(({ id }) => tagOf(id) === signInId.slice(-8, -2));
+    if (!item) return;
+
+    selection.select(item.id);
+    selection.setQuantity(item, parseInt(signInId.slice(-2), 16) || 1);
+}
