@@ -1,10 +1,14 @@
 //! Recognizes an image by its content. Nothing is decoded: a browser takes the file only as the type that it is
 //! served with, so a file with a forged start is at worst a broken image.
 
+mod metadata;
+
 use engine::limits::IMAGE_BYTES_MAX;
 use engine::storefront::{ImageFormat, ImageId};
 use memchr::memmem;
 use sha2::{Digest, Sha256};
+
+pub use self::metadata::strip_metadata;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidImage {
@@ -41,6 +45,15 @@ pub fn identify_image(file: &[u8]) -> Result<ImageId, InvalidImage> {
         return Err(InvalidImage::Truncated);
     }
     Ok(ImageId { format, hash: u128::from_be_bytes(Sha256::digest(file).as_chunks().0[0]) })
+}
+
+/// Returns the small copy that the console appends to a photo, followed by its length and a mark. As part of the
+/// file, it is stored and deleted with the photo, and no node has to decode an image.
+pub fn appended_thumbnail(file_end: &[u8]) -> Option<(ImageFormat, &[u8])> {
+    let (rest, length) = file_end.strip_suffix(b"THUMBNAIL")?.split_last_chunk::<2>()?;
+    let start = rest.len().checked_sub(usize::from(u16::from_be_bytes(*length)))?;
+    let thumbnail = &rest[start..];
+    Some((identify_image(thumbnail).ok()?.format, thumbnail))
 }
 
 /// Skips a JPEG's headers, because a thumbnail in them has its own end marker.

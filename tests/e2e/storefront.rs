@@ -42,3 +42,16 @@ async fn photos_and_staff_tokens_are_on_every_node_and_in_backups() {
     cluster.start_node_with_config(RESTORED, &config);
     check(RESTORED).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cli_publishes_a_photo_without_its_position() {
+    let cluster = Cluster::start(ClusterSettings::light_load()).await;
+    cluster.api.put_product(&Product::new("shoe", 1)).await;
+    let chunks = "WEBPVP8X\x0a\0\0\0\0\0\0\0\0\0\0\0\0\0VP8L\x02\0\0\0..";
+    let file = format!("RIFF\x2e\0\0\0{chunks}XMP \x06\0\0\0N52E13");
+    fs::write(cluster.file_path("shoe.webp"), file).expect("file is written");
+
+    let photos = cluster.run_cli(&[1], "photo add shoe shoe.webp --json").await.json();
+    let photo = ApiRequest::get(photos["photos"][0]["url"].as_str().expect("a path"));
+    assert_eq!(cluster.api.client.send_for_text(1, &photo).await, Some(format!("RIFF\x20\0\0\0{chunks}")));
+}

@@ -40,13 +40,20 @@ pub(crate) fn asset_operation(path: &'static str, id: &'static str, summary: &'s
             parameters::optional_header("If-None-Match", string_schema(), "The `ETag` of a cached copy."),
         ])
         .response(200, file_response.build())
+        .response(302, openapi::Response::new("The photo has no thumbnail. `Location` names the photo."))
         .response(304, openapi::Response::new("The cached copy is current."))
 }
 
 /// Returns whether `path` is an asset of the page on which buyers shop.
 pub(crate) fn is_sale_page_asset(path: &str) -> bool {
     matches!(path, "/assets/shop.js" | "/assets/shop.css" | "/assets/icon.svg")
-        || path.strip_prefix("/assets/").is_some_and(|name| name.parse::<ImageId>().is_ok())
+        || path
+            .strip_prefix("/assets/")
+            .is_some_and(|name| name.parse::<ImageId>().is_ok() || thumbnail_id(name).is_some())
+}
+
+fn thumbnail_id(name: &str) -> Option<ImageId> {
+    name.strip_prefix("small-")?.parse().ok()
 }
 
 async fn get_console_page(context: HandlerContext) -> HtmlPage {
@@ -75,6 +82,9 @@ pub(crate) async fn asset_response(
 ) -> Result<Response, Problem> {
     if let Some(image) = name.and_then(|name| name.parse().ok()) {
         return context.image_response(image).await;
+    }
+    if let Some(image) = name.and_then(thumbnail_id) {
+        return context.thumbnail_response(image).await;
     }
     let asset = name.and_then(|name| context.assets.get(name));
     let asset = asset.ok_or_else(|| Problem::not_found().with_detail("no asset has this name"))?;

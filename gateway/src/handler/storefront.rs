@@ -6,10 +6,11 @@ use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard, Weak};
 use std::time::{Duration, Instant};
 
 use axum::body::Body;
-use axum::http::header;
+use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::storefront::{ImageId, StorefrontCommand, StorefrontView};
+use catalog::image::appended_thumbnail;
+use engine::storefront::{ImageFormat, ImageId, StorefrontCommand, StorefrontView};
 use engine::{Command, Feature, Query, ShardResponse};
 use futures_util::stream;
 
@@ -19,6 +20,7 @@ use crate::http::problem::Problem;
 
 /// How often a node whose images take memory of their own asks whether a replica could share it.
 const SHARING_PROBE_INTERVAL: Duration = Duration::from_secs(10);
+const CACHE_FOREVER: &str = "public, max-age=31536000, immutable";
 
 #[derive(Default)]
 pub(crate) struct LocalStorefront {
@@ -138,6 +140,27 @@ impl HandlerContext {
     }
 
     pub(crate) async fn image_response(&self, id: ImageId) -> Result<Response, Problem> {
+        Ok(file_response(id.format, self.image_parts(id).await?))
+    }
+
+    pub(crate) async fn thumbnail_response(&self, id: ImageId) -> Result<Response, Problem> {
+        let parts = self.image_parts(id).await?;
+        // A thumbnail is smaller than a part.
+        let mut file_end = Vec::new();
+        for part in &parts[parts.len().saturating_sub(2)..] {
+            file_end.extend_from_slice(part);
+        }
+        if let Some((format, thumbnail)) = appended_thumbnail(&file_end) {
+            return Ok(file_response(format, vec![Bytes::copy_from_slice(thumbnail)]));
+        }
+
+        // Under a second URL, a browser would download the photo twice.
+        let name = id.to_string();
+        let headers = [(header::LOCATION, name.as_str()), (header::CACHE_CONTROL, CACHE_FOREVER)];
+        Ok((StatusCode::FOUND, headers).into_response())
+    }
+
+    async fn image_parts(&self, id: ImageId) -> Result<Vec<Bytes>, Problem> {
         let copied = self.local_storefront().images.get(&id).map(|image| image.parts.clone());
         let parts = match copied {
             Some(parts) => parts,
@@ -151,14 +174,18 @@ impl HandlerContext {
             None if self.storefront().images.contains_key(&id) => return Err(SubmitError::Overloaded.into()),
             None => return Err(Problem::not_found()),
         };
-        let length = parts.iter().map(Bytes::len).sum::<usize>().to_string();
-        let headers = [
-            (header::CONTENT_TYPE, id.format.media_type()),
-            (header::CONTENT_LENGTH, &*length),
-            (header::CACHE_CONTROL, "public, max-age=31536000, immutable"),
-            (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        ];
-        let body = Body::from_stream(stream::iter(parts.into_iter().map(Ok::<_, axum::Error>)));
-        Ok((headers, body).into_response())
+        Ok(parts)
     }
+}
+
+fn file_response(format: ImageFormat, parts: Vec<Bytes>) -> Response {
+    let length = parts.iter().map(Bytes::len).sum::<usize>().to_string();
+    let headers = [
+        (header::CONTENT_TYPE, format.media_type()),
+        (header::CONTENT_LENGTH, &*length),
+        (header::CACHE_CONTROL, CACHE_FOREVER),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    let body = Body::from_stream(stream::iter(parts.into_iter().map(Ok::<_, axum::Error>)));
+    (headers, body).into_response()
 }

@@ -53,6 +53,23 @@ async fn another_node_serves_an_upload_at_once_with_the_type_of_its_content() {
 }
 
 #[tokio::test]
+async fn thumbnail_is_the_appended_copy_or_else_the_photo() {
+    let node = GatewayFixture::new(config());
+    let small = webp("tiny");
+    // The copy starts in one part and ends in the next.
+    let photo = webp(&"a".repeat((64 << 10) - 20));
+    let id = upload(&node, &format!("{photo}{small}\0\x10THUMBNAIL")).await.string_field("id");
+    assert_eq!(node.get(&format!("/assets/small-{id}")).await.text(), small);
+
+    for content in ["plain", "\x7f\x7fTHUMBNAIL", "<svg>\0\x05THUMBNAIL"] {
+        let id = upload(&node, &webp(content)).await.string_field("id");
+        let response = node.get(&format!("/assets/small-{id}")).await;
+        assert_eq!(response.status, 302);
+        assert_eq!(response.header("location"), Some(id.as_str()));
+    }
+}
+
+#[tokio::test]
 async fn other_files_are_refused_with_a_remedy() {
     let node = GatewayFixture::new(config());
     for (file, remedy) in [

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api_model::{BrandJson, ImageJson, ImageUsageJson, PhotosJson};
+use catalog::image::{identify_image, strip_metadata};
 use clap::Subcommand;
 use engine::limits::{IMAGE_BYTES_MAX, PHOTOS_PER_ARTICLE};
 use serde_json::json;
@@ -40,7 +41,8 @@ pub enum PhotoCommand {
 pub struct PhotoArgs {
     /// The id of any variant of the article.
     product: String,
-    /// JPEG, PNG or WebP files of up to 2 MiB. They are published as they are; the console scales photos down.
+    /// JPEG, PNG or WebP files of up to 2 MiB. Metadata such as the location is removed. Only the console scales
+    /// photos down and makes thumbnails.
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
     #[command(flatten)]
@@ -92,9 +94,13 @@ async fn set_photos(
     let mut ids = Vec::from_iter(old.photos.into_iter().filter(|_| keeps_old).map(|photo| photo.id));
     let mut uploads = Vec::new();
     for file in &files {
-        let (id, bytes) = read_image(file)?;
+        let Image { id, original_id, bytes } = read_image(file)?;
         if !ids.contains(&id) {
-            ids.push(id);
+            // The article can have this photo with its metadata, from the API or an earlier release.
+            match ids.iter().position(|known| *known == original_id) {
+                Some(index) => ids[index] = id,
+                None => ids.push(id),
+            }
             uploads.push(bytes);
         }
         if ids.len() > PHOTOS_PER_ARTICLE {
@@ -119,7 +125,7 @@ pub(super) async fn run_brand(BrandArgs { logo, color, connection }: BrandArgs) 
     match logo {
         Some(path) if path == Path::new("none") => patch["logo"] = json!(null),
         Some(path) => {
-            let (_, bytes) = read_image(&path)?;
+            let bytes = read_image(&path)?.bytes;
             patch["logo"] = upload(&connection.api_client()?, bytes).await?.id.into();
         }
         None => {}
@@ -136,20 +142,31 @@ pub(super) async fn run_brand(BrandArgs { logo, color, connection }: BrandArgs) 
     connection.call_and_print(request, render).await
 }
 
-/// Returns the image's id and content.
-fn read_image(path: &Path) -> Result<(String, Vec<u8>), Error> {
+/// An image without its metadata.
+struct Image {
+    id: String,
+    /// The id of the file as it is on disk.
+    original_id: String,
+    bytes: Vec<u8>,
+}
+
+fn read_image(path: &Path) -> Result<Image, Error> {
     let name = path.display();
-    let bytes = read_file_or_stdin(path, IMAGE_BYTES_MAX as usize)
+    let identify =
+        |bytes: &[u8]| identify_image(bytes).map_err(|error| Error::Usage(format!("{name}: {error}")));
+    let mut bytes = read_file_or_stdin(path, IMAGE_BYTES_MAX as usize)
         .map_err(|error| Error::Usage(format!("cannot read {name}: {error}")))?;
-    let id =
-        catalog::image::identify_image(&bytes).map_err(|error| Error::Usage(format!("{name}: {error}")))?;
-    if bytes.windows(4).any(|word| matches!(word, b"Exif" | b"eXIf" | b"EXIF")) {
-        output::print_note(format_args!(
-            "warning: {name} has Exif data, which can tell where it was taken; to remove that, upload the \
-             file in the console instead"
-        ));
+    let original_id = identify(&bytes)?;
+
+    match strip_metadata(&bytes, original_id.format).filter(|stripped| identify_image(stripped).is_ok()) {
+        Some(stripped) => bytes = stripped,
+        None => output::print_note(format_args!(
+            "warning: {name} is malformed, so it keeps its metadata, which can tell where it was taken; to \
+             remove that, upload the file in the console instead"
+        )),
     }
-    Ok((id.to_string(), bytes))
+    let id = identify(&bytes)?.to_string();
+    Ok(Image { id, original_id: original_id.to_string(), bytes })
 }
 
 async fn upload(api: &ApiClient, bytes: Vec<u8>) -> Result<ImageJson, Error> {

@@ -5,6 +5,9 @@ type Use = "photo" | "logo";
 
 const SIDE_PIXELS_MAX: Record<Use, number> = { photo: 1600, logo: 480 };
 const UPLOAD_BYTES_MAX = 2 * 2 ** 20;
+/** Three times the size at which the sale page shows it. */
+const THUMBNAIL_PIXELS = 168;
+const THUMBNAIL_BYTES_MAX = 32_000;
 const FILE_BYTES_MAX = 100_000_000;
 const QUALITY = 0.85;
 const HEAD_BYTES = 4096;
@@ -45,13 +48,28 @@ export async function prepareImage(file: File, use: Use): Promise<Blob> {
     if (use === "logo" && !JPEG.test(head)) type = "image/png";
     if (use === "photo" && hasTransparency(drawing)) type = "image/webp";
 
+    const trailer = use === "photo" ? await thumbnailTrailer(drawing.canvas) : new Blob();
+
     // Safari cannot encode WebP. It returns a PNG instead, which can exceed the limit.
     let image = await encode(drawing.canvas, type);
-    while (image.size > UPLOAD_BYTES_MAX) {
+    while (image.size + trailer.size > UPLOAD_BYTES_MAX) {
         drawing = scale(drawing.canvas, 0.8 * Math.max(drawing.canvas.width, drawing.canvas.height));
         image = await encode(drawing.canvas, type);
     }
-    return image;
+    return new Blob([image, trailer], { type: image.type });
+}
+
+/** Browsers ignore what follows an image. `appended_thumbnail` in catalog/src/image.rs reads it. */
+async function thumbnailTrailer(photo: HTMLCanvasElement): Promise<Blob> {
+    const drawing = scale(photo, THUMBNAIL_PIXELS);
+    // JPEG would turn a transparent background black.
+    drawing.globalCompositeOperation = "destination-over";
+    drawing.fillStyle = "white";
+    drawing.fillRect(0, 0, THUMBNAIL_PIXELS, THUMBNAIL_PIXELS);
+
+    const thumbnail = await encode(drawing.canvas, "image/jpeg");
+    if (thumbnail.size > THUMBNAIL_BYTES_MAX) return new Blob();
+    return new Blob([thumbnail, Uint8Array.of(thumbnail.size >> 8, thumbnail.size & 0xff), "THUMBNAIL"]);
 }
 
 async function readHead(file: File): Promise<string> {
