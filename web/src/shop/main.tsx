@@ -4,6 +4,7 @@ import "../shared/base.css";
 import "./shop.css";
 import "./steps.css";
 import "./summary.css";
+import "./phone.css";
 
 import { type JSX, render } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useRef } from "preact/hooks";
@@ -18,9 +19,11 @@ import { signInLink, signInProblem, testIdentity, tokenIdentity, watchIdentity }
 import { t } from "./messages";
 import { Step } from "./parts";
 import { FrontPage } from "./front-page";
+import { isPhone } from "./phone";
 import { follow } from "./queue-place";
 import { type Item, sale } from "./sale";
 import { selection } from "./selection";
+import { Shortcut } from "./shortcut";
 import { FinishSignIn, SignIn } from "./sign-in";
 import { Checkout, Outcome } from "./steps/checkout";
 import { Choose } from "./steps/choose";
@@ -180,7 +183,7 @@ function App(): JSX.Element {
                     )}
                     {!isLoaded && <Skeleton />}
                 </div>
-                <div class="steps">
+                <div class="steps" id="steps">
                     {sale.isCancelled && (orderId ?? reservation) && (
                         <Notice tone="warning">{t("page.cancelled.title")}</Notice>
                     )}
@@ -202,6 +205,7 @@ function App(): JSX.Element {
                     {buyer && <Account buyer={buyer} />}
                     <Legal />
                 </div>
+                {isPhone() && !reservation && !orderId && <Shortcut />}
             </main>
             <div class="connection" role="status">
                 {failing && (

@@ -90,6 +90,12 @@ function remaining(time: string): [number, number, number, number] {
 
 const pad = (value: number) => String(value).padStart(2, "0");
 
+export function countdownText(to: string): string {
+    const [days, ...rest] = remaining(to);
+    const time = rest.map(pad).join(":");
+    return days ? t("time.days_and_time", { days, time }) : time;
+}
+
 /** A large countdown. Screen readers get the date instead of the digits. */
 export function Countdown({ label, to }: { label: Key; to: string }): JSX.Element {
     const values = remaining(to);
@@ -106,7 +112,9 @@ export function Countdown({ label, to }: { label: Key; to: string }): JSX.Elemen
             <div class="countdown number" aria-hidden="true">
                 {units.slice(values[0] ? 0 : 1)}
             </div>
-            <p class="muted">{t(label, { time: dateTime(to) })}</p>
+            <p class="muted">
+                <time dateTime={to}>{t(label, { time: dateTime(to) })}</time>
+            </p>
         </div>
     );
 }

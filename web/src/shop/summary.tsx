@@ -6,11 +6,12 @@ import { Badge } from "../shared/controls";
 import { count, dateTime, money } from "../shared/format";
 import { isUnpaid, refundedUnits, unlistedTax } from "../shared/order";
 import { linesOf } from "./basket";
-import { Bag, Picture } from "./brand";
 import { Gallery } from "./gallery";
 import { LinkedText } from "./linked-text";
 import { language, t } from "./messages";
 import { type Item, sale } from "./sale";
+import { ArticleRow } from "./steps/options";
+import { Thumbnail } from "./thumbnail";
 
 const LOW_STOCK = 10;
 const SHORT_DESCRIPTION = 240;
@@ -89,6 +90,7 @@ export function Product({ item }: { item: Item }): JSX.Element {
     return (
         <div class="product stack">
             <Gallery key={photos.join()} name={item.title} urls={photos} />
+            <ArticleRow item={item} />
             <div>
                 <h1>{title ?? item.title}</h1>
                 {title && title !== item.title && <p class="muted">{item.title}</p>}
@@ -192,11 +194,7 @@ export function Order({ purchase, order, isPaid }: PurchaseProps): JSX.Element {
                 const note = order && refundNote(order, product_id);
                 return (
                     <div class="line" key={product_id}>
-                        <Picture
-                            class="thumbnail"
-                            url={sale.photos(item)[0]}
-                            fallback={<Bag class="thumbnail" />}
-                        />
+                        <Thumbnail url={sale.photos(item)[0]} />
                         <p>
                             <b>{item?.name ?? product_id}</b>
                             <span class="muted">
