@@ -11,9 +11,13 @@ import { FinishSignIn } from "./sign-in";
 
 type Listed = Page["sales"][number];
 
-function Status({ status, sold_out, opens_at }: Listed): JSX.Element {
+function Status({ status, sold_out, draw_status, opens_at }: Listed): JSX.Element {
     if (status === "closed") return <Badge>{t("product.ended")}</Badge>;
     if (sold_out) return <Badge>{t("product.sold_out")}</Badge>;
+    if (draw_status === "open") return <Badge tone="success">{t("draw.enter")}</Badge>;
+    if (draw_status === "scheduled") return <Badge tone="info">{t("draw.soon.title")}</Badge>;
+    if (draw_status === "done" || draw_status === "purged") return <Badge>{t("draw.over.title")}</Badge>;
+    if (draw_status) return <Badge>{t("draw.closed.title")}</Badge>;
     if (status === "scheduled" && opens_at)
         return <Badge tone="info">{t("time.starts", { time: dateTime(opens_at) })}</Badge>;
     return status === "open" ? (

@@ -31,6 +31,20 @@ function Postponed({ draw }: { draw: DrawState }): JSX.Element | null {
     ) : null;
 }
 
+function TimeToPay({ item, draw }: { item: Item; draw: DrawState }): JSX.Element | null {
+    const wanted = draw.offer_seconds ?? item.offer_seconds ?? item.hold_seconds;
+    const minutes = Math.floor((item.payment === "external" ? wanted : Math.min(wanted, 86_400)) / 60);
+    if (item.payment === "none" || minutes < 2) return null;
+
+    return (
+        <p class="footnote">
+            {minutes < 120
+                ? t("draw.pay_minutes", { minutes })
+                : t("draw.pay_hours", { hours: Math.floor(minutes / 60) })}
+        </p>
+    );
+}
+
 function Ticket({ entry, draw }: { entry: DrawEntry; draw: DrawState }): JSX.Element {
     const item = sale.item(entry.product_id);
     return (
@@ -94,6 +108,7 @@ export function Draw({ buyer, item, draw }: ChoiceProps & { draw: DrawState }): 
             <Message text={draw.message} />
             <Countdown label="draw.closes" to={draw.closes_at} />
             <Postponed draw={draw} />
+            <TimeToPay item={item} draw={draw} />
             <Variants item={item} />
             <OrderForm
                 buyer={buyer}
@@ -124,6 +139,7 @@ function Entered({ buyer, item, entry, draw, isOpen }: EnteredProps): JSX.Elemen
             <Message text={draw.message} />
             {until(draw.round_due_at) > 0 && <Countdown label="draw.due" to={draw.round_due_at} />}
             <Postponed draw={draw} />
+            <TimeToPay item={entered ?? item} draw={draw} />
             <Ticket entry={entry} draw={draw} />
             {draw.commitment && <p class="footnote">{t("draw.commitment_note")}</p>}
             <Variants item={item} />

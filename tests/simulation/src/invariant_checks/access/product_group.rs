@@ -317,7 +317,7 @@ impl ProductGroupModel {
     /// Returns whether the buyer has had a turn, and nobody waits for one.
     pub(super) fn may_repeat_turn(&self, buyer: &BuyerId) -> bool {
         self.queue.as_ref().is_some_and(|queue| {
-            queue.entries.contains_key(buyer) && queue.waiting_entries().next().is_none()
+            queue.places.entries.contains_key(buyer) && queue.places.waiting_entries().next().is_none()
         })
     }
 
