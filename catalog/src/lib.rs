@@ -32,6 +32,7 @@ pub mod product;
 mod product_id;
 mod product_rows;
 mod record;
+mod recount;
 mod report;
 mod row;
 mod sheet;
@@ -105,6 +106,8 @@ pub struct ParseOptions {
     pub timezone: Option<TimeZone>,
     /// The meaning of the stock column for existing products. `None` leaves their stock unchanged.
     pub stock_meaning: Option<StockMeaning>,
+    /// Whether the units sold since an on-hand count are deducted from it, instead of making its row invalid.
+    pub deducts_sales: bool,
     /// `.` or `,`; needed only if a number is ambiguous.
     pub decimal_separator: Option<char>,
     /// The label of a legacy text encoding; detected if `None`.
@@ -124,6 +127,12 @@ pub struct ParseOptions {
     /// Whether the caller imports the valid rows although others are invalid.
     pub skips_invalid: bool,
     pub limits: SizeLimits,
+}
+
+impl ParseOptions {
+    fn counts_on_hand(&self) -> bool {
+        self.stock_meaning == Some(StockMeaning::OnHand)
+    }
 }
 
 /// Parses `HEADER=field`.
@@ -166,6 +175,11 @@ impl Catalog {
             .as_deref()
             .map_or(Ok(()), product_id::check_group)
             .map_err(|it| Error::InvalidOption(it.into()))?;
+        if options.deducts_sales && !options.counts_on_hand() {
+            let cause = "sales can be deducted only from a count of the units on hand";
+            return Err(Error::InvalidOption(message::ON_HAND_NEEDED.after(cause)));
+        }
+
         let mut report = ImportReport::default();
         let sheet = sheet::read_sheet(bytes, &options, &mut report)?;
         let (mut catalog, has_earlier_reading) =

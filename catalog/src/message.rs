@@ -147,6 +147,13 @@ remedies! {
     STOCK_MEANING = "stock_unchanged",
         "pass --stock-is total or --stock-is on-hand to set it",
         "set the `stock_is` option to total or on_hand to change it";
+    ON_HAND_NEEDED = "on_hand_needed", "pass --stock-is on-hand", "set the `stock_is` option to on_hand";
+    OUTDATED_COUNT = "count_outdated",
+        "count the stock again, or pass --deduct-sales",
+        "count the stock again, or turn on the `deduct_sales` option";
+    SOLD_AGAIN = "sold_units_counted",
+        "add a column expected_sold with the sold units that the count leaves out, and pass --deduct-sales",
+        "add a column expected_sold with the sold units that the count leaves out, and turn on the `deduct_sales` option";
     NO_PROVIDER = "no_payment_provider",
         "use --payment external or --payment none",
         "set the `payment` option to external or none";

@@ -12,11 +12,11 @@ use serde_json::{Value, json};
 
 use crate::parsed_product::{self, ParsedProduct};
 use crate::plain_sheet::OptionalColumns;
-use crate::product::{self, FieldChange};
+use crate::product;
 use crate::report::FieldError;
 use crate::{
-    Catalog, ImportAction, ImportPlan, ImportReport, Message, ParseOptions, PlannedProduct, StockMeaning,
-    earlier_reading, message, money, page_layout, product_id, text,
+    Catalog, ImportAction, ImportPlan, ImportReport, Message, ParseOptions, PlannedProduct, earlier_reading,
+    message, money, page_layout, product_id, recount, text,
 };
 
 /// The state that an import is planned against.
@@ -359,7 +359,7 @@ impl<'a> Planner<'a> {
         for change in changes.iter() {
             new_product_json[&change.field] = change.to.clone();
         }
-        let adjustment = self.plan_stock_adjustment(parsed, product, &mut changes)?;
+        let adjustment = recount::plan(parsed, product, self.options, &mut changes)?;
         if changes.is_empty() {
             return Ok(ImportAction::Unchanged);
         }
@@ -484,58 +484,6 @@ impl<'a> Planner<'a> {
             _ => {}
         }
         Ok(Some(PriceJson { amount: discounted.map_or(regular, |amount| amount.min(regular)), currency }))
-    }
-
-    /// Returns the body of the stock adjustment request, or `None` if the stock stays unchanged. Also appends
-    /// the old and new stock total to `changes`.
-    fn plan_stock_adjustment(
-        &self,
-        parsed: &mut ParsedProduct,
-        product: &ProductJson,
-        changes: &mut Vec<FieldChange>,
-    ) -> Result<Option<Value>, FieldError> {
-        let stock = &product.current_stock;
-        let (Some(units), Some(meaning)) = (parsed.stock, self.options.stock_meaning) else {
-            if parsed.stock.is_some() {
-                parsed.warnings.push(message::STOCK_MEANING.after("existing stock is left unchanged"));
-            } else if self.options.default_stock.is_some() || self.options.stock_meaning.is_some() {
-                parsed
-                    .warnings
-                    .push("existing stock is left unchanged because the file gives no quantity".into());
-            }
-            return Ok(None);
-        };
-        let (field, total, expected_sold) = match meaning {
-            StockMeaning::Total => ("total", units, parsed.expected_sold),
-            StockMeaning::OnHand => {
-                let sold = parsed.expected_sold.unwrap_or(stock.sold);
-                ("on_hand", units + sold, Some(sold))
-            }
-        };
-        let is_outdated = expected_sold.is_some_and(|sold| sold != stock.sold);
-        if total == stock.total {
-            // The stock already matches, so units sold since the file was written cause only a warning. This
-            // lets an interrupted import be run again during a sale.
-            if is_outdated {
-                parsed.warnings.push("expected_sold is outdated, but the stock needs no change".into());
-            }
-            return Ok(None);
-        }
-        if is_outdated {
-            let message = format!("{} units are sold by now; count the stock again", stock.sold);
-            return Err(("expected_sold", message.into()));
-        }
-        let held = stock.held;
-        let sold = stock.sold;
-        parsed_product::check_range(total, held + sold..=limits::STOCK_MAX).map_err(|error| {
-            ("stock", format!("with {held} held and {sold} sold, the total ({total}) {error}").into())
-        })?;
-        changes.push(FieldChange { field: "total".to_owned(), from: stock.total.into(), to: total.into() });
-        let mut body = json!({field: units, "reason": "catalog import"});
-        if let Some(sold) = expected_sold {
-            body["expected_sold"] = sold.into();
-        }
-        Ok(Some(body))
     }
 
     /// Whether the current time is within a product's schedule.

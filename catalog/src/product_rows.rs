@@ -205,7 +205,10 @@ fn add_up_locations(
         };
         match products.get_mut(index) {
             Some(first) => {
-                first.stock = first.stock.into_iter().chain(product.stock).reduce(u64::saturating_add)
+                first.stock = first.stock.into_iter().chain(product.stock).reduce(u64::saturating_add);
+                for warning in product.warnings {
+                    report.warn(product.row_number, warning);
+                }
             }
             None => products.push(product),
         }

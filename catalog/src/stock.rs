@@ -9,16 +9,17 @@ use crate::parsed_product::{check_range, parse_bool};
 use crate::record::{ProductRecord, check_cell};
 use crate::report::FieldError;
 use crate::row::CellKind;
-use crate::{Message, message, number, text};
+use crate::{Message, ParseOptions, message, number, text};
 
 const OUT_OF_STOCK: &str = "outofstock soldout discontinued unavailable notavailable";
+const NEGATIVE: &str = "a negative count is read as 0, so it leaves no units on sale";
 
 /// Returns the units for sale, or `None` if the row does not say.
 pub(crate) fn read(
     record: &ProductRecord<'_>,
     warnings: &mut Vec<Message>,
 ) -> Result<Option<u64>, FieldError> {
-    let units = read_count(record, warnings)?;
+    let units = read_count(record, warnings)?.map(|units| units.max(0).cast_unsigned());
     let header = |field| record.columns.headers.get(field).map_or("", |cell| &*cell.text);
     let Some(state) = record.text("in_stock") else { return Ok(units) };
     // Feeds write a URL such as https://schema.org/OutOfStock.
@@ -50,7 +51,26 @@ pub(crate) fn parse_count(text: &str, separator: DecimalSeparator) -> Result<u64
     }
 }
 
-fn add_up_locations(record: &ProductRecord<'_>) -> Result<Option<u64>, FieldError> {
+/// Accepts a negative number in an on-hand import, where skipping its row would leave the old stock on sale.
+fn parse_balance(text: &str, separator: DecimalSeparator, options: &ParseOptions) -> Result<i64, Message> {
+    let in_parentheses = || text.strip_prefix('(')?.strip_suffix(')');
+    let is_number = |digits: &&str| {
+        digits.contains(|c: char| c.is_ascii_digit())
+            && digits.chars().all(|c| c.is_ascii_digit() || c.is_whitespace() || ".,'’".contains(c))
+    };
+    let magnitude = text.strip_prefix(['-', '−']).or_else(in_parentheses).filter(is_number);
+
+    match magnitude.filter(|_| options.counts_on_hand()) {
+        // A fraction or an ambiguous number is below zero however it is read.
+        Some(digits) => Ok(-parse_count(digits, separator).unwrap_or(1).cast_signed()),
+        None => parse_count(text, separator).map(u64::cast_signed),
+    }
+}
+
+fn add_up_locations(
+    record: &ProductRecord<'_>,
+    warnings: &mut Vec<Message>,
+) -> Result<Option<i64>, FieldError> {
     let mut total = None;
     for location in record.columns.selling_locations(record.row) {
         let filled = |field| Some((field, location.cell(record.row, field)?));
@@ -59,28 +79,42 @@ fn add_up_locations(record: &ProductRecord<'_>) -> Result<Option<u64>, FieldErro
             CellKind::Number => DecimalSeparator::Fixed('.'),
             _ => record.decimal_separator,
         };
-        let units =
-            check_cell(field, cell).and_then(|()| parse_count(without_text_marker(&cell.text), separator));
+        let units = check_cell(field, cell)
+            .and_then(|()| parse_balance(without_text_marker(&cell.text), separator, record.options));
         let place = || format!("at {:?}", text::abbreviate(&location.headers[field].text));
         let units = units.map_err(|error| ("stock", error.with_effect(&place())))?;
-        total = Some(total.unwrap_or(0) + units);
+        if units < 0 {
+            warnings.push(Message::from(NEGATIVE).with_effect(&place()));
+        }
+        total = Some(total.unwrap_or(0) + units.max(0));
     }
     Ok(total)
 }
 
-fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result<Option<u64>, FieldError> {
-    let parse = |text: &str, field| parse_count(text, record.decimal_separator(field));
+fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result<Option<i64>, FieldError> {
+    let has_locations = record.columns.location_header("stock").is_some();
+    let at_locations = if has_locations { add_up_locations(record, warnings)? } else { None };
+    let parse = |text: &str, field| match field {
+        "committed" | "unavailable" => {
+            parse_count(text, record.decimal_separator(field)).map(u64::cast_signed)
+        }
+        _ => parse_balance(text, record.decimal_separator(field), record.options),
+    };
     let mut count = |field| record.or_warn(record.parse(field, |text| parse(text, field)), warnings);
     let is_optional = |field| record.columns.optional.contains(field);
     let header = |field| record.columns.headers.get(field).map_or("", |cell| &*cell.text);
-    let available = match record.columns.location_header("stock") {
-        Some(_) => add_up_locations(record)?,
-        None => count("stock")?,
-    };
+    let available = if has_locations { at_locations } else { count("stock")? };
     let on_hand = count("on_hand")?;
     let recount = count("on_hand_new")?;
     let committed = count("committed")?;
     let unavailable = count("unavailable")?;
+
+    let lowest = recount.or(available.into_iter().chain(on_hand).min());
+    if lowest.is_some_and(i64::is_negative) {
+        warnings.push(NEGATIVE.into());
+        return Ok(Some(0));
+    }
+
     let is_deduction_optional = is_optional("committed") || is_optional("unavailable");
     let listed_deduction = committed.unwrap_or(0) + unavailable.unwrap_or(0);
     let deduction = match (available, on_hand) {
@@ -92,7 +126,7 @@ fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result
                 if is_optional("stock") || is_optional("on_hand") {
                     let [name, other] = ["stock", "on_hand"].map(|field| text::abbreviate(header(field)));
                     let units = match is_optional("stock") {
-                        true => available.min(on_hand.saturating_sub(listed_deduction)),
+                        true => available.min(on_hand - listed_deduction).max(0),
                         false => available,
                     };
                     let used = if units == available { &name } else { &other };
@@ -106,7 +140,7 @@ fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result
                 );
                 return Err(("stock", message::IGNORE.about(header("stock"), cause)));
             }
-            listed_deduction.max(on_hand.saturating_sub(available))
+            listed_deduction.max(on_hand - available)
         }
         (Some(_), None)
             if listed_deduction > 0 && !normalize_header(header("stock")).contains("available") =>
@@ -129,10 +163,10 @@ fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result
         (None, None, Some(units)) => ("on_hand", units),
         _ => return Ok(available),
     };
-    if units < deduction && is_deduction_optional {
+    if units < deduction && (is_deduction_optional || record.options.counts_on_hand()) {
         warnings.push("the stock is 0 because more units are committed or unavailable than on hand".into());
         return Ok(Some(0));
     }
     let error = || format!("is {units}, but {deduction} units are committed or unavailable; correct it");
-    units.checked_sub(deduction).map(Some).ok_or_else(|| (field, error().into()))
+    if units < deduction { Err((field, error().into())) } else { Ok(Some(units - deduction)) }
 }

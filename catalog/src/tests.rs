@@ -5,6 +5,7 @@ mod file_parsing;
 mod frozen_guesses;
 mod import_planning;
 mod locations_and_variants;
+mod recounts;
 mod shop_columns;
 
 use std::io::{Cursor, Write};
@@ -62,6 +63,13 @@ fn assert_first_invalid_row(plan: &Value, row: usize, column: &str, message_frag
     let issue = &plan["invalid"][0];
     assert_eq!((&issue["row"], issue["column"].as_str().unwrap_or("")), (&json!(row), column), "{plan}");
     assert!(issue["message"].to_string().contains(message_fragment), "{issue}");
+}
+
+/// Returns the rows of the warnings that contain `fragment`.
+fn warned_rows(plan: &Value, fragment: &str) -> Value {
+    let warnings = plan["warnings"].as_object().expect("warnings").iter();
+    let matching = warnings.filter(|(message, _)| message.contains(fragment));
+    matching.flat_map(|(_, rows)| rows.as_array().expect("rows").clone()).collect()
 }
 
 /// Builds an XLSX file with the worksheets `S0`, `S1`, and so on. Each entry of `sheets` is the XML of one

@@ -61,6 +61,7 @@ fn parse_options(options: ImportOptions) -> Result<ParseOptions, String> {
         })?,
         timezone,
         stock_meaning: parse_option("stock_is", options.stock_column_meaning, parse_stock_meaning)?,
+        deducts_sales: options.deduct_sales,
         decimal_separator: parse_option(
             "decimal_separator",
             options.decimal_separator,

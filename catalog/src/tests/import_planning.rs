@@ -127,7 +127,7 @@ fn a_reimport_never_starts_a_sale() {
 }
 
 #[test]
-fn stock_cannot_be_set_below_held_and_sold_units() {
+fn total_cannot_be_set_below_held_and_sold_units() {
     let set_stock = |cells: &str, meaning| {
         let options = ParseOptions { stock_meaning: Some(meaning), ..euro_parse_options() };
         plan_reimport(&format!("sku,stock,expected_sold\na,{cells}"), "open", options)
@@ -139,7 +139,6 @@ fn stock_cannot_be_set_below_held_and_sold_units() {
     );
     assert_eq!(planned_values(&set_stock("7,", StockMeaning::OnHand), "/action"), json!(["unchanged"]));
     assert_first_invalid_row(&set_stock("4,", StockMeaning::Total), 2, "stock", "2 held and 3 sold");
-    assert_first_invalid_row(&set_stock("1,", StockMeaning::OnHand), 2, "stock", "2 held and 3 sold");
     assert_first_invalid_row(
         &set_stock("20,1", StockMeaning::OnHand),
         2,

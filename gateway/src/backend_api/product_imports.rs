@@ -66,6 +66,8 @@ pub struct ImportOptions {
     pub locations: Vec<String>,
     pub group: Option<String>,
     pub sku_ids: bool,
+    #[serde(default)]
+    pub deduct_sales: bool,
 }
 
 /// The cluster that an import is planned against.

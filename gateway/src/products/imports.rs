@@ -56,7 +56,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 
 impl ResponseObject for ImportPreview {}
 
-fn query_parameters() -> [Parameter; 14] {
+fn query_parameters() -> [Parameter; 15] {
     let text = || Object::with_type(Type::String);
     let one_of = |values: &[&str]| ObjectBuilder::from(text()).enum_values(Some(values.to_vec())).build();
     [
@@ -90,6 +90,11 @@ fn query_parameters() -> [Parameter; 14] {
             "Gives variants the id `SKU` instead of `ARTICLE.SKU`, unless the file has a group for them.",
         ),
         ("location", text(), "The locations whose stock is sold, one per line, if the file has several."),
+        (
+            "deduct_sales",
+            Object::with_type(Type::Boolean),
+            "With `stock_is=on_hand`, deducts the units sold beyond each row's `expected_sold` from its count.",
+        ),
     ]
     .map(|(name, schema, description)| parameters::optional_query_parameter(name, schema, description))
 }
@@ -110,6 +115,7 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
         "location",
         "group",
         "sku_ids",
+        "deduct_sales",
     ])?;
 
     // An HTML form also sends the fields that were left blank. Treat them as omitted.
@@ -120,6 +126,7 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
     };
     let stock = text("stock").map(|stock| stock.trim().parse()).transpose();
     let sku_ids = text("sku_ids").map_or(Ok(false), |value| value.trim().parse());
+    let deduct_sales = text("deduct_sales").map_or(Ok(false), |value| value.trim().parse());
 
     Ok(ImportOptions {
         currency: text("currency"),
@@ -136,6 +143,7 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
         locations: lines("location"),
         group: text("group"),
         sku_ids: sku_ids.map_err(|_| Problem::invalid_field("sku_ids", "true or false"))?,
+        deduct_sales: deduct_sales.map_err(|_| Problem::invalid_field("deduct_sales", "true or false"))?,
     })
 }
 

@@ -1,10 +1,11 @@
 //! Tests `flashsale product import`. The `catalog` crate's own tests cover file formats and import planning.
 
 use std::collections::HashMap;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
-use cluster::http_client_builder;
+use cluster::{ApiRequest, http_client_builder};
 use http::StatusCode;
 use http::request::Parts;
 use serde_json::json;
@@ -59,7 +60,6 @@ async fn an_import_validates_first_and_can_be_repeated() {
 /// with it and does not forward the request. With 504, it still forwards, to imitate a lost response.
 async fn start_faulty_proxy(fixture: &CliFixture, fault: fn(&str, u32) -> Option<StatusCode>) -> String {
     let node_address = fixture.cluster.nodes[0].http_address;
-    let client = http_client_builder().build().expect("a client");
     let send_counts = Arc::new(Mutex::new(HashMap::new()));
     let forward = move |request: Parts, body: Bytes| async move {
         let key = (request.method.clone(), request.uri.clone());
@@ -69,15 +69,25 @@ async fn start_faulty_proxy(fixture: &CliFixture, fault: fn(&str, u32) -> Option
         if let Some(status) = fault.filter(|status| *status != StatusCode::GATEWAY_TIMEOUT) {
             return (status, Bytes::new());
         }
-        let request = client
-            .request(request.method, format!("http://{node_address}{}", request.uri))
-            .headers(request.headers);
-        let response = request.body(body).send().await.expect("a response");
-        (fault.unwrap_or(response.status()), response.bytes().await.expect("a body"))
+        let (status, body) = forward_to(node_address, request, body).await;
+        (fault.unwrap_or(status), body)
     };
+    serve(axum::Router::new().fallback(forward)).await
+}
+
+async fn forward_to(node: SocketAddr, request: Parts, body: Bytes) -> (StatusCode, Bytes) {
+    let client = http_client_builder().build().expect("a client");
+    let request =
+        client.request(request.method, format!("http://{node}{}", request.uri)).headers(request.headers);
+    let response = request.body(body).send().await.expect("a response");
+    (response.status(), response.bytes().await.expect("a body"))
+}
+
+/// Returns the server's URL.
+async fn serve(router: axum::Router) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
-    tokio::spawn(axum::serve(listener, axum::Router::new().fallback(forward)).into_future());
+    tokio::spawn(axum::serve(listener, router).into_future());
     url
 }
 
@@ -114,4 +124,45 @@ async fn a_second_run_finishes_an_interrupted_import() {
     fixture.run_expecting(&import, 1, "1 of 7 rows are not confirmed");
     fixture.run_expecting(&import, 0, "1 created, 0 updated, 6 unchanged");
     assert_eq!(fixture.run_json("product show trail-runner.42")["status"], "scheduled");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_hand_import_leaves_a_shortfall_even_if_holds_grow_after_its_plan() {
+    let mut fixture = CliFixture::start(1).await;
+    let file = fixture.write_file("sku,name,price,stock,max_per_buyer\nmug,Mug,5,10,4\n");
+    fixture.run_expecting(
+        &format!("product import {file} --currency EUR --payment external"),
+        0,
+        "1 created",
+    );
+
+    // The proxy reserves four units just before the first adjustment. Later ones replay that reservation.
+    let api = fixture.cluster.api.clone();
+    let node_address = fixture.cluster.nodes[0].http_address;
+    let forward = move |request: Parts, body: Bytes| async move {
+        if request.method == "POST" {
+            let reserve = ApiRequest::post("/v1/products/mug/reservations")
+                .buyer("ann")
+                .idempotency_key("hold".to_owned())
+                .with_admin_token()
+                .body(json!({"quantity": 4}));
+            assert!(api.call(1, &reserve).await.is_success());
+        }
+        forward_to(node_address, request, body).await
+    };
+    fixture.node_urls = serve(axum::Router::new().fallback(forward)).await;
+
+    for (count, flags, output, total_and_shortfall) in [
+        (3, "", "mug has a shortfall of 1", [4, 1]),
+        (3, "", "1 unchanged", [4, 1]),
+        (6, " --deduct-sales", "1 updated", [6, 0]),
+        (-1, " --skip-invalid", "a negative count", [4, 4]),
+    ] {
+        let expected_sold = if flags.contains("deduct") { "2" } else { "" };
+        let file = fixture.write_file(format!("sku,stock,expected_sold\nmug,{count},{expected_sold}\n"));
+        fixture.run_expecting(&format!("product import {file} --stock-is on-hand{flags}"), 0, output);
+
+        let stock = &fixture.run_json("product show mug")["current_stock"];
+        assert_eq!(json!([stock["total"], stock["shortfall"]]), json!(total_and_shortfall));
+    }
 }

@@ -48,6 +48,11 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
     }
     assert_eq!(preview(&fixture, "sku_ids=maybe", sizes).await.0, 400);
 
+    let count = "sku,stock\nTrail Runner - 42,3\n";
+    let (_, import_plan) = preview(&fixture, "stock_is=on_hand&deduct_sales=true", count).await;
+    assert_eq!(import_plan["products"][0]["adjustment"]["deduct_sales"], true, "{import_plan}");
+    assert_eq!(preview(&fixture, "deduct_sales=true", count).await.1["reason"], "on_hand_needed");
+
     let csv = "sku;name;price;stock\nTrail Runner - 42;;99,50;3\nTENT/2P;;;\nnew;New;1;1\n";
     let (_, import_plan) = preview(&fixture, "stock_is=on_hand", csv).await;
     let update = json!({

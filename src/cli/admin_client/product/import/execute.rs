@@ -121,14 +121,37 @@ async fn import_product(api: &ApiClient, planned: &PlannedProduct) -> Result<(),
                     ApiRequest::patch(&path, patch.clone()).header("If-Match", format!("\"{revision}\""));
                 write_conditionally(api, request, &path, patch).await?;
             }
-            if adjustment.is_some() {
-                api.call_with_backoff(ApiRequest::post(
-                    format!("{path}/stock-adjustments"),
-                    adjustment.clone(),
-                ))
-                .await?;
+            if let Some(adjustment) = adjustment {
+                adjust_stock(api, planned, adjustment).await?;
             }
         }
+    }
+    Ok(())
+}
+
+/// Holds can outgrow an on-hand count after the plan is made. The plan does not allow for that in advance, because
+/// older servers refuse `allow_shortfall`.
+async fn adjust_stock(api: &ApiClient, planned: &PlannedProduct, body: &Value) -> Result<(), Error> {
+    let path = product_path(&planned.id, "/stock-adjustments");
+    let result = api.call_with_backoff(ApiRequest::post(&path, Some(body.clone()))).await.map(drop);
+    let is_committed = matches!(&result, Err(Error::Refused { code, .. }) if code == "stock_committed");
+    if !is_committed || body.get("on_hand").is_none() {
+        return result;
+    }
+
+    let mut body = body.clone();
+    body["allow_shortfall"] = true.into();
+    let response = match api.call_with_backoff(ApiRequest::post(&path, Some(body))).await {
+        // The server or the product cannot have a shortfall, so the first refusal names the cause.
+        Err(Error::Refused { status: 400 | 409 | 422, .. }) => return result,
+        response => response?,
+    };
+
+    if let Some(shortfall @ 1..) = response.body["stock"]["shortfall"].as_u64() {
+        output::print_note(format_args!(
+            "warning: row {}: buyers reserved units during the import, so {} has a shortfall of {shortfall}",
+            planned.row, planned.id
+        ));
     }
     Ok(())
 }

@@ -47,6 +47,10 @@ pub struct Args {
     /// (available + held + sold) or `on-hand` (available + held).
     #[arg(long, value_name = "MEANING", value_parser = parse_stock_meaning)]
     stock_is: Option<StockMeaning>,
+    /// With `--stock-is on-hand`, deduct the units sold since the count. The column `expected_sold` says how many
+    /// sold units the count already leaves out.
+    #[arg(long)]
+    deduct_sales: bool,
     /// Import the valid rows even if others are invalid.
     #[arg(long)]
     skip_invalid: bool,
@@ -87,6 +91,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
             .and_then(|text| catalog::time::zone_warning(&text, args.timezone.as_ref())),
         timezone: args.timezone,
         stock_meaning: args.stock_is,
+        deducts_sales: args.deduct_sales,
         decimal_separator: args.decimal_separator,
         encoding: args.encoding,
         sheet: args.sheet,
