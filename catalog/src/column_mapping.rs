@@ -80,6 +80,8 @@ impl<'a> ColumnMap<'a> {
         report.ignored_columns = columns.ignored_headers(sheet);
         report.optional_columns = columns.optional.clone();
         report.stock_doubt = columns.stock_doubt.clone();
+        let prices = ["price", "sale_price"].into_iter().filter_map(|field| columns.headers.get(field));
+        columns.warnings.extend(prices.filter_map(|header| price::minor_units_warning(&header.text)));
         // JSON has no header row.
         let header_row = sheet.header.number.max(1);
         for warning in BTreeSet::from_iter(columns.warnings.drain(..)) {
@@ -334,7 +336,7 @@ impl<'a> ColumnMap<'a> {
         Some(message::MAP_OR_IGNORE.about(&header, cause))
     }
 
-    fn field_of(&self, column: usize) -> Option<String> {
+    pub(crate) fn field_of(&self, column: usize) -> Option<String> {
         let mut fields = self.headers.iter().chain(self.locations.iter().flat_map(|it| &it.headers));
         let field = fields.find(|(_, cell)| cell.column == column).map(|(field, _)| (*field).to_owned());
         field.or_else(|| self.metadata_keys.get(&column).map(|key| format!("metadata.{key}"))).or_else(|| {

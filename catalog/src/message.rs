@@ -125,6 +125,12 @@ remedies! {
     LOCATION = "location_needed",
         "pass --location with each one to sell from",
         "set the `location` option to each one to sell from";
+    UNSOLD_LOCATION = "location_not_selling",
+        "pass --location only with those that sell, or set the row's count to 0",
+        "set the `location` option only to those that sell, or set the row's count to 0";
+    SPLIT_ARTICLE = "article_split",
+        "to sell them together, create them with one value in a group column, or with --group",
+        "to sell them together, create them with one value in a group column, or with the `group` option";
     MISSING_COLUMN = "column_missing",
         "add the column, or name it with --map \"HEADER={}\"",
         "add the column, or name it with the `map` option";

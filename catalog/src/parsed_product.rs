@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use crate::column_layout::{is_among, normalize_header};
+use crate::group_checks::ArticleHint;
 use crate::price::{Discount, PriceText};
 use crate::record::ProductRecord;
 use crate::report::FieldError;
@@ -29,6 +30,7 @@ pub(crate) struct ParsedProduct {
     pub(crate) id_is_explicit: bool,
     /// Whether the article's title is only the row's `group` cell.
     pub(crate) is_article_from_group: bool,
+    pub(crate) article_hint: ArticleHint,
     pub(crate) sku: Option<String>,
     /// A JSON object with the fields that are sent to the API unchanged.
     pub(crate) api_fields: Value,
@@ -139,6 +141,7 @@ impl ParsedProduct {
             is_article_from_group: article.is_some()
                 && article.as_deref() == record.text("group")
                 && record.text("article").is_none(),
+            article_hint: ArticleHint::read(record),
             sku,
             api_fields: fields
                 .into_iter()

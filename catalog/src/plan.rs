@@ -16,7 +16,7 @@ use crate::product;
 use crate::report::FieldError;
 use crate::{
     Catalog, ImportAction, ImportPlan, ImportReport, Message, ParseOptions, PlannedProduct, earlier_reading,
-    message, money, page_layout, product_id, recount, text,
+    group_checks, message, money, page_layout, product_id, recount, text,
 };
 
 /// The state that an import is planned against.
@@ -62,6 +62,7 @@ impl Catalog {
             cluster.products,
         );
         let mut planned_products = Vec::new();
+        let mut article_hints = Vec::new();
         for (mut parsed, match_result) in parsed_products.into_iter().zip(matches) {
             let planned_product = match_result.and_then(|existing| {
                 let id = existing.map_or(&parsed.id, |product| &product.id).clone();
@@ -79,6 +80,7 @@ impl Catalog {
                         report.warn(parsed.row_number, warning);
                     }
                     planned_products.push(planned_product);
+                    article_hints.push(parsed.article_hint);
                 }
                 Err(error) => {
                     // A cell that was left out can be the reason for a missing value.
@@ -93,7 +95,10 @@ impl Catalog {
         }
         report.invalid.sort_by_key(|issue| issue.row);
 
-        let plan = ImportPlan { report, products: planned_products };
+        let mut plan = ImportPlan { report, products: planned_products };
+        group_checks::warn_about_split_articles(&mut plan, &article_hints, cluster.products);
+        group_checks::warn_about_full_pages(&mut plan, cluster.products);
+
         match earlier {
             Some(earlier) => earlier_reading::reconcile(plan, *earlier, cluster),
             None => plan,

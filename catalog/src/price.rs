@@ -97,6 +97,27 @@ fn names_money(suffix: &str) -> bool {
         || suffix.split([' ', ',']).any(is_unit)
 }
 
+/// Warns about a header such as `price_cents`, whose prices would be a hundred times too high.
+pub(crate) fn minor_units_warning(header: &str) -> Option<Message> {
+    const UNITS: &str = "cent cents ct centimes centavos pence pennies rappen minor subunits micros";
+    let name = normalize_header(header);
+    let has_unit =
+        header.split(|c: char| !c.is_alphabetic()).any(|word| is_among(&word.to_lowercase(), UNITS));
+    // Stripe's `unit_amount` and commercetools' `centAmount` are in minor units too.
+    let has_joined_unit = "cents incent pricecent pence minor micros centamount unitamount minorunits"
+        .split(' ')
+        .any(|unit| name.ends_with(unit));
+
+    (has_unit || has_joined_unit).then(|| {
+        let header = text::abbreviate(header);
+        format!(
+            "the column {header:?} seems to be in minor units such as cents, but 1999 is read as 1999.00; \
+             write such a price as 19.99"
+        )
+        .into()
+    })
+}
+
 /// A sale price and the period in which it replaces the regular price.
 #[derive(Clone, Debug)]
 pub(crate) struct Discount {

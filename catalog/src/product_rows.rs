@@ -10,8 +10,8 @@ use crate::record::ProductRecord;
 use crate::report::FieldError;
 use crate::row::{Row, Sheet};
 use crate::{
-    ColumnLayout, Error, ImportReport, ParseOptions, RowError, SizeLimits, message, parent_rows, product_id,
-    text, variant_names,
+    ColumnLayout, Error, ImportReport, ParseOptions, RowError, SizeLimits, location_rows, message,
+    parent_rows, product_id, text, variant_names,
 };
 
 /// Returns the valid products, and records the invalid rows in `report`.
@@ -107,6 +107,8 @@ pub(crate) fn read_products(
             Err(error) => report.reject(row_number, error),
         }
     }
+
+    location_rows::warn_about_unsold(&products, sheet, columns, report);
     let mut products = add_up_locations(products, &records, report);
     variant_names::make_distinct(&mut products, &records, sheet, options);
     Ok(products)

@@ -7,6 +7,7 @@ mod import_planning;
 mod locations_and_variants;
 mod recounts;
 mod shop_columns;
+mod warnings;
 
 use std::io::{Cursor, Write};
 use std::num::NonZeroU16;

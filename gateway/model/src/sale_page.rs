@@ -9,6 +9,9 @@ use utoipa::ToSchema;
 
 use crate::{DrawJson, PriceJson, QueueStatusJson, Word, optional_opens_at, schemas, time_text};
 
+/// Maximum number of products on a sale page.
+pub const PAGE_PRODUCTS_MAX: usize = 500;
+
 /// The public fields of a product.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = SalePageProduct)]

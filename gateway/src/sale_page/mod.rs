@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
+use api_model::PAGE_PRODUCTS_MAX;
 use bytes::Bytes;
 use engine::view::ProductView;
 use engine::{GroupId, ProductFilter, ProductId, ProductStatus};
@@ -31,8 +32,6 @@ use crate::http::problem::{ErrorCode, Problem};
 /// much.
 const CACHE_TTL: Duration = Duration::from_millis(100);
 const CACHED_GROUPS_MAX: usize = 1_024;
-/// Maximum number of products on a page.
-const PAGE_PRODUCTS_MAX: usize = 500;
 /// Maximum number of products to read for one page. It exceeds `PAGE_PRODUCTS_MAX` because archived products
 /// are read and then left out.
 const PRODUCTS_READ_MAX: usize = 10 * PAGE_PRODUCTS_MAX;
