@@ -22,6 +22,7 @@ export const OPTION_LABELS = {
     payment: "Payment of new products",
     opens_at: "New products open",
     stock_is: "Existing products",
+    deduct_sales: "Deduct sales since the count",
     stock: "Default stock",
     timezone: "Time zone of the file",
     decimal_separator: "Decimal separator",
@@ -158,7 +159,7 @@ function describe({ product, changes }: ImportProduct): string[] {
 }
 
 export function Result({ run, onRestart }: { run: ImportRun; onRestart: () => void }): JSX.Element {
-    const { state, total, created, updated, skipped, failed } = run;
+    const { state, total, created, updated, skipped, failed, shortfalls } = run;
     const written = created + updated;
     // An incomplete sale is not ready to be posted.
     const groups = written === total ? run.groups : [];
@@ -185,6 +186,13 @@ export function Result({ run, onRestart }: { run: ImportRun; onRestart: () => vo
                     ? `Imported ${plural(total, "product")}.`
                     : `The import is incomplete: ${count(written)} of ${plural(total, "product")} written. Import the file again to finish.`}
             </Notice>
+            {shortfalls.length > 0 && (
+                <Notice tone="warning">
+                    {plural(shortfalls.length, "product")} ended with a shortfall:{" "}
+                    {shortfalls.slice(0, LISTED_ROWS_MAX).join(", ")}. Fewer units exist than are held or
+                    sold.
+                </Notice>
+            )}
             <Tiles
                 items={[
                     { label: "Created", value: count(created) },

@@ -1,7 +1,7 @@
 // Sends the requests of an import preview. Each is conditional or has an idempotency key, so a retry cannot
 // apply twice.
 
-import type { ImportProduct } from "@flashsale/client";
+import { FlashsaleError, type ImportProduct } from "@flashsale/client";
 import { checkSession, client, errorMessage, statusOf, Store } from "../kit";
 import { confirmWrite, groupOf, isStale } from "./model";
 
@@ -20,6 +20,8 @@ export type ImportRun = {
     updated: number;
     skipped: number;
     failed: Failure[];
+    /** The products whose count left a shortfall. */
+    shortfalls: string[];
     /** The groups of the file's products. */
     groups: string[];
 };
@@ -42,7 +44,16 @@ export async function runImport(products: ImportProduct[], skipped: number): Pro
     const steps = products.filter(({ action }) => action !== "unchanged");
     const failed: Failure[] = [];
     const groups = [...new Set(products.map(({ id }) => groupOf(id)))];
-    importRun.set({ state: "running", total: steps.length, created: 0, updated: 0, skipped, failed, groups });
+    importRun.set({
+        state: "running",
+        total: steps.length,
+        created: 0,
+        updated: 0,
+        skipped,
+        failed,
+        shortfalls: [],
+        groups,
+    });
     const remaining = steps.values();
 
     async function work(): Promise<void> {
@@ -77,5 +88,19 @@ async function write({ id, product, revision, patch, adjustment }: ImportProduct
     if (product) await confirmWrite(id, product, client.products.put(id, product, { ifNoneMatch: "*" }));
     if (patch)
         await confirmWrite(id, patch, client.products.update(id, patch, { ifMatch: revision ?? undefined }));
-    if (adjustment) await client.products.adjustStock(id, adjustment);
+    if (!adjustment) return;
+
+    const { stock } = await client.products.adjustStock(id, adjustment).catch(async (error: unknown) => {
+        // Holds can outgrow an on-hand count after the preview.
+        const isCommitted = error instanceof FlashsaleError && error.code === "stock_committed";
+        if (!isCommitted || !("on_hand" in adjustment)) throw error;
+
+        try {
+            return await client.products.adjustStock(id, { ...adjustment, allow_shortfall: true });
+        } catch (retryError) {
+            // If the server or the product cannot have a shortfall, the first refusal names the cause.
+            throw [400, 409, 422].includes(statusOf(retryError)) ? error : retryError;
+        }
+    });
+    if (stock.shortfall > 0) update(({ shortfalls }) => ({ shortfalls: [...shortfalls, id] }));
 }

@@ -36,6 +36,7 @@ const DEFAULTS = {
     payment: "provider" as keyof typeof PAYMENT_MODES,
     opens_at: "",
     stock_is: "" as keyof typeof STOCK_MEANINGS,
+    deduct_sales: false,
     stock: "",
     timezone: TIME_ZONE,
     decimal_separator: "" as keyof typeof DECIMAL_SEPARATORS,
@@ -123,6 +124,7 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
             payment: values.payment,
             sku_ids: values.sku_ids,
             stock_is: values.stock_is || null,
+            deduct_sales: (values.stock_is === "on_hand" && values.deduct_sales) || null,
             decimal_separator: values.decimal_separator || null,
         };
         const preview = await client.products
@@ -187,6 +189,13 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
                 />
                 <SelectField label={OPTION_LABELS.stock_is} options={STOCK_MEANINGS} {...inputs.stock_is} />
             </div>
+            {values.stock_is === "on_hand" && (
+                <Checkbox
+                    label={OPTION_LABELS.deduct_sales}
+                    hint="The column expected_sold says how many sold units the count already leaves out."
+                    {...inputs.deduct_sales}
+                />
+            )}
             <MoreOptions>
                 <div class="columns">
                     <TextField
