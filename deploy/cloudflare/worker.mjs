@@ -57,9 +57,13 @@ async function handle(request, env) {
 
     headers.set("X-Forwarded-Method", request.method);
     headers.set("X-Forwarded-Uri", url.pathname + url.search);
-    const answer = await askNodes(env, "/check?headers=forwarded", { headers }, CHECK_TIMEOUT_MS);
+    const check = (/** @type {number} */ ms) => askNodes(env, "/check?headers=forwarded", { headers }, ms);
+    let answer = await check(CHECK_TIMEOUT_MS);
+    const isDown = (!answer || answer.status === 404) && (await isOutage(env));
+    if (!answer && !isDown) answer = await check(PROBE_TIMEOUT_MS);
+
     if (!answer || answer.status === 404) {
-        if (!failsOpen(env) || !(await isOutage(env))) return unavailable(request, "5");
+        if (!isDown || !failsOpen(env)) return unavailable(request, "5");
     } else if (answer.status !== 204) return answer;
 
     const onward = new Request(request);

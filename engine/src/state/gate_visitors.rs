@@ -45,9 +45,10 @@ impl VisitorIndex {
         match entry.status {
             EntryStatus::Waiting => adjust(&mut usage.waiting_count),
             EntryStatus::Admitted => adjust(&mut usage.pass_count),
+            EntryStatus::Done => adjust(&mut usage.idle_count),
             _ => {}
         }
-        if usage.total() > 0 {
+        if usage != AddressUsage::default() {
             self.usage.insert(address, usage);
         }
         if usage.total() > 1 {

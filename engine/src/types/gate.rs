@@ -111,6 +111,8 @@ impl fmt::Display for VisitorAddress {
 pub struct AddressUsage {
     pub pass_count: u32,
     pub waiting_count: u32,
+    /// The idle passes that can still return.
+    pub idle_count: u32,
 }
 
 impl AddressUsage {

@@ -6,14 +6,27 @@
 
 use axum::http::header::SET_COOKIE;
 use axum::response::{IntoResponse, Response};
+use engine::{BuyerId, Query};
 
 use super::check::{redirect, waiting_url};
 use super::cookie::{Visitor, VisitorId};
 use super::local::LocalGate;
+use crate::access::polls::query_replica_or_leader;
 use crate::handler::api_request::ApiRequest;
+use crate::handler::context::HandlerContext;
+use crate::http::problem::ErrorCode;
 
 /// Returns the next redirect of a `GET` of the waiting page, or `None` if the visitor needs no other id.
-pub(super) fn next_step(gate: &LocalGate, request: &ApiRequest, target: &str) -> Option<Response> {
+pub(super) async fn next_step(
+    context: &HandlerContext,
+    gate: &LocalGate,
+    request: &mut ApiRequest,
+    target: &str,
+) -> Option<Response> {
+    if !gate.view.options().links_origins {
+        return None;
+    }
+
     let origin = gate.origin(&request.headers);
     let known = gate.cookie.read(&request.headers);
     let visitor = known.unwrap_or_else(Visitor::random);
@@ -35,10 +48,19 @@ pub(super) fn next_step(gate: &LocalGate, request: &ApiRequest, target: &str) ->
 
     let origins = &gate.view.settings.origins;
     let main = origins.iter().find(|it| it.starts_with("https:")).or(origins.first())?;
-    let is_newcomer = known.is_none() && request.query_param("cookie").is_none();
-    if !gate.view.options().links_origins || !is_newcomer || **main == *origin {
+    if request.query_param("cookie").is_some() || **main == *origin {
         return None;
     }
+
+    // A cookie from a form, or from before the origins were linked, gets one detour after each pass.
+    if let Some(Visitor { id, pass }) = known {
+        pass.filter(|&pass| !gate.is_valid(pass) && !gate.is_cut_off())?;
+        let query = Query::GatePlace(gate.view.name.clone(), id.into());
+        let place =
+            query_replica_or_leader(context, gate.shard, query, request.client_ip, request.deadline).await;
+        place.err().filter(|problem| problem.code() == ErrorCode::NotFound)?;
+    }
+
     let own = String::from_iter(form_urlencoded::byte_serialize(origin.as_bytes()));
-    send(visitor, main, format!("&for={own}&holder={}", engine::BuyerId::from(visitor.id)))
+    send(Visitor { pass: None, ..visitor }, main, format!("&for={own}&holder={}", BuyerId::from(visitor.id)))
 }

@@ -147,7 +147,7 @@ async fn enter(
     let kind = ClientKind::of(&gate, &request.headers, false);
     if !is_form
         && kind != ClientKind::Script
-        && let Some(step) = linked_origins::next_step(&gate, &request, &target)
+        && let Some(step) = linked_origins::next_step(&context, &gate, &mut request, &target).await
     {
         return Ok(step);
     }

@@ -2,9 +2,12 @@
 
 mod proxy_config;
 
+use std::net::IpAddr;
+
 use api_model::{GateJson, GateListJson};
 use clap::Subcommand;
 use engine::GroupId;
+use engine::types::gate::VisitorAddress;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde::Serialize;
@@ -125,7 +128,7 @@ pub struct SettingArgs {
     #[arg(long, value_name = "NETWORKS", value_delimiter = ',')]
     bypass_networks: Option<Vec<String>>,
     /// A request with this text in the header Flashsale-Bypass needs no pass.
-    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
+    #[arg(long, value_name = "TEXT")]
     bypass_secret: Option<String>,
     /// The addresses and networks that get 403.
     #[arg(long, value_name = "NETWORKS", value_delimiter = ',')]
@@ -169,16 +172,22 @@ fn parse_seconds_or_off(text: &str) -> Result<Value, String> {
 
 impl SettingArgs {
     fn to_changes(&self) -> Result<Value, Error> {
+        let is_blank = |item: &Value| item.as_str().is_some_and(|text| text.trim().is_empty());
         let mut changes = json!({});
         for (field, value) in json!(self).as_object().into_iter().flatten() {
             changes[field] = match value {
                 Value::Null => continue,
                 Value::String(text) if text.trim().is_empty() => Value::Null,
+                Value::String(text)
+                    if text == "off" && (field == "waiting_starts_at" || field == "bypass_secret") =>
+                {
+                    Value::Null
+                }
                 Value::String(time) if field.ends_with("_at") => {
                     parse_time_flag(&format!("--{}", field.replace('_', "-")), time, self.timezone.as_ref())?
                 }
-                Value::Array(items) if items.iter().all(|item| item == "") => Value::Null,
-                Value::Array(items) => items.iter().filter(|&item| item != "").cloned().collect(),
+                Value::Array(items) if items.iter().all(is_blank) => Value::Null,
+                Value::Array(items) => items.iter().filter(|&item| !is_blank(item)).cloned().collect(),
                 _ => value.clone(),
             };
         }
@@ -221,7 +230,12 @@ async fn evict(GateArgs { name, connection }: GateArgs, address: &str, block: bo
         // The first eviction checks the address. The second removes those who joined before the block.
         let api = connection.api_client()?;
         let mut gate: GateJson = api.call(eviction()).await?.json()?;
-        gate.block_networks.push(address.to_owned());
+        let first = address.trim().split('/').next().unwrap_or_default().trim_matches(['[', ']']);
+        let evicted = first
+            .parse::<IpAddr>()
+            .map_or_else(|_| address.to_owned(), |it| VisitorAddress::from(it).to_string());
+        gate.block_networks.retain(|network| network.trim_end_matches("/32") != evicted);
+        gate.block_networks.push(evicted);
         api.call(ApiRequest::put(path(&name), json!(gate))).await?;
     }
     connection.call_and_print(eviction(), format_gate).await
@@ -255,6 +269,11 @@ async fn change(GateArgs { name, connection }: GateArgs, changes: Value) -> Resu
     if is_scheduled && !is_future(new["waiting_starts_at"].as_str()) {
         output::print_note(
             "visitors wait from now until the opening; --waiting-starts-at keeps the site open longer",
+        );
+    }
+    if changes["paused"] == true && is_future(new["waiting_starts_at"].as_str()) {
+        output::print_note(
+            "everyone passes until the waiting starts; to close the site now, set --waiting-starts-at off",
         );
     }
     if is_scheduled && new["admit_per_minute"].is_null() {

@@ -294,7 +294,7 @@ test("a page follows a refusal from another origin, and one turn covers both", a
     servers.flashsale("gate", "pause", "drop");
     await page.goto(`${first}/free`);
     const snippet = readFileSync(GUIDE, "utf8").match(/```js\n([^]*?)```/)![1];
-    await page.evaluate(`${snippet}; void gatedFetch("${second}/api")`);
+    await page.evaluate(`void (${snippet})("${second}/api")`);
     await expect(page.getByRole("heading", { name: "You are in line" })).toBeVisible();
 
     servers.flashsale("gate", "resume", "drop");

@@ -87,6 +87,13 @@ fn put(
     for change in changes {
         options.set(change.clone());
     }
+    // An earlier opening takes the start with it. Otherwise the crowd would meet a gate that is still off.
+    if let Some((_, old_queue, gate)) = old
+        && queue.opens_at != old_queue.settings.opens_at
+        && options.waiting_starts_at == gate.extension.options.waiting_starts_at
+    {
+        options.waiting_starts_at = options.waiting_starts_at.min(queue.opens_at);
+    }
     if !options.is_valid() {
         return Err(INVALID);
     }
@@ -101,7 +108,8 @@ fn put(
             // Nobody misses their pass while everyone passes.
             let is_off = options.waiting_starts_at > Some(shard.now);
             let pass_count = index.filter(|_| !is_off).map_or(0, |it| it.admitted.len() as u64);
-            let visitor_count = pass_count + index.map_or(0, |it| u64::from(it.waiting.len()));
+            let visitor_count = pass_count
+                + index.map_or(0, |it| u64::from(it.waiting.len()) + u64::from(it.visitors.absent_count));
             if visitor_count > 0 && !force {
                 return Err(conflict_refusal(AccessConflict::BuyersWaiting(visitor_count)));
             }
@@ -344,7 +352,8 @@ impl Shard {
 
         let (list, queue, gate) = self.find_gate(name)?;
         let slot = self.find_entry(list, visitor);
-        let is_over_share = self.access.index(list).visitors.usage(address).pass_count
+        let usage = self.access.index(list).visitors.usage(address);
+        let is_over_share = usage.pass_count.saturating_add(usage.idle_count)
             >= gate.extension.options.unchallenged_passes_max(queue.slot_count());
         let (position, code) = match (entrance, slot.map(|slot| (slot, self.access.entry(slot).status))) {
             (_, Some((_, EntryStatus::Admitted))) => return Ok(GateJoin::Unchanged),

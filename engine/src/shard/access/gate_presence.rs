@@ -6,7 +6,7 @@
 use super::{IMMEDIATELY, gate, queue};
 use crate::shard::Shard;
 use crate::state::StorageSlot;
-use crate::state::access_list::{GateRecord, PriorityTier, RollCall};
+use crate::state::access_list::{GateRecord, PriorityTier, QueueRecord, RollCall};
 use crate::state::access_store::AccessIndex;
 use crate::types::access::{AccessListId, EntryStatus};
 use crate::types::gate::{LeaveRate, REPORT_DELAY_MAX};
@@ -29,15 +29,18 @@ const ONE_VISITOR: u64 = 1_000;
 pub(super) enum GateStep {
     CallRoll,
     MarkAbsent(StorageSlot),
+    /// Keeps a place until this time, because the opening was postponed.
+    Prolong(StorageSlot, UnixMillis),
     Remove(StorageSlot),
     FinishEviction,
 }
 
 pub(super) fn next_step(
-    gate: &GateRecord,
+    shard: &Shard,
+    queue: &QueueRecord,
     index: &AccessIndex,
-    now: UnixMillis,
 ) -> Option<(UnixMillis, GateStep)> {
+    let gate = queue.gate.as_ref()?;
     let RollCall { last_at, excused_until, .. } = gate.extension.roll_call;
     let is_watching = gate.extension.options.keep_place_for.is_some();
     let roll_call_at = match last_at {
@@ -48,8 +51,20 @@ pub(super) fn next_step(
         index.visitors.present.first().filter(|&&(time, ..)| Some(time.max(excused_until)) <= last_at);
     let evict =
         |&address| index.visitors.first_of(address).map_or(GateStep::FinishEviction, GateStep::Remove);
+    let kept_until = queue
+        .settings
+        .opens_at
+        .filter(|_| !queue.has_opened)
+        .zip(gate.extension.options.keep_place_for)
+        .map(|(opening, duration)| opening.after(duration));
+    let kept_too_briefly = index.other_entries.first().filter(|&&(time, _, slot)| {
+        Some(time) < kept_until && shard.access.entry(slot).status == EntryStatus::Expired
+    });
 
     let steps = [
+        kept_too_briefly
+            .zip(kept_until)
+            .map(|(&(.., slot), time)| (IMMEDIATELY, GateStep::Prolong(slot, time))),
         roll_call_at.filter(|_| is_watching).map(|time| (time, GateStep::CallRoll)),
         overdue.filter(|_| is_watching).map(|&(.., slot)| (IMMEDIATELY, GateStep::MarkAbsent(slot))),
         gate.extension.evictions.last().map(|address| (IMMEDIATELY, evict(address))),
@@ -58,7 +73,7 @@ pub(super) fn next_step(
             .first()
             .map(|&(time, _, slot)| (time.after(PURGE_INTERVAL), GateStep::Remove(slot))),
     ];
-    queue::first_due(&steps, now)
+    queue::first_due(&steps, shard.now)
 }
 
 fn expects_polls(index: &AccessIndex) -> bool {
@@ -69,6 +84,7 @@ pub(super) fn take_step(shard: &mut Shard, id: AccessListId, step: GateStep) {
     match step {
         GateStep::CallRoll => call_roll(shard, id),
         GateStep::MarkAbsent(slot) => mark_absent(shard, slot),
+        GateStep::Prolong(slot, time) => shard.change_entry(slot, |entry| entry.deadline = time),
         GateStep::Remove(slot) => {
             count_missed_turn(shard, slot);
             shard.remove_entry(slot);
@@ -211,6 +227,7 @@ pub(super) fn mark_present(shard: &mut Shard, slot: StorageSlot, until: UnixMill
 
     shard.change_entry(slot, |entry| {
         entry.status = EntryStatus::Waiting;
-        entry.deadline = until;
+        // A visitor whose maximum age is over has no pass to return to.
+        entry.deadline = entry.details().pass.end().map_or(until, |end| end.min(until));
     });
 }

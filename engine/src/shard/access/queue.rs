@@ -82,7 +82,7 @@ impl Shard {
     pub(super) fn release_admission_slot(&mut self, entry_slot: StorageSlot) {
         let entry = self.access.entry(entry_slot);
         let now = self.now;
-        if entry.details().visitor.is_unclaimed {
+        if entry.details().extension.is_unclaimed {
             self.access.change_queue(entry.list, |queue| queue.admission_slots.release_unused(now));
         } else if entry.has_admission_slot() {
             self.access.change_queue(entry.list, |queue| {
@@ -249,11 +249,7 @@ fn next_step(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> Option<(U
         && queue.admission_slots.active_count < queue.slot_count();
     let steps = [
         (!queue.has_opened).then(|| (queue.settings.opens_at.unwrap_or(IMMEDIATELY), QueueStep::Open)),
-        queue
-            .gate
-            .as_ref()
-            .and_then(|gate| gate_presence::next_step(gate, index, shard.now))
-            .map(|(time, step)| (time, QueueStep::Gate(step))),
+        gate_presence::next_step(shard, queue, index).map(|(time, step)| (time, QueueStep::Gate(step))),
         index.admitted.first().map(|&(deadline, _, slot)| (deadline, QueueStep::EndAdmission(slot))),
         queue
             .shuffle_seed

@@ -93,3 +93,27 @@ async fn one_turn_covers_all_origins() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn cookie_from_a_form_is_linked_once_its_pass_has_ended() {
+    let node = &gate(json!({ "origins": ["https://main.example", ORIGIN], "max_age_seconds": 10 })).await;
+    let mut ann = Browser::with(&[("X-Forwarded-Host", "shop.example")]);
+    assert_eq!(ann.open(node, Method::POST, "/").await.0.status, 204);
+    pass_secs(node, 11, &mut []).await;
+
+    let detour = ann.request(node, &Method::GET, "/_flashsale/wait").await;
+    assert!(detour.header("location").is_some_and(|url| url.starts_with("https://main.example/")));
+    assert_eq!(ann.open(node, Method::GET, "/").await.0.status, 204, "a failed detour is not repeated");
+}
+
+#[tokio::test(start_paused = true)]
+async fn idle_buyer_waits_at_the_front_only_within_their_maximum_age() {
+    let node = &gate(json!({ "idle_seconds": 10, "max_age_seconds": 30 })).await;
+    let mut ann = Browser::arrive(node, 204).await;
+    put(node, json!({ "paused": true })).await.assert_status(200);
+    pass_secs(node, 20, &mut []).await;
+    assert_eq!(ann.place(node).await["status"], "waiting");
+
+    pass_secs(node, 11, &mut [&mut ann]).await;
+    assert_eq!(ann.place(node).await["status"], "none");
+}

@@ -116,4 +116,8 @@ async fn everyone_passes_until_the_waiting_starts() {
     assert_eq!(Browser::default().check(node, "/").await, 204);
     start_in(2020).await.assert_status(200);
     Browser::arrive(node, 200).await;
+
+    start_in(2098).await.assert_status(200);
+    put(node, json!({ "opens_at": "2020-01-01T00:00:00Z" })).await.assert_status(200);
+    assert_eq!(Browser::default().check(node, "/").await, 302, "an earlier opening takes the start with it");
 }
