@@ -45,7 +45,7 @@ export const test = base.extend<{ hasRealPace: boolean }, { cluster: Cluster }>(
             if (/Content.Security.Policy/i.test(message.text())) problems.push(message.text());
         });
         // A route that a test adds later takes precedence.
-        await context.route(/^https?:\/\/(?!127\.0\.0\.1[:/])/, (route) => {
+        await context.route(/^https?:\/\/(?!(127\.0\.0\.1|localhost)[:/])/, (route) => {
             problems.push(`request to ${route.request().url()}`);
             return route.abort();
         });

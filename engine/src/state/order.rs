@@ -311,6 +311,7 @@ impl Order {
             is_email_trusted: _,
             card: _,
             replacement: _,
+            extension: _,
             code: _,
         } = optional.sale();
 

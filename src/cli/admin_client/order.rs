@@ -475,6 +475,7 @@ fn format_line(line: OrderLineJson, currency: &str) -> String {
         returned_quantity,
         refunded_quantity,
         total_amount: _,
+        quantity_to_ship: _,
     } = line;
     let price = format_with_currency(unit_amount, currency);
     let sku = sku.map(|sku| format!(", SKU {sku}")).unwrap_or_default();

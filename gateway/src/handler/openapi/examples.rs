@@ -107,7 +107,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
 }
 
 fn response_examples() -> Vec<(&'static str, Value)> {
-    let stock = json!({"total": 500, "available": 500, "held": 0, "sold": 0, "version": 1});
+    let stock = json!({"total": 500, "available": 500, "held": 0, "sold": 0, "shortfall": 0, "version": 1});
     let product = json!({
         "id": PRODUCT_ID, "name": "Sneaker, size 42", "sku": "SNK-42", "description": null, "image_url": null,
         "price": {"amount": 12900, "currency": "usd"}, "stock": 500, "current_stock": stock, "status": "open",
@@ -121,7 +121,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
     let adjustment = json!({
         "id": "01a2b246-f692-7001-8410-6415a216478b", "product_id": PRODUCT_ID, "delta": 100,
         "reason": "Second delivery", "created_at": "2026-11-27T18:20:00.000Z",
-        "stock": {"total": 600, "available": 100, "held": 12, "sold": 488, "version": 1043},
+        "stock": {"total": 600, "available": 100, "held": 12, "sold": 488, "shortfall": 0, "version": 1043},
     });
     let reservation = json!({
         "id": RESERVATION_ID, "product_id": PRODUCT_ID, "buyer_id": "alice", "quantity": 1, "amount": 12900,
@@ -137,7 +137,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         "refunded_amount": 0, "returned_quantity": 0, "dispute": null, "metadata": {}, "charges": null,
         "lines": [{
             "product_id": PRODUCT_ID, "sku": "SNK-42", "quantity": 1, "unit_amount": 12900,
-            "returned_quantity": 0, "refunded_quantity": 0, "total_amount": 12900,
+            "returned_quantity": 0, "refunded_quantity": 0, "total_amount": 12900, "quantity_to_ship": 1,
         }],
         "created_at": "2026-11-27T18:01:15.204Z", "number": "1EC90792", "buyer_name": null,
     });
@@ -160,7 +160,10 @@ fn response_examples() -> Vec<(&'static str, Value)> {
     ]);
     let mut objects = vec![
         ("Product", product),
-        ("Stock", json!({"total": 500, "available": 137, "held": 41, "sold": 322, "version": 712})),
+        (
+            "Stock",
+            json!({"total": 500, "available": 137, "held": 41, "sold": 322, "shortfall": 0, "version": 712}),
+        ),
         ("Adjustment", adjustment),
         ("GroupChange", json!({"group": "sneaker", "products": 8, "changed": 8, "skipped": 0})),
         ("Reservation", reservation),
