@@ -123,9 +123,10 @@ fn linearization_index(
                 None => exceeds_limit(&0).then_some(from),
             }
         }
-        Observation::NotFound(created_at) => {
-            created_at.is_none_or(|created_at| from < created_at).then_some(from)
-        }
+        Observation::NotFound(created_at) => created_at
+            .is_none_or(|created_at| from < created_at)
+            .then_some(from)
+            .or_else(|| first_index_hiding_late_payment(reference, &record.op, from, to)),
         Observation::Stock(product, observed) => reference
             .stock_history
             .get(product)
@@ -152,6 +153,26 @@ fn linearization_index(
         .and_then(|id| reference.first_refusal_index(id, from, to));
     let index = matching_index.into_iter().chain(refusal_index).min();
     index.map(Some).ok_or_else(|| format!("{:?} returned {:?}", record.op, record.result))
+}
+
+/// A late payment reserves again, so it does not find a product that has become hidden.
+fn first_index_hiding_late_payment(
+    reference: &ReferenceShard,
+    op: &ShardOp,
+    from: u64,
+    to: u64,
+) -> Option<u64> {
+    let ShardOp::Command(Command::Confirm(confirm), _) = op else { return None };
+    confirm.options.as_ref()?.replacement?;
+    let Ok(ShardResponse::Reservation(hold)) =
+        reference.state().query(&Query::Reservation(confirm.reservation, None))
+    else {
+        return None;
+    };
+
+    let histories =
+        hold.lines().into_iter().filter_map(|line| reference.requires_code_history.get(&line.product));
+    histories.filter_map(|history| history.first_matching_index(from, to, |&is_hidden| is_hidden)).min()
 }
 
 fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Observation<'a> {
