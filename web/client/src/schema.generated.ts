@@ -610,6 +610,8 @@ export interface components {
              * @description Must be an integer from 1 to 1209600, or null to use each product's `offer_seconds`.
              */
             offer_seconds?: number | null;
+            /** @description Must be true to treat addresses that differ only by a `+tag` as one, or false. */
+            one_entry_per_mailbox?: boolean | null;
             /**
              * @description Must be an RFC 3339 time with `Z` or an offset, or null to open immediately.
              * @example 2026-11-27T18:00:00Z
@@ -704,6 +706,7 @@ export interface components {
          *       "stock": {
          *         "available": 100,
          *         "held": 12,
+         *         "shortfall": 0,
          *         "sold": 488,
          *         "total": 600,
          *         "version": 1043
@@ -1646,6 +1649,11 @@ export interface components {
              * @description The number of buyers who have entered the draw.
              */
             entries: number;
+            /**
+             * Format: int32
+             * @description The number of entries that the operator excluded before entries closed. They are not in `entries` or the proof.
+             */
+            excluded: number;
             /** @example sneaker */
             group: string;
             /**
@@ -1660,6 +1668,8 @@ export interface components {
              * @description How long the units stay reserved for a winner. If null, the product's `offer_seconds` applies.
              */
             offer_seconds: number | null;
+            /** @description Whether an address is refused if it differs from an entrant's only by a `+tag`. */
+            one_entry_per_mailbox: boolean;
             /** Format: date-time */
             opens_at: string | null;
             /**
@@ -1678,6 +1688,13 @@ export interface components {
              * @description The number of entries that have won so far.
              */
             winners: number;
+        };
+        /** @description The mailboxes and domains that have several entries in a draw. Each list has the 50 largest, largest first. */
+        DrawClusters: {
+            /** @description False if only the first 200,000 entries were compared. */
+            complete: boolean;
+            domains: components["schemas"]["EntryCluster"][];
+            mailboxes: components["schemas"]["EntryCluster"][];
         };
         /**
          * @description A buyer's entry in a draw.
@@ -1767,6 +1784,14 @@ export interface components {
              */
             type: "draw_win";
         };
+        /** @description The entries of one mailbox or domain. */
+        EntryCluster: {
+            /** @description The first 1,000 entrants. */
+            buyer_ids: string[];
+            /** Format: int32 */
+            entries: number;
+            name: string;
+        };
         /** @description A completed erasure. */
         Erasure: {
             /** @description The ID that was erased. */
@@ -1804,6 +1829,7 @@ export interface components {
          *           {
          *             "product_id": "sneaker.42",
          *             "quantity": 1,
+         *             "quantity_to_ship": 1,
          *             "refunded_quantity": 0,
          *             "returned_quantity": 0,
          *             "sku": "SNK-42",
@@ -1863,6 +1889,7 @@ export interface components {
          *               {
          *                 "product_id": "sneaker.42",
          *                 "quantity": 1,
+         *                 "quantity_to_ship": 1,
          *                 "refunded_quantity": 0,
          *                 "returned_quantity": 0,
          *                 "sku": "SNK-42",
@@ -1895,6 +1922,17 @@ export interface components {
             has_more: boolean;
             /** @description Pass this value as `after` to retrieve the next page. */
             next_cursor: string | null;
+        };
+        /**
+         * @description The entrants to exclude from a draw.
+         * @example {
+         *       "buyer_ids": [
+         *         "email:sam+1@example.org"
+         *       ]
+         *     }
+         */
+        ExclusionRequest: {
+            buyer_ids: string[];
         };
         /** @description The affected object, as it was immediately after the event. */
         Fact:
@@ -2478,6 +2516,8 @@ export interface components {
             buyer_id: string;
             /** Format: date-time */
             expires_at: string | null;
+            /** @enum {string} */
+            outcome?: "held" | "paying" | "paid" | "expired" | "cancelled";
             /**
              * Format: int32
              * @description Null unless the entry is waiting in a waitlist or a shuffled queue.
@@ -2489,7 +2529,7 @@ export interface components {
             quantity: number | null;
             /** Format: uuid */
             reservation_id: string | null;
-            /** @description The `status` that the buyer sees in the `Place`, `WaitlistEntry` or `DrawEntry`. */
+            /** @description The `status` that the buyer sees in the `Place`, `WaitlistEntry` or `DrawEntry`, or `excluded`. */
             status: string;
             /** @description The entry's identifier in the proof of a draw. */
             ticket: string | null;
@@ -2509,6 +2549,8 @@ export interface components {
              */
             amount: number;
             currency: string;
+            /** @enum {string} */
+            draw_status?: "scheduled" | "open" | "closed" | "committed" | "allocating" | "done" | "purged";
             group: string;
             image_url: string | null;
             /** Format: date-time */
@@ -2687,6 +2729,7 @@ export interface components {
          *         {
          *           "product_id": "sneaker.42",
          *           "quantity": 1,
+         *           "quantity_to_ship": 1,
          *           "refunded_quantity": 0,
          *           "returned_quantity": 0,
          *           "sku": "SNK-42",
@@ -2825,6 +2868,11 @@ export interface components {
             quantity: number;
             /**
              * Format: int32
+             * @description The units that are neither returned nor refunded, or 0 if the order or its sale is void.
+             */
+            quantity_to_ship: number;
+            /**
+             * Format: int32
              * @description The units in the `lines` of refunds that have not failed. Do not ship them.
              */
             refunded_quantity: number;
@@ -2864,6 +2912,7 @@ export interface components {
          *             {
          *               "product_id": "sneaker.42",
          *               "quantity": 1,
+         *               "quantity_to_ship": 1,
          *               "refunded_quantity": 0,
          *               "returned_quantity": 0,
          *               "sku": "SNK-42",
@@ -3199,6 +3248,7 @@ export interface components {
          *       "current_stock": {
          *         "available": 500,
          *         "held": 0,
+         *         "shortfall": 0,
          *         "sold": 0,
          *         "total": 500,
          *         "version": 1
@@ -3466,6 +3516,7 @@ export interface components {
          *           "current_stock": {
          *             "available": 500,
          *             "held": 0,
+         *             "shortfall": 0,
          *             "sold": 0,
          *             "total": 500,
          *             "version": 1
@@ -3924,6 +3975,23 @@ export interface components {
             has_more: boolean;
             /** @description Pass this value as `after` to retrieve the next page. */
             next_cursor: string | null;
+        };
+        /** @description What a refund would do. */
+        RefundPreview: {
+            /** Format: int64 */
+            amount: number;
+            /** @example usd */
+            currency: string;
+            /**
+             * Format: int64
+             * @description What is left to refund before this refund.
+             */
+            refundable_amount: number;
+            /**
+             * Format: int32
+             * @description The units that would go back on sale.
+             */
+            restocked_quantity: number;
         };
         /**
          * @description Parameters for creating a refund.
@@ -4481,6 +4549,11 @@ export interface components {
             /** Format: int32 */
             max_per_buyer_in_group: number | null;
             name: string;
+            /**
+             * Format: int64
+             * @description The time to pay for a waitlist's offer or a draw's win. Omitted if `hold_seconds` applies.
+             */
+            offer_seconds?: number;
             /** Format: date-time */
             opens_at: string | null;
             /** @enum {string} */
@@ -4596,7 +4669,7 @@ export interface components {
              * @description The role of the token.
              * @enum {string}
              */
-            role: "viewer" | "support" | "service" | "admin";
+            role: "stock" | "viewer" | "support" | "service" | "admin";
         };
         /** @description Parameters for signing in. */
         SessionInput: {
@@ -4712,6 +4785,8 @@ export interface components {
              * @example sneaker
              */
             group?: string | null;
+            /** @description Must be eight lowercase hex digits with which the id in the link will end, or null. */
+            state?: string | null;
         };
         /** @description The time until which sign-ins are invalid. */
         SignInRevocation: {
@@ -4834,6 +4909,7 @@ export interface components {
          * @example {
          *       "available": 137,
          *       "held": 41,
+         *       "shortfall": 0,
          *       "sold": 322,
          *       "total": 500,
          *       "version": 712
@@ -4850,6 +4926,11 @@ export interface components {
             buyable?: number;
             /** Format: int64 */
             held: number;
+            /**
+             * Format: int64
+             * @description The held and sold units that a count has not found. Units that come back pay it off first.
+             */
+            shortfall: number;
             /** Format: int64 */
             sold: number;
             /** Format: int64 */
@@ -4868,6 +4949,10 @@ export interface components {
          *     }
          */
         StockAdjustment: {
+            /** @description Must be true to accept fewer units than are held and sold, or false. */
+            allow_shortfall?: boolean | null;
+            /** @description Must be true to deduct the sales since `expected_sold` from `on_hand`, which it needs, or false. */
+            deduct_sales?: boolean | null;
             delta?: number | null;
             /**
              * Format: int64
@@ -4957,7 +5042,7 @@ export interface components {
              * @description The role of the token.
              * @enum {string}
              */
-            role: "viewer" | "support" | "service" | "admin";
+            role: "stock" | "viewer" | "support" | "service" | "admin";
             /** @description The secret. Only the response to its creation has it. */
             token?: string;
         };
@@ -4976,10 +5061,10 @@ export interface components {
             /** @description Must be a person's name of up to 100 characters, with a letter or digit. */
             name: string;
             /**
-             * @description Must be "viewer", "support" or "admin"; a service token belongs in `auth.tokens`.
+             * @description Must be "viewer", "support", "stock" or "admin"; a service token belongs in `auth.tokens`.
              * @enum {string}
              */
-            role: "viewer" | "support" | "admin";
+            role: "viewer" | "support" | "admin" | "stock";
         };
         /** @description An order of a cancelled sale that the cluster cannot refund. */
         UnrefundedOrder: {
@@ -5465,6 +5550,8 @@ export interface operations {
                 sku_ids?: boolean;
                 /** @description The locations whose stock is sold, one per line, if the file has several. */
                 location?: string;
+                /** @description With `stock_is=on_hand`, deducts the units sold beyond each row's `expected_sold` from its count. */
+                deduct_sales?: boolean;
             };
             header?: never;
             path?: never;
