@@ -35,7 +35,9 @@ pub(crate) fn plan(
     };
 
     let is_on_hand = options.counts_on_hand();
-    let expected_sold = parsed.expected_sold.unwrap_or(stock.sold);
+    // No later sale makes a count of nothing too high, and skipping its row would leave the old stock on sale.
+    let is_empty = is_on_hand && units == 0 && stock.available > 0 && !options.deducts_sales;
+    let expected_sold = parsed.expected_sold.filter(|_| !is_empty).unwrap_or(stock.sold);
     let is_outdated = expected_sold != stock.sold && !options.deducts_sales;
     let counted_sales = if options.deducts_sales { expected_sold.min(stock.sold) } else { expected_sold };
     let mut count = if is_on_hand { units + counted_sales } else { units };
@@ -75,6 +77,9 @@ pub(crate) fn plan(
         }
     }
 
+    if total - count < stock.shortfall {
+        parsed.warnings.push("this count lowers the shortfall; check that the missing units exist".into());
+    }
     if !is_on_hand {
         return Ok(Some(total_body(total, parsed.expected_sold)));
     }

@@ -58,7 +58,8 @@ fn parse_balance(text: &str, separator: DecimalSeparator, options: &ParseOptions
         digits.contains(|c: char| c.is_ascii_digit())
             && digits.chars().all(|c| c.is_ascii_digit() || c.is_whitespace() || ".,'’".contains(c))
     };
-    let magnitude = text.strip_prefix(['-', '−']).or_else(in_parentheses).filter(is_number);
+    let magnitude =
+        text.strip_prefix(['-', '−']).or(text.strip_suffix('-')).or_else(in_parentheses).filter(is_number);
 
     match magnitude.filter(|_| options.counts_on_hand()) {
         // A fraction or an ambiguous number is below zero however it is read.

@@ -126,6 +126,8 @@ async fn every_client_command_works_against_the_admin_listeners() {
         ("gate pause site", "paused"),
         ("gate resume site", "admitting"),
         ("gate show site", "idle after 120 s"),
+        ("gate set site --keep-place-seconds 20m --challenge-percent off", "kept for 1200 s"),
+        ("gate evict site 2001:db8::/48", "admitting"),
         ("gate list", "https://shop.example"),
         ("quota delete gig room", "deleted"),
         ("code create gig fans --count 2 --unlock gig.VIP", "-"),
@@ -233,6 +235,7 @@ async fn every_client_command_works_against_the_admin_listeners() {
     let signature = beacon.sign(access["draw"]["round"].as_u64().expect("a round"));
     operator.run(&format!("draw beacon cap {}", hex::encode(signature)), "").await;
     operator.wait_for("draw status cap", "done").await;
+    operator.run("draw clusters cap", "entries").await;
     operator.run("draw proof cap", "commitment").await;
     operator.run("draw list cap", "").await;
     operator.run("draw export cap", "buyer_id").await;

@@ -55,6 +55,7 @@ fn count_replaces_an_earlier_shortfall() {
     assert_eq!(recount("3,", on_hand(), &short)["products"][0]["action"], "unchanged");
     assert_adjustment(&recount("4,", on_hand(), &short), json!({"on_hand": 4, "expected_sold": 0}));
     assert_adjustment(&recount("4,", total, &short), json!({"total": 4}));
+    assert_eq!(warned_rows(&recount("4,", on_hand(), &short), "lowers the shortfall"), json!([2]));
 }
 
 #[test]
@@ -127,4 +128,14 @@ fn product_with_lanes_is_recounted_without_the_servers_options() {
     let plan = recount("3,", on_hand(), &with_lanes);
     assert_adjustment(&plan, json!({"on_hand": 4, "expected_sold": 5}));
     assert_eq!(warned_rows(&plan, "pause it"), json!([2]));
+}
+
+#[test]
+fn outdated_count_of_nothing_takes_the_units_off_sale() {
+    for cells in ["0,1", "-1,1", "1-,1"] {
+        assert_adjustment(
+            &recount(cells, on_hand(), &product(8, 0, 2)),
+            json!({"on_hand": 0, "expected_sold": 2}),
+        );
+    }
 }

@@ -9,7 +9,7 @@ pub(super) mod queue;
 mod queue_admit;
 pub(super) mod waitlist;
 
-use api_model::{ListPageJson, ProductJson};
+use api_model::{AccessModeJson, DrawJson, ListPageJson, ProductJson};
 use catalog::time::{parse_seconds, parse_zone};
 use clap::Subcommand;
 use engine::ProductStatus;
@@ -136,7 +136,14 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             opening.add_to_body(&mut body, &change.group, "draw").await?;
             let products = change.group.unended_products().await?;
 
+            let was_limited =
+                change.group.current_draw().await.is_some_and(|draw| draw.one_entry_per_mailbox);
             change.send("draw", body).await?;
+            if was_limited && !one_entry_per_mailbox {
+                output::print_note(
+                    "warning: a mailbox can now enter several times; repeat with --one-entry-per-mailbox",
+                );
+            }
             draw_warnings::print(&change.group.name, &products, offer_seconds);
             Ok(())
         }
@@ -152,6 +159,13 @@ impl GroupArgs {
     /// response.
     async fn call_and_print(&self, request: ApiRequest) -> Result<(), Error> {
         self.connection.call_and_print(request, display::format_access_mode).await
+    }
+
+    /// For warnings only, so any failure gives `None`.
+    async fn current_draw(&self) -> Option<DrawJson> {
+        let response =
+            self.connection.api_client().ok()?.call(ApiRequest::get(self.api_path("/access"))).await.ok()?;
+        response.json::<AccessModeJson>().ok()?.draw
     }
 
     async fn unended_products(&self) -> Result<Vec<ProductJson>, Error> {

@@ -7,6 +7,9 @@ use engine::{Command, Proposal, Shard, UnixMillis, unkeyed_hash};
 
 use super::leader_state::LeaderState;
 
+/// A node does not count a shorter wait in the date of a request.
+const UNDATED_WAIT_MS: u64 = 100;
+
 #[inline]
 pub(super) fn late_payment(command: &Command) -> Option<&Confirm> {
     let Command::Confirm(confirm) = command.unrecorded() else { return None };
@@ -21,7 +24,9 @@ fn fence_key(confirm: &Confirm) -> [u8; 16] {
 impl<R> LeaderState<R> {
     pub(super) fn is_payment_fenced(&self, engine: &Shard, confirm: &Confirm, sent_at: UnixMillis) -> bool {
         engine.awaits_late_payment(confirm.reservation)
-            && self.refused_key_fence.is_fenced(&fence_key(confirm), sent_at)
+            && self
+                .refused_key_fence
+                .is_fenced(&fence_key(confirm), UnixMillis(sent_at.0.saturating_sub(UNDATED_WAIT_MS)))
     }
 
     /// Records a committed refusal. Returns whether it is final, which it is not while a copy is already past the fence.

@@ -39,7 +39,7 @@ fn sold_out_shard() -> (ShardHarness, ShardOp, ShardOp) {
 fn settle(shard: &mut ShardHarness) {
     shard.flush();
     shard.commit_all();
-    shard.advance_ms(10);
+    shard.advance_ms(60);
 }
 
 #[test]
@@ -52,10 +52,12 @@ fn copy_from_before_the_refusal_is_fenced() {
     assert!(is_sold_out(shard.replies.get("retry")));
 
     shard.deliver_request(delayed, "delayed");
+    shard.submit_op("undated", payment.clone());
     shard.flush();
     shard.finish_leadership_check(true);
     settle(&mut shard);
     assert!(is_not_executed(shard.replies.get("delayed"), NotExecutedReason::KeyFenced));
+    assert!(is_not_executed(shard.replies.get("undated"), NotExecutedReason::KeyFenced));
     assert_eq!(shard.available_units(), 1);
 
     shard.submit_op("new", payment);

@@ -97,7 +97,19 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
         }
         Command::Exclude { group, buyers } => {
             let body = json!({ "buyer_ids": buyers });
-            group.call_and_print(ApiRequest::post(group.api_path("/draw/exclusions"), Some(body))).await
+            let before = group.current_draw().await;
+            group.call_and_print(ApiRequest::post(group.api_path("/draw/exclusions"), Some(body))).await?;
+
+            let added = before
+                .zip(group.current_draw().await)
+                .map(|(old, new)| new.excluded.saturating_sub(old.excluded));
+            if let Some(added) = added.filter(|&added| (added as usize) < buyers.len()) {
+                output::print_note(format_args!(
+                    "warning: {added} of {} ids had an entry; `draw list` shows their exact spelling",
+                    buyers.len()
+                ));
+            }
+            Ok(())
         }
         Command::Proof { group, out } => {
             download_proof(&group, out.filter(|out| out != Path::new("-"))).await

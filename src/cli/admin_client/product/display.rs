@@ -17,9 +17,10 @@ pub(super) fn format_list(products: ListPageJson<ProductJson>) -> String {
         "name",
         "sku",
         "buyable",
+        "shortfall",
     ]);
     for ProductJson { id, status, price, current_stock, name, sku, .. } in products.data {
-        let StockJson { total, available, held, sold, buyable, .. } = current_stock;
+        let StockJson { total, available, held, sold, buyable, shortfall, .. } = current_stock;
         table.push_row([
             &id,
             &status,
@@ -31,6 +32,7 @@ pub(super) fn format_list(products: ListPageJson<ProductJson>) -> String {
             &name,
             &sku.unwrap_or_default(),
             &buyable.unwrap_or(available),
+            &shortfall,
         ]);
     }
     table::with_next_page_hint(table.render(), products.next_cursor.filter(|_| products.has_more))
