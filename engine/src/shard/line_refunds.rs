@@ -1,13 +1,12 @@
 //! Refunds of single units of an order.
 //!
 //! Units leave the packing list when their refund starts, and come back if it fails. They go back on sale only once it
-//! has succeeded. A return and a restocking refund in one line are taken to concern the same units, so
-//! none is restocked twice.
+//! has succeeded. A return and a refund in one line are taken to concern the same units, so none is restocked twice.
+//! The exception is a refund without restock after the return: it is for another unit, such as a broken one.
 
 use super::Shard;
 use super::context::ApplyContext;
 use crate::state::StorageSlot;
-use crate::state::refund::Refund;
 use crate::types::command::RefundLines;
 use crate::types::money::nearest_share;
 use crate::types::view::{OrderStatus, OrderView, RefundStatus, RefundView};
@@ -67,9 +66,10 @@ pub(super) fn amount_of(
     Ok(Some((amount - amount % step).min(left)))
 }
 
-/// Returns whether a refund's units are taken to be those that were returned.
-fn covers_returns(wants_restock: bool, rules: u16) -> bool {
-    wants_restock || !Feature::RestockOnce.is_in(rules)
+/// Returns the returned units of a line that none of its `refunded` units stands for.
+fn unrefunded_returns(order: &OrderView, index: usize, returned: u32, refunded: u32) -> u32 {
+    let written_off = order.extension.written_off_units.get(index).copied().unwrap_or(0);
+    returned.saturating_sub(refunded.saturating_sub(written_off))
 }
 
 /// What a refund without an amount would do, if the pending refunds succeed.
@@ -101,15 +101,17 @@ pub fn preview(
     let share = lines.map(|lines| amount_of(order, lines, refundable_amount)).transpose()?;
 
     let named = lines.map_or_else(|| remaining_units(order), |lines| lines.units.clone());
-    let covering =
-        || refunds.iter().filter(|it| it.status != RefundStatus::Failed && covers_returns(it.restock, rules));
+    let uncounted = || pending().filter(|refund| !refund.restock && Feature::RestockOnce.is_in(rules));
     let mut restockable_units = 0;
-    for line in order.lines() {
+    for (index, line) in order.lines().into_iter().enumerate() {
         let units_in = |lines: &[(ProductId, u32)]| {
             lines.iter().find(|(id, _)| *id == line.product).map_or(0, |&(_, units)| units)
         };
-        let covered = covering().map(|refund| units_in(&refund.lines)).sum();
-        restockable_units += units_in(&named).saturating_sub(line.returned_units.saturating_sub(covered));
+        let refunded = order
+            .refunded_units_of(index)
+            .saturating_sub(uncounted().map(|refund| units_in(&refund.lines)).sum());
+        restockable_units +=
+            units_in(&named).saturating_sub(unrefunded_returns(order, index, line.returned_units, refunded));
     }
 
     Ok(RefundPreview {
@@ -121,10 +123,10 @@ pub fn preview(
 
 impl Shard {
     /// Sums, for each line of an order, the units in the refunds that `counts` selects.
-    fn refunded_units(&self, order: StorageSlot, counts: impl Fn(&Refund) -> bool) -> Vec<u32> {
+    fn refunded_units(&self, order: StorageSlot, counts: fn(RefundStatus) -> bool) -> Vec<u32> {
         let units_of = |&(product, _): &(StorageSlot, u32)| {
             let refunds = self.refunds.iter_for_order(order, None).map(|slot| self.refunds.at(slot));
-            let lines = refunds.filter(|refund| counts(refund)).flat_map(|refund| &refund.lines);
+            let lines = refunds.filter(|refund| counts(refund.status())).flat_map(|refund| &refund.lines);
             lines.filter(|(id, _)| *id == self.products.at(product).id).map(|&(_, units)| units).sum()
         };
         self.sold_lines(self.orders.at(order)).iter().map(units_of).collect()
@@ -141,8 +143,9 @@ impl ApplyContext<'_> {
         if refund.lines.is_empty() && shard.orders.at(order_slot).line_refunds().is_none() {
             return;
         }
-        let restocks = refund.wants_restock && refund.status() == RefundStatus::Succeeded;
-        let units = shard.refunded_units(order_slot, |refund| refund.status() != RefundStatus::Failed);
+        let settles = refund.status() == RefundStatus::Succeeded
+            && (refund.wants_restock || shard.has(Feature::RestockOnce));
+        let units = shard.refunded_units(order_slot, |status| status != RefundStatus::Failed);
         let newest = shard
             .refunds
             .iter_for_order(order_slot, None)
@@ -164,25 +167,29 @@ impl ApplyContext<'_> {
                 refunds.leaves_units = leaves_units;
             });
         });
-        if restocks {
-            self.restock_lines(refund_slot);
+        if settles {
+            self.restock_or_write_off(refund_slot);
         }
     }
 
-    fn restock_lines(&mut self, refund_slot: StorageSlot) {
+    fn restock_or_write_off(&mut self, refund_slot: StorageSlot) {
         let refund = self.shard.refunds.at(refund_slot).clone();
-        let rules = self.shard.state_machine_version();
-        let refunded = self.shard.refunded_units(refund.order, |it| {
-            it.status() == RefundStatus::Succeeded && covers_returns(it.wants_restock, rules)
-        });
+        let refunded = self.shard.refunded_units(refund.order, |status| status == RefundStatus::Succeeded);
         let order = self.shard.orders.at(refund.order);
         let buyer = order.buyer;
         let products = self.shard.sold_lines(order);
-        let lines = self.shard.order_view(refund.order).lines();
-        for (index, (line, (product, _))) in lines.into_iter().zip(products).enumerate() {
+        let view = self.shard.order_view(refund.order);
+        for (index, (line, (product, _))) in view.lines().into_iter().zip(products).enumerate() {
             let named =
                 refund.lines.iter().find(|(id, _)| *id == line.product).map_or(0, |&(_, units)| units);
-            let units = named.min(refunded[index].saturating_sub(line.returned_units));
+            let returned =
+                unrefunded_returns(&view, index, line.returned_units, refunded[index].saturating_sub(named));
+            if !refund.wants_restock {
+                self.write_off(refund.order, index, named.min(returned));
+                continue;
+            }
+
+            let units = named.saturating_sub(returned);
             if units == 0 {
                 continue;
             }
@@ -196,6 +203,20 @@ impl ApplyContext<'_> {
                 });
             }
         }
+    }
+
+    fn write_off(&mut self, order: StorageSlot, index: usize, units: u32) {
+        if units == 0 {
+            return;
+        }
+
+        self.shard.change_order(order, |order| {
+            order.optional.change_history(|history| {
+                let written_off = &mut history.line_refunds.0.extension.written_off_units;
+                written_off.resize(written_off.len().max(index + 1), 0);
+                written_off[index] = written_off[index].saturating_add(units);
+            });
+        });
     }
 
     /// Announces a change of only the units to ship. A second `order` event of a confirmed order could ship it twice.

@@ -104,8 +104,16 @@ pub(crate) struct LineRefunds {
     pub(crate) units: Vec<u32>,
     /// The units that refunds have put back on sale.
     pub(crate) restocked_units: Vec<u32>,
+    pub(crate) extension: LineRefundsExtension,
     /// Whether the newest refund leaves the buyer some units. They are then due even if all money is refunded.
     pub(crate) leaves_units: bool,
+}
+
+crate::extension! {
+    pub(crate) struct LineRefundsExtension {
+        /// As in [`OrderViewExtension`](crate::types::view::OrderViewExtension).
+        1 => pub(crate) written_off_units: Vec<u32>,
+    }
 }
 
 impl PurchaseDetails {

@@ -20,7 +20,7 @@ use crate::types::cart::{self, Line, LineTotals};
 use crate::types::money::share;
 use crate::types::report::TaxTotal;
 use crate::types::sale::CardHash;
-use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView};
+use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView, OrderViewExtension};
 use crate::types::{
     AccountName, BuyerId, Currency, ExtraChargeKind, Feature, IntentId, Money, OrderId, PaymentReference,
     ProductId, ReservationId, Sku, UnixMillis,
@@ -326,6 +326,12 @@ impl Order {
             quantity,
             returned_units: OmittedIfDefault(returned),
             refunded_units: AlsoOmitted(self.line_refunds().map(|it| it.units.clone()).unwrap_or_default()),
+            extension: OrderViewExtension {
+                written_off_units: self
+                    .line_refunds()
+                    .map(|it| it.extension.written_off_units.clone())
+                    .unwrap_or_default(),
+            },
             price: self.price(),
             metadata: OmittedIfDefault(optional.metadata()),
             reference: optional.reference().cloned(),

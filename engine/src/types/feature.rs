@@ -147,7 +147,7 @@ features! {
         LatePayments,
         /// A batch expires a bounded number of holds.
         PacedExpiry,
-        /// A returned unit counts toward the refunds that restock, whatever their order.
+        /// A refund without restock does not stand for a unit that was returned before it.
         RestockOnce,
         /// A count can be below the held and sold units, and can allow for later sales.
         Shortfalls,

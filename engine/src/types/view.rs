@@ -230,6 +230,7 @@ pub struct OrderView {
     pub returned_units: OmittedIfDefault<u32>,
     /// For each line, the units in refunds that have not failed. Empty unless a refund has named lines.
     pub refunded_units: AlsoOmitted<Vec<u32>>,
+    pub extension: OrderViewExtension,
     /// The total price.
     pub price: Money,
     /// Contact and shipping data supplied with the reservation.
@@ -412,4 +413,12 @@ pub struct Adjustment {
     /// The stock after the adjustment.
     pub stock: Stock,
     pub created_at: UnixMillis,
+}
+
+crate::extension! {
+    pub struct OrderViewExtension {
+        /// For each line, the units that were refunded without restock while a return had no refund. They are taken to
+        /// be other units than the returned ones. Trailing zeros are left out.
+        1 => pub written_off_units: Vec<u32>,
+    }
 }

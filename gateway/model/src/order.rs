@@ -177,6 +177,7 @@ impl From<&OrderView> for OrderJson {
             ref code_set,
             created_at,
             refunded_units: _,
+            extension: _,
         } = order;
 
         OrderJson {

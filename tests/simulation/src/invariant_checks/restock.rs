@@ -21,7 +21,7 @@ pub(super) struct RestockTracker {
     line_refunds: BTreeMap<RefundId, RefundView>,
     /// What those have restocked since their order's last event.
     unreported_units: BTreeMap<(OrderId, ProductId), u32>,
-    /// What they have also restocked if the shard is below rules 5.
+    /// What they have also restocked if a refund without restock stands for a return.
     optional_units: BTreeMap<(OrderId, ProductId), u32>,
 }
 

@@ -91,6 +91,7 @@ impl ModelShard {
             tax: Default::default(),
             withdrawal_requested_at: Default::default(),
             refunded_units: Default::default(),
+            extension: Default::default(),
             code_set: Default::default(),
             is_sale_cancelled: Default::default(),
             quantity: order.quantity,
