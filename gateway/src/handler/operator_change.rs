@@ -37,7 +37,8 @@ struct Change {
 }
 
 /// Operations that use `POST` but change nothing.
-const READING_OPERATIONS: [&str; 3] = ["preview_product_import", "check_code", "create_cut"];
+const READING_OPERATIONS: [&str; 4] =
+    ["preview_product_import", "preview_refund", "check_code", "create_cut"];
 
 /// What the log says about every change through one route.
 #[derive(Clone, Copy)]
