@@ -50,8 +50,14 @@ function heading({ isAdmitted, canResend, obstacle, place }: Visitor): Heading {
 
 /** The history entry keeps the starting position through a reload. */
 function Progress({ ahead }: { ahead: number }): JSX.Element {
-    const start = Math.max(ahead, Number(history.state) || 0);
-    useEffect(() => history.replaceState(start, ""), [start]);
+    const farthest = useRef(Number(history.state) || 0);
+    const start = Math.max(ahead, farthest.current);
+    useEffect(() => {
+        farthest.current = start;
+        // Replacing the entry would turn the form's POST into a GET.
+        if (!page.unsent_form) history.replaceState(start, "");
+    }, [start]);
+
     return (
         <progress
             class="progress"
