@@ -229,4 +229,6 @@ async fn operator_limits_mailboxes_and_excludes_entrants() {
     let draw = fixture.run_json("draw exclude shoe sue@sam.example nobody")["draw"].take();
     assert_eq!(field_values(&draw, &["entries", "excluded"]), json!([1, 1]));
     fixture.run_expecting("draw export shoe", 0, "excluded");
+    fixture.run_expecting("draw exclude shoe SAM+0@sam.example", 0, "0 of 1 ids had an entry");
+    fixture.run_expecting("access draw shoe --closes-at 2091-01-01T00:00Z", 0, "can now enter several times");
 }

@@ -228,6 +228,8 @@ async fn every_client_command_works_against_the_admin_listeners() {
     operator.run(&format!("order refund {order} --amount 100"), "").await;
     operator.wait_for(&format!("order show {order}"), "succeeded").await;
 
+    operator.run("access draw cap --closes-at 2090-01-01T00:00Z", "open").await;
+    operator.run("draw exclude cap nobody", "open").await;
     let closes_at = jiff::Timestamp::now() + Duration::from_secs(6);
     let command_line = format!("access draw cap --closes-at {closes_at:.0} --draw-delay-seconds 3 --json");
     let access: serde_json::Value = operator.run(&command_line, "").await.parse().expect("JSON");

@@ -42,7 +42,7 @@ async fn checkout_then_confirm_creates_order() {
         "charges": null, "returned_quantity": 0,
         "lines": [{
             "product_id": "phone", "sku": null, "quantity": 1, "unit_amount": 99_900, "returned_quantity": 0,
-            "refunded_quantity": 0, "total_amount": 99_900,
+            "refunded_quantity": 0, "quantity_to_ship": 1, "total_amount": 99_900,
         }],
         "captured_amount": null, "dispute": null,
         "number": paid.string_field("order_id")[28..].to_uppercase(), "buyer_name": null,

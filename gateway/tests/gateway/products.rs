@@ -21,7 +21,7 @@ async fn product_is_created_with_defaults() {
         "sku": null, "description": null, "image_url": null, "metadata": {}, "position": null,
         "buyer_can_edit": false, "require_charges": false, "waitlist": false, "offer_seconds": null, "article": null, "requires_code": false,
         "stream_url": response.string_field("stream_url"),
-        "current_stock": { "total": 10, "available": 10, "held": 0, "sold": 0,
+        "current_stock": { "total": 10, "available": 10, "held": 0, "sold": 0, "shortfall": 0,
                            "version": json["current_stock"]["version"] },
     });
     assert_eq!(json, expected);

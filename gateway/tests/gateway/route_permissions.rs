@@ -136,8 +136,10 @@ async fn stock_token_only_reads_the_catalog_and_adjusts_stock() {
             rule.expected_in_open_mode == "++++++++" && rule.expected_in_service_mode == "11++++++";
         let is_allowed = is_catalog || rule.path.ends_with("/stock-adjustments");
         for caller in 0..2 {
-            let status = request_as_caller(fixture, rule, caller).bearer_token(&token).await.status;
-            assert_eq!(!matches!(status, 401 | 403), is_allowed, "{} {}: {status}", rule.method, rule.path);
+            let response = request_as_caller(fixture, rule, caller).bearer_token(&token).await;
+            let status = response.status;
+            let is_denied = status == 401 || (status == 403 && response.json()["code"] == "forbidden");
+            assert_eq!(!is_denied, is_allowed, "{} {}: {status}", rule.method, rule.path);
         }
     }
 }
@@ -173,6 +175,7 @@ async fn support_is_a_viewer_who_can_change_orders() {
         "PATCH /v1/orders/{id}",
         "POST /v1/orders/{id}/confirmation",
         "POST /v1/orders/{id}/refunds",
+        "POST /v1/orders/{id}/refunds/preview",
         "POST /v1/orders/{id}/returns",
         "POST /v1/orders/{id}/sync",
         "PUT /v1/orders/{id}/note",

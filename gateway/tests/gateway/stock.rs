@@ -26,7 +26,7 @@ async fn adjustments_add_and_remove_units() {
     let stock = gateway.get("/v1/products/phone/stock").await;
     let json = stock.assert_status(200);
     assert!(json["version"].as_u64() > version_before);
-    assert_eq!(json.as_object().expect("JSON object").len(), 5);
+    assert_eq!(json.as_object().expect("JSON object").len(), 6);
     assert_eq!(gateway.stock_counts("phone").await, [5, 5, 0, 0]);
 }
 

@@ -8,7 +8,8 @@ import { expect, test } from "./fixtures";
 
 const PACKAGE = fileURLToPath(new URL("..", import.meta.url));
 /** Backup downloads, the provider's webhook, a gate's proxied routes, and a second form of `POST /v1/buyers/erase`. */
-const OMITTED = /\/cluster\/(shards\/|cuts)|\/webhooks\/|\/buyers\/\{id\}\/erase|\/gates\/\{name\}\//;
+const OMITTED =
+    /\/cluster\/(shards\/|cuts)|\/webhooks\/|\/buyers\/\{id\}\/erase|\/gates\/\{name\}\/(?!history|evictions)/;
 
 type Paths = Record<string, Record<string, { parameters?: { name?: string }[] }>>;
 

@@ -110,7 +110,7 @@ async fn cookie_from_a_form_is_linked_once_its_pass_has_ended() {
 async fn idle_buyer_waits_at_the_front_only_within_their_maximum_age() {
     let node = &gate(json!({ "idle_seconds": 10, "max_age_seconds": 30 })).await;
     let mut ann = Browser::arrive(node, 204).await;
-    put(node, json!({ "paused": true })).await.assert_status(200);
+    put(node, json!({ "idle_seconds": 10, "max_age_seconds": 30, "paused": true })).await.assert_status(200);
     pass_secs(node, 20, &mut []).await;
     assert_eq!(ann.place(node).await["status"], "waiting");
 
