@@ -164,14 +164,9 @@ fn first_index_hiding_late_payment(
 ) -> Option<u64> {
     let ShardOp::Command(Command::Confirm(confirm), _) = op else { return None };
     confirm.options.as_ref()?.replacement?;
-    let Ok(ShardResponse::Reservation(hold)) =
-        reference.state().query(&Query::Reservation(confirm.reservation, None))
-    else {
-        return None;
-    };
+    let request = reference.logged_request(confirm.reservation)?;
 
-    let histories =
-        hold.lines().into_iter().filter_map(|line| reference.requires_code_history.get(&line.product));
+    let histories = request.lines().filter_map(|(product, _)| reference.requires_code_history.get(product));
     histories.filter_map(|history| history.first_matching_index(from, to, |&is_hidden| is_hidden)).min()
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use engine::command::Reserve;
 use engine::view::{ProductView, ReservationStatus};
 use engine::{
     ApplyOutcome, Batch, BuyerId, Event, EventPayload, OrderId, ProductId, ProductStatus, ReservationId,
@@ -162,6 +163,15 @@ impl ReferenceShard {
         let requests = self.reserve_requests.get(&reservation)?.iter();
         let mut refusals = requests.filter(|request| matches!(request.outcome, ApplyOutcome::Refused(_)));
         refusals.find(|request| (from..=to).contains(&request.log_index)).map(|request| request.log_index)
+    }
+
+    /// Reads the log, because the state forgets final reservations.
+    pub(crate) fn logged_request(&self, reservation: ReservationId) -> Option<&Reserve> {
+        let index = self.reserve_requests.get(&reservation)?.first()?.log_index;
+        let proposals = self.entry(index)?.batch.as_ref()?.proposals.iter();
+        proposals
+            .filter_map(|it| reservation_request_of(&it.command))
+            .find(|it| it.reservation == reservation)
     }
 
     pub(crate) fn entry(&self, index: u64) -> Option<&ReferenceEntry> {
