@@ -67,6 +67,9 @@ for (const mode of ["open", "queue", "draw"]) {
         await createArticles(page, cluster, mode, 1, mode === "draw" ? {} : { opens_at: time });
         const access = { queue: { max_active: 1, opens_at: time }, draw: { closes_at: time } }[mode];
         if (access) await cluster.call("PUT", `/v1/groups/${mode}/access`, { mode, ...access });
+        await expect
+            .poll(async () => JSON.stringify(await cluster.call("GET", `/v1/shop/${mode}/stock`)))
+            .toContain(`"mode":"${mode}"`);
 
         await page.goto(`${cluster.url}/shop/${mode}`);
         const name = { queue: "Join the queue", draw: "Enter the draw" }[mode] ?? "Details";
