@@ -149,6 +149,6 @@ async fn shared_quota_counts_once_in_what_can_be_bought() {
     };
     wait_until("the statistics show the quota", Duration::from_secs(60), shows_room).await;
     let list = cluster.run_cli(&[1], "product list").await.stdout;
-    let last_column = list.lines().filter_map(|line| line.split_whitespace().last());
-    assert_eq!(Vec::from_iter(last_column.skip(1)), ["3", "3", "10"]);
+    let column = list.lines().filter_map(|line| line.split_whitespace().nth_back(1));
+    assert_eq!(Vec::from_iter(column), ["buyable", "3", "3", "10"]);
 }
