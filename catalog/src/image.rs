@@ -10,6 +10,9 @@ use sha2::{Digest, Sha256};
 
 pub use self::metadata::strip_metadata;
 
+const THUMBNAIL_MARK: &[u8] = b"THUMBNAIL";
+const THUMBNAIL_BYTES_MAX: u16 = 32_000;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidImage {
     #[error("the file is larger than 2 MiB; scale it down, or upload it in the console, which does that")]
@@ -47,13 +50,20 @@ pub fn identify_image(file: &[u8]) -> Result<ImageId, InvalidImage> {
     Ok(ImageId { format, hash: u128::from_be_bytes(Sha256::digest(file).as_chunks().0[0]) })
 }
 
-/// Returns the small copy that the console appends to a photo, followed by its length and a mark. As part of the
+/// Returns the small copy that a client appends to a photo, followed by its length and a mark. As part of the
 /// file, it is stored and deleted with the photo, and no node has to decode an image.
 pub fn appended_thumbnail(file_end: &[u8]) -> Option<(ImageFormat, &[u8])> {
-    let (rest, length) = file_end.strip_suffix(b"THUMBNAIL")?.split_last_chunk::<2>()?;
+    let (rest, length) = file_end.strip_suffix(THUMBNAIL_MARK)?.split_last_chunk::<2>()?;
     let start = rest.len().checked_sub(usize::from(u16::from_be_bytes(*length)))?;
     let thumbnail = &rest[start..];
     Some((identify_image(thumbnail).ok()?.format, thumbnail))
+}
+
+/// Returns `None` if the thumbnail or the resulting file is too large.
+pub fn append_thumbnail(photo: &[u8], thumbnail: &[u8]) -> Option<Vec<u8>> {
+    let length = u16::try_from(thumbnail.len()).ok().filter(|&length| length <= THUMBNAIL_BYTES_MAX)?;
+    let file = [photo, thumbnail, &length.to_be_bytes(), THUMBNAIL_MARK].concat();
+    (file.len() <= IMAGE_BYTES_MAX as usize).then_some(file)
 }
 
 /// Skips a JPEG's headers, because a thumbnail in them has its own end marker.

@@ -1,18 +1,18 @@
 //! `flashsale photo` and `flashsale brand`, which upload images.
 
+mod image_file;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use api_model::{BrandJson, ImageJson, ImageUsageJson, PhotosJson};
-use catalog::image::{identify_image, strip_metadata};
 use clap::Subcommand;
-use engine::limits::{IMAGE_BYTES_MAX, PHOTOS_PER_ARTICLE};
+use engine::limits::PHOTOS_PER_ARTICLE;
 use serde_json::json;
 
-use super::input_file::read_file_or_stdin;
+use self::image_file::{Image, Purpose, read_image};
 use super::table::{self, Table};
 use super::{ApiClient, ApiRequest, ConnectionArgs, Error, product_path};
-use crate::output;
 
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -42,7 +42,7 @@ pub struct PhotoArgs {
     /// The id of any variant of the article.
     product: String,
     /// JPEG, PNG or WebP files of up to 2 MiB. Metadata such as the location is removed. Only the console scales
-    /// photos down and makes thumbnails.
+    /// photos down.
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
     #[command(flatten)]
@@ -94,9 +94,9 @@ async fn set_photos(
     let mut ids = Vec::from_iter(old.photos.into_iter().filter(|_| keeps_old).map(|photo| photo.id));
     let mut uploads = Vec::new();
     for file in &files {
-        let Image { id, original_id, bytes } = read_image(file)?;
+        let Image { id, original_id, bytes } = read_image(file, Purpose::Photo)?;
         if !ids.contains(&id) {
-            // The article can have this photo with its metadata, from the API or an earlier release.
+            // The article can have this file unchanged, from the API or an earlier release.
             match ids.iter().position(|known| *known == original_id) {
                 Some(index) => ids[index] = id,
                 None => ids.push(id),
@@ -125,7 +125,7 @@ pub(super) async fn run_brand(BrandArgs { logo, color, connection }: BrandArgs) 
     match logo {
         Some(path) if path == Path::new("none") => patch["logo"] = json!(null),
         Some(path) => {
-            let bytes = read_image(&path)?.bytes;
+            let bytes = read_image(&path, Purpose::Logo)?.bytes;
             patch["logo"] = upload(&connection.api_client()?, bytes).await?.id.into();
         }
         None => {}
@@ -140,33 +140,6 @@ pub(super) async fn run_brand(BrandArgs { logo, color, connection }: BrandArgs) 
         )
     };
     connection.call_and_print(request, render).await
-}
-
-/// An image without its metadata.
-struct Image {
-    id: String,
-    /// The id of the file as it is on disk.
-    original_id: String,
-    bytes: Vec<u8>,
-}
-
-fn read_image(path: &Path) -> Result<Image, Error> {
-    let name = path.display();
-    let identify =
-        |bytes: &[u8]| identify_image(bytes).map_err(|error| Error::Usage(format!("{name}: {error}")));
-    let mut bytes = read_file_or_stdin(path, IMAGE_BYTES_MAX as usize)
-        .map_err(|error| Error::Usage(format!("cannot read {name}: {error}")))?;
-    let original_id = identify(&bytes)?;
-
-    match strip_metadata(&bytes, original_id.format).filter(|stripped| identify_image(stripped).is_ok()) {
-        Some(stripped) => bytes = stripped,
-        None => output::print_note(format_args!(
-            "warning: {name} is malformed, so it keeps its metadata, which can tell where it was taken; to \
-             remove that, upload the file in the console instead"
-        )),
-    }
-    let id = identify(&bytes)?.to_string();
-    Ok(Image { id, original_id: original_id.to_string(), bytes })
 }
 
 async fn upload(api: &ApiClient, bytes: Vec<u8>) -> Result<ImageJson, Error> {
