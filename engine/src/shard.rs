@@ -46,7 +46,7 @@ use crate::state::buyer::Buyers;
 use crate::state::buyer_erasures::Tombstones;
 use crate::state::cancellations::Cancellations;
 use crate::state::idempotency::IdempotencyStore;
-use crate::state::order::Orders;
+use crate::state::order_store::Orders;
 use crate::state::outbox::Outbox;
 use crate::state::pending_tasks::PendingTaskIndex;
 use crate::state::product::Products;

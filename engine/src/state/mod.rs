@@ -22,6 +22,7 @@ pub(crate) mod hashing;
 pub(crate) mod idempotency;
 pub(crate) mod optional_fields;
 pub(crate) mod order;
+pub(crate) mod order_store;
 pub(crate) mod outbox;
 pub(crate) mod page;
 pub(crate) mod page_directory;
