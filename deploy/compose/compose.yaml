@@ -33,6 +33,7 @@ x-node: &node
     start_period: 10m
 
 # Each node gets only its own key. The admin listeners serve metrics without a token, so they stay on loopback.
+# /tmp is a volume, because a tmpfs would count exports and `backup verify` against the memory limit.
 services:
   node-1:
     <<: *node
@@ -41,21 +42,21 @@ services:
       dockerfile: deploy/Dockerfile
     command: [serve, --config, /etc/flashsale/cluster.toml, --node, "1"]
     ports: ["${FLASHSALE_PUBLISH:-127.0.0.1}:8080:8080", "127.0.0.1:7080:7080"]
-    volumes: ["data-1:/var/lib/flashsale"]
+    volumes: ["data-1:/var/lib/flashsale", /tmp]
     secrets: [admin.token, service.token, viewer.token, ca.crt, node-1.crt, node-1.key]
 
   node-2:
     <<: *node
     command: [serve, --config, /etc/flashsale/cluster.toml, --node, "2"]
     ports: ["${FLASHSALE_PUBLISH:-127.0.0.1}:8081:8080", "127.0.0.1:7081:7080"]
-    volumes: ["data-2:/var/lib/flashsale"]
+    volumes: ["data-2:/var/lib/flashsale", /tmp]
     secrets: [admin.token, service.token, viewer.token, ca.crt, node-2.crt, node-2.key]
 
   node-3:
     <<: *node
     command: [serve, --config, /etc/flashsale/cluster.toml, --node, "3"]
     ports: ["${FLASHSALE_PUBLISH:-127.0.0.1}:8082:8080", "127.0.0.1:7082:7080"]
-    volumes: ["data-3:/var/lib/flashsale"]
+    volumes: ["data-3:/var/lib/flashsale", /tmp]
     secrets: [admin.token, service.token, viewer.token, ca.crt, node-3.crt, node-3.key]
 
 volumes:

@@ -134,6 +134,9 @@ spec:
             - name: tokens
               mountPath: /etc/flashsale/tokens
               readOnly: true
+            # For workbook exports and `backup verify`.
+            - name: temporary-files
+              mountPath: /tmp
       volumes:
         - name: cluster
           configMap:
@@ -149,6 +152,8 @@ spec:
           secret:
             secretName: "flashsale-tokens"
             defaultMode: 0440
+        - name: temporary-files
+          emptyDir: {}
   volumeClaimTemplates:
     - metadata:
         name: data

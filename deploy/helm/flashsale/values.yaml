@@ -38,6 +38,7 @@ secrets:
   tokens: ""
 
 # Additions to every pod, in the format of Kubernetes. Use them for other Secrets, mail templates or a backup volume.
+# /tmp is on the host's disk, unless you mount a volume there. `backup verify` needs room in it for a whole backup.
 env: []
 envFrom: []
 volumes: []

@@ -53,6 +53,8 @@ class Pods:
         # All nodes share this machine.
         env = {
             "PATH": f"{root}:{os.defpath}",
+            # The root file system is read-only, so this directory exists only if it is mounted.
+            "TMPDIR": f"{root}/tmp",
             "FLASHSALE__STORAGE__PREFAULT_BYTES": "0",
             "FLASHSALE__LIMITS__THREADS": "1",
             "FLASHSALE__LIMITS__DRAIN_NOTICE": "0s",
@@ -76,7 +78,7 @@ class Pods:
             for key, value in self.kubernetes.get("secret", volume["secret"]["secretName"])["data"].items():
                 (path / key).write_bytes(base64.b64decode(value))
                 (path / key).chmod(volume["secret"]["defaultMode"])
-        else:
+        elif "emptyDir" not in volume:
             for key, value in self.kubernetes.get("configmap", volume["configMap"]["name"])["data"].items():
                 (path / key).write_text(self.localize(value, root))
 
@@ -111,7 +113,7 @@ class Pods:
         with closing(connection):
             connection.request("POST" if body else "GET", path, json.dumps(body) if body else None, headers or {})
             response = connection.getresponse()
-            return response.status, response.read().decode()
+            return response.status, response.read().decode(errors="replace")
 
     def wait_for(self, name: str, probe_name: str) -> None:
         probe = self.specs[name]["containers"][0][probe_name]["httpGet"]

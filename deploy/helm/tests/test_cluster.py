@@ -44,6 +44,7 @@ class ClusterTest(unittest.TestCase):
         self.check_ingress()
         self.check_network_policies()
         self.check_monitoring()
+        self.check_workbook_export()
 
         claims = self.identities("pvc")
         self.kubernetes.helm("uninstall", "flashsale", "--cascade=foreground")
@@ -198,6 +199,12 @@ class ClusterTest(unittest.TestCase):
         self.assertEqual(alerts, re.findall(r"- alert: (\w+)", (DEPLOY / "prometheus/alerts.yml").read_text()))
         dashboard = self.kubernetes.get("configmap", "flashsale-dashboard")["data"]["flashsale.json"]
         self.assertEqual(json.loads(dashboard), json.loads((DEPLOY / "grafana/flashsale.json").read_text()))
+
+    def check_workbook_export(self) -> None:
+        admin = {"Authorization": f"Bearer {self.token('admin')}"}
+        status, workbook = self.pods.request("flashsale-1", "operators", "/v1/order-exports?format=xlsx", admin)
+        self.assertEqual(status, 200, workbook)
+        self.assertIn("xl/workbook.xml", workbook)
 
     def extract(self, tree: str) -> Path:
         directory = self.pods.directory

@@ -35,6 +35,10 @@ class ValuesTest(unittest.TestCase):
         sections = re.findall(r"^(?:# )?\[+(\w+)\]+$", reference, re.MULTILINE)
         self.assertEqual(set(schema["properties"]["config"]["properties"]), set(sections))
 
+    def test_own_tmp_replaces_the_default(self) -> None:
+        values = "volumes[0].name=tmp,volumeMounts[0].name=tmp,volumeMounts[0].mountPath=/tmp/"
+        self.assertEqual(run("helm", "template", CHART, "--set", values).count("mountPath: /tmp"), 1)
+
     def test_mistakes_are_explained(self) -> None:
         messages = {
             "replicaCount=5": "'replicaCount' not allowed",

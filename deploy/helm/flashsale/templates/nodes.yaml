@@ -1,4 +1,9 @@
 {{- $scheme := include "flashsale.scheme" . }}
+{{- /* Kubernetes refuses two mounts at one path. */}}
+{{- $needsTmp := true }}
+{{- range .Values.volumeMounts }}
+{{- $needsTmp = and $needsTmp (ne (clean .mountPath) "/tmp") }}
+{{- end }}
 {{- range include "flashsale.sets" . | fromYamlArray }}
 {{- $values := get $.Values .key }}
 ---
@@ -182,6 +187,11 @@ spec:
             - name: tokens
               mountPath: /etc/flashsale/tokens
               readOnly: true
+            {{- if $needsTmp }}
+            # For workbook exports and `backup verify`.
+            - name: temporary-files
+              mountPath: /tmp
+            {{- end }}
             {{- with $.Values.volumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -200,6 +210,10 @@ spec:
           secret:
             secretName: {{ include "flashsale.tokensSecret" $ | quote }}
             defaultMode: 0440
+        {{- if $needsTmp }}
+        - name: temporary-files
+          emptyDir: {}
+        {{- end }}
         {{- with $.Values.volumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
