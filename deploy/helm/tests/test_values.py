@@ -39,6 +39,13 @@ class ValuesTest(unittest.TestCase):
         values = "volumes[0].name=tmp,volumeMounts[0].name=tmp,volumeMounts[0].mountPath=/tmp/"
         self.assertEqual(run("helm", "template", CHART, "--set", values).count("mountPath: /tmp"), 1)
 
+    def test_drain_notice_beyond_the_grace_period_is_a_warning(self) -> None:
+        needed = {"null": [], "80s": [], "900ms": [], "81s": ["91"], "2min": ["130"], "1.5m 20 seconds": ["120"]}
+        for notice, seconds in needed.items():
+            values = f"--set=config.limits.drain_notice={notice}"
+            notes = run("helm", "install", "flashsale", CHART, "--dry-run=client", values)
+            self.assertEqual(re.findall(r"terminationGracePeriodSeconds above (\d+)", notes), seconds, notice)
+
     def test_mistakes_are_explained(self) -> None:
         messages = {
             "replicaCount=5": "'replicaCount' not allowed",

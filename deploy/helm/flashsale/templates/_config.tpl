@@ -44,3 +44,16 @@ limits:
   {{- end }}
   {{- toString . | trimSuffix $unit | mulf (get $factors $unit) | int64 }}
 {{- end }}
+
+{{/* Converts a duration such as "1m 30s" to whole seconds. Other units do not matter for a drain notice. */}}
+{{- define "flashsale.seconds" }}
+  {{- $seconds := 0 }}
+  {{- range $part := regexFindAll "[0-9.]+[a-z]+" (toString . | nospace) -1 }}
+    {{- range $unit, $factor := dict "ms|msec|millis" 0.001 "s|secs?|seconds?" 1 "m|mins?|minutes?" 60 }}
+      {{- if regexMatch (printf "^[0-9.]+(%s)$" $unit) $part }}
+        {{- $seconds = regexFind "[0-9.]+" $part | mulf $factor | addf $seconds }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+  {{- ceil $seconds | int }}
+{{- end }}
