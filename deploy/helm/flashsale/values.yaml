@@ -118,8 +118,21 @@ service:
   type: ClusterIP
   annotations: {}
 
-# An Ingress for that Service. It requires `config.limits.trusted_proxies`, and raises the default of
+# A Gateway API route to that Service. It requires `config.limits.trusted_proxies`, and raises the default of
 # `config.limits.idle_timeout` to 130 s, which must exceed the controller's (docs/operate/edge.md#idle-connections).
+httpRoute:
+  enabled: false
+  # Your Gateway, such as [{name: public, namespace: edge, sectionName: https}]. It must allow this namespace's routes.
+  parentRefs: []
+  hostnames: []
+  # 0s turns off the controller's limit, which would cut streams. Use "" if the controller supports no timeouts.
+  requestTimeout: 0s
+  # Replaces the `validation` of the BackendTLSPolicy, which verifies the nodes with the ConfigMap NAME-ca. Required with
+  # `config.tls.http_certificate`, such as {hostname: shop.example.net, wellKnownCACertificates: System}.
+  tlsValidation: {}
+  annotations: {}
+
+# An Ingress for that Service, with the same requirement and idle timeout.
 ingress:
   enabled: false
   className: ""

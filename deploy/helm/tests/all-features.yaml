@@ -23,6 +23,10 @@ gateways:
 service:
   target: gateways
   type: LoadBalancer
+httpRoute:
+  enabled: true
+  parentRefs: [{ name: public, namespace: edge }]
+  hostnames: [shop.example.net]
 ingress:
   enabled: true
   host: shop.example.net

@@ -95,17 +95,16 @@ class ControlPlane:
 
         self.controllers.wait_until(lambda: all(map(is_current, self.get("statefulsets")["items"])))
 
-    def define_monitoring_kind(self, kind: str) -> None:
-        """Defines a kind of the Prometheus operator, without validation of its fields."""
-        plural = f"{kind.lower()}s"
-        name = f"{plural}.monitoring.coreos.com"
+    def define_kind(self, kind: str, name: str) -> None:
+        """Defines a custom resource, without validation of its fields."""
+        plural, _, group = name.partition(".")
         schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
         definition = {
             "apiVersion": "apiextensions.k8s.io/v1",
             "kind": "CustomResourceDefinition",
-            "metadata": {"name": name},
+            "metadata": {"name": name, "annotations": {"api-approved.kubernetes.io": "unapproved"}},
             "spec": {
-                "group": "monitoring.coreos.com",
+                "group": group,
                 "scope": "Namespaced",
                 "names": {"kind": kind, "plural": plural},
                 "versions": [{"name": "v1", "served": True, "storage": True, "schema": schema}],

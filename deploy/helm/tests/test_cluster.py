@@ -3,6 +3,8 @@
 import base64
 import json
 import re
+import socket
+import ssl
 import tomllib
 import unittest
 from contextlib import ExitStack
@@ -27,8 +29,10 @@ class ClusterTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         cls.kubernetes = ControlPlane(cls.enterClassContext(ExitStack()))
-        cls.kubernetes.define_monitoring_kind("ServiceMonitor")
-        cls.kubernetes.define_monitoring_kind("PrometheusRule")
+        cls.kubernetes.define_kind("ServiceMonitor", "servicemonitors.monitoring.coreos.com")
+        cls.kubernetes.define_kind("PrometheusRule", "prometheusrules.monitoring.coreos.com")
+        cls.kubernetes.define_kind("HTTPRoute", "httproutes.gateway.networking.k8s.io")
+        cls.kubernetes.define_kind("BackendTLSPolicy", "backendtlspolicies.gateway.networking.k8s.io")
 
     def setUp(self) -> None:
         self.pods = Pods(self.enterContext(ExitStack()), self.kubernetes)
@@ -42,6 +46,7 @@ class ClusterTest(unittest.TestCase):
         self.assertEqual(config["storage"]["prefault_bytes"], 256 * 2**20)
         self.assertEqual([node.get("zone") or node["role"] for node in config["node"]], ["a", "b", "c", "gateway"])
         self.check_ingress()
+        self.check_http_route()
         self.check_network_policies()
         self.check_monitoring()
         self.check_workbook_export()
@@ -134,7 +139,7 @@ class ClusterTest(unittest.TestCase):
         chart = self.extract(f"{LATEST_RELEASE}:deploy") / "helm/flashsale"
         self.follow(self.kubernetes.helm("install", "flashsale", chart))
         before = self.sell_before_upgrade()
-        self.helm("upgrade")
+        self.helm("upgrade", "--reuse-values")
         self.finish_upgrade(before)
 
     def test_upgrade_to_helm(self) -> None:
@@ -166,6 +171,23 @@ class ClusterTest(unittest.TestCase):
         for client, is_limited in [("192.0.2.1", False), ("192.0.2.2", False), ("192.0.2.3, 192.0.2.1", True)]:
             status, _ = self.pods.request(GATEWAY, port, "/v1/products/shoe", {"X-Forwarded-For": client})
             self.assertEqual(status == 429, is_limited, client)
+
+    def check_http_route(self) -> None:
+        [rule] = self.kubernetes.get("httproute", "flashsale")["spec"]["rules"]
+        [backend] = rule["backendRefs"]
+        [port] = self.kubernetes.get("service", backend["name"])["spec"]["ports"]
+        self.assertEqual([port["port"], port["targetPort"]], [backend["port"], "https"])
+        self.assertEqual(rule["timeouts"], {"request": "0s"})
+
+        policy = self.kubernetes.get("backendtlspolicy", "flashsale")["spec"]
+        self.assertEqual([target["name"] for target in policy["targetRefs"]], [backend["name"]])
+        [ca] = policy["validation"]["caCertificateRefs"]
+        context = ssl.create_default_context(cadata=self.kubernetes.get(ca["kind"], ca["name"])["data"]["ca.crt"])
+
+        host, _, number = self.pods.address(GATEWAY, port["targetPort"]).partition(":")
+        with context.wrap_socket(socket.socket(), server_hostname=policy["validation"]["hostname"]) as connection:
+            connection.connect((host, int(number)))
+            self.assertTrue(connection.getpeercert())
 
     def check_network_policies(self) -> None:
         prometheus = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "monitoring"}}}

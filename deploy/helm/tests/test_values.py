@@ -9,6 +9,7 @@ from pathlib import Path
 from processes import CommandError, run
 
 CHART = Path(__file__).parents[1] / "flashsale"
+ROUTE = "httpRoute.enabled=true,httpRoute.parentRefs[0].name=public,httpRoute.hostnames={shop.example.net}"
 
 
 class ValuesTest(unittest.TestCase):
@@ -46,6 +47,12 @@ class ValuesTest(unittest.TestCase):
             notes = run("helm", "install", "flashsale", CHART, "--dry-run=client", values)
             self.assertEqual(re.findall(r"terminationGracePeriodSeconds above (\d+)", notes), seconds, notice)
 
+    def test_route_can_do_without_optional_features_of_the_controller(self) -> None:
+        values = ROUTE + ",httpRoute.requestTimeout=,config.tls.http=false,config.limits.trusted_proxies={127.0.0.1}"
+        manifest = run("helm", "template", CHART, "--show-only=templates/http-route.yaml", "--set", values)
+        self.assertIn("port: 80\n", manifest)
+        self.assertNotRegex(manifest, "BackendTLSPolicy|timeouts")
+
     def test_mistakes_are_explained(self) -> None:
         messages = {
             "replicaCount=5": "'replicaCount' not allowed",
@@ -61,6 +68,10 @@ class ValuesTest(unittest.TestCase):
             "storage.resources.requests.memory=2GB": "write it like 2Gi",
             "gateways.count=126": "at most 128",
             "service.target=gateways": "raise gateways.count",
+            "httpRoute.enabled=true": "set httpRoute.parentRefs",
+            "httpRoute.enabled=true,httpRoute.parentRefs[0].name=public": "set httpRoute.hostnames",
+            ROUTE: "set config.limits.trusted_proxies",
+            f"{ROUTE},config.tls.http_certificate=a.crt": "set httpRoute.tlsValidation",
             "ingress.enabled=true": "set ingress.host",
             "ingress.enabled=true,ingress.host=shop.example.net": "set config.limits.trusted_proxies",
             "serviceMonitor.enabled=true,config.tls.http_certificate=a.crt": "set serviceMonitor.tlsConfig",

@@ -29,7 +29,7 @@ storage:
   {{- end }}
 tls:
   directory: /etc/flashsale/tls
-{{- if .Values.ingress.enabled }}
+{{- if or .Values.ingress.enabled (.Values.httpRoute).enabled }}
 limits:
   idle_timeout: 130s
 {{- end }}

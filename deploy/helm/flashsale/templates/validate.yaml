@@ -71,9 +71,21 @@
   {{- if not .Values.ingress.host }}
     {{- fail "the Ingress has no host; set ingress.host to the name that buyers use, such as shop.example.net" }}
   {{- end }}
-  {{- if not ($config.limits).trusted_proxies }}
-    {{- fail "behind an Ingress, all buyers would share one address and its limits; set config.limits.trusted_proxies to the controller's networks, such as [10.244.0.0/16]" }}
+{{- end }}
+{{- $route := default dict .Values.httpRoute }}
+{{- if $route.enabled }}
+  {{- if not $route.parentRefs }}
+    {{- fail "the route has no Gateway; set httpRoute.parentRefs, such as [{name: public, namespace: edge}]" }}
   {{- end }}
+  {{- if not $route.hostnames }}
+    {{- fail "the route would take every host of its Gateway; set httpRoute.hostnames, such as [shop.example.net]" }}
+  {{- end }}
+  {{- if and ($config.tls).http_certificate (not $route.tlsValidation) }}
+    {{- fail "the Gateway cannot verify config.tls.http_certificate with ca.crt; set httpRoute.tlsValidation" }}
+  {{- end }}
+{{- end }}
+{{- if and (or .Values.ingress.enabled $route.enabled) (not ($config.limits).trusted_proxies) }}
+  {{- fail "behind an Ingress or a route, all buyers would share one address and its limits; set config.limits.trusted_proxies to the controller's networks, such as [10.244.0.0/16]" }}
 {{- end }}
 {{- if and .Values.serviceMonitor.enabled ($config.tls).http_certificate (not .Values.serviceMonitor.tlsConfig) }}
   {{- fail "Prometheus cannot verify config.tls.http_certificate with ca.crt; set serviceMonitor.tlsConfig.serverName to a name in that certificate" }}
