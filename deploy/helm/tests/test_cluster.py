@@ -224,7 +224,7 @@ class ClusterTest(unittest.TestCase):
 
     def check_workbook_export(self) -> None:
         admin = {"Authorization": f"Bearer {self.token('admin')}"}
-        status, workbook = self.pods.request("flashsale-1", "operators", "/v1/order-exports?format=xlsx", admin)
+        status, workbook = self.pods.request("flashsale-1", "operators", "/v1/orders/export?format=xlsx", admin)
         self.assertEqual(status, 200, workbook)
         self.assertIn("xl/workbook.xml", workbook)
 
