@@ -94,22 +94,24 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(1);
         let pixel = |x, _| Rgba([rng.random(), rng.random(), 0, if x < 168 { 0 } else { 255 }]);
         let mut file = Cursor::new(Vec::new());
-        DynamicImage::from(RgbaImage::from_fn(336, 200, pixel)).write_to(&mut file, format).unwrap();
+        DynamicImage::from(RgbaImage::from_fn(336, 200, pixel))
+            .write_to(&mut file, format)
+            .expect("encodable");
         file.into_inner()
     }
 
     fn thumbnail(bytes: &[u8], purpose: Purpose) -> Option<RgbImage> {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, bytes).unwrap();
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(&file, bytes).expect("writable");
 
-        let upload = read_image(file.path(), purpose).unwrap().bytes;
-        Some(image::load_from_memory(appended_thumbnail(&upload)?.1).unwrap().into_rgb8())
+        let upload = read_image(file.path(), purpose).expect("accepted").bytes;
+        Some(image::load_from_memory(appended_thumbnail(&upload)?.1).expect("decodable").into_rgb8())
     }
 
     #[test]
     fn transparent_photo_gets_a_thumbnail_on_white() {
         for format in [ImageFormat::Png, ImageFormat::WebP] {
-            let small = thumbnail(&photo(format), Purpose::Photo).unwrap();
+            let small = thumbnail(&photo(format), Purpose::Photo).expect("a thumbnail");
 
             assert_eq!(small.dimensions(), (168, 100));
             assert!(small[(20, 50)][2] > 240 && small[(150, 50)][2] < 60);
@@ -123,7 +125,7 @@ mod tests {
         let mut file = photo(ImageFormat::Jpeg);
         file.splice(2..2, *quarter_turn);
 
-        assert_eq!(thumbnail(&file, Purpose::Photo).unwrap().dimensions(), (100, 168));
+        assert_eq!(thumbnail(&file, Purpose::Photo).expect("a thumbnail").dimensions(), (100, 168));
     }
 
     #[test]
@@ -132,7 +134,7 @@ mod tests {
         assert!(thumbnail(&file, Purpose::Logo).is_none());
 
         let mut huge = file.clone();
-        let frame = file.windows(2).position(|marker| marker == b"\xff\xc0").unwrap();
+        let frame = file.windows(2).position(|marker| marker == b"\xff\xc0").expect("a frame");
         huge[frame + 5..frame + 9].fill(0xf0);
         assert!(thumbnail(&huge, Purpose::Photo).is_none());
 
