@@ -1,5 +1,5 @@
 //! Tests a rolling upgrade from a released binary to the current build. During the upgrade, buyers make
-//! purchases, a webhook receives events, and a client polls for events.
+//! purchases, visitors pass a gate, a webhook receives events, and a client polls for events.
 
 mod checkout;
 
@@ -20,6 +20,7 @@ use super::recorded_call::{RecordedCall, breaking_differences, json_str, record_
 use super::release::Release;
 use super::sample_sale::rules_4::{self, Credentials};
 use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events};
+use crate::chaos::fair_access::gate::start_moving_line;
 use crate::e2e::sign_in::wait_for_status;
 
 const SHARD_IDS: [u16; 3] = [0, 1, 2];
@@ -57,6 +58,7 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
     api.put_product(&Product::new("plain", 10)).await;
     let mut writes = sample_sale::run(release, &api, 1, "released").await;
     let credentials = if release.rules >= 4 { Some(Credentials::create(&api).await) } else { None };
+    let line = if release.rules >= 4 { Some(start_moving_line(&cluster).await) } else { None };
 
     restart_with_build(&mut cluster, 1, Build::Current).await;
     verify_mixed_versions(release, &cluster, "one-upgraded", credentials.as_ref(), &mut writes).await;
@@ -107,6 +109,9 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
     for load in loads {
         load.wait_for_reserved_units(20).await;
         buyer_request_history.extend(load.stop().await);
+    }
+    if let Some(line) = line {
+        eprintln!("verified {} turns at the gate", line.stop().await);
     }
     check_cluster_state(&cluster, &buyer_request_history).await;
     let polled_events = event_poller.stop().await;

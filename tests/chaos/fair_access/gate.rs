@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cluster::invariants::check_cluster_state;
 use cluster::{
-    Api, ApiRequest, Cluster, ClusterSettings, GateVisitor, NODE_IDS, RawConnection, TestRng,
+    Api, ApiRequest, BackgroundTask, Cluster, ClusterSettings, GateVisitor, NODE_IDS, RawConnection, TestRng,
     if_short_run_else, let_time_pass, time_limit, wait_until,
 };
 use futures_util::future::join_all;
@@ -150,10 +150,10 @@ async fn site_stays_full_while_visitors_leave_and_leaders_die() {
     }
     let visits = crowds.iter_mut().flat_map(|(name, proxies)| {
         let name = *name;
-        proxies
-            .iter_mut()
-            .zip(0..)
-            .map(move |(proxy, index)| proxy.visit(name, name == "site" && index % 10 < 7))
+        proxies.iter_mut().zip(0..).map(move |(proxy, index)| {
+            let stays = name == "full" || index % 10 >= 7;
+            proxy.visit(name, stays.then_some(VISIT_DURATION))
+        })
     });
 
     let statuses = async || {
@@ -189,6 +189,30 @@ async fn site_stays_full_while_visitors_leave_and_leaders_die() {
     };
     eprintln!("{thinned} entered while 70% left, and {full} while nobody did");
     assert!(10 * thinned >= 9 * full);
+}
+
+/// Keeps a line moving through a gate. The task fails unless each visitor gets exactly one turn, and returns their number.
+pub(crate) async fn start_moving_line(cluster: &Cluster) -> BackgroundTask<u64> {
+    let api = cluster.api.clone();
+    let mut proxies = Vec::from_iter((0..20).map(|stream| Proxy::new(cluster, stream)));
+    put_named(&api, "moving", json!({ "max_active": 10, "admit_per_minute": 120 })).await;
+
+    BackgroundTask::spawn(|stop| async move {
+        let stop = &stop;
+        let visits = proxies.iter_mut().map(|proxy| async move {
+            let mut count = 0;
+            while !stop.is_set() {
+                proxy.visit("moving", Some(POLL_INTERVAL)).await;
+                count += 1;
+            }
+            count
+        });
+        let count: u64 = join_all(visits).await.iter().sum();
+
+        let gate = api.call(1, &ApiRequest::get("/v1/gates/moving").with_admin_token()).await.body;
+        assert_eq!(gate["status"]["admitted_total"], count, "{gate}");
+        count
+    })
 }
 
 async fn start_cluster() -> Cluster {
@@ -283,14 +307,12 @@ impl Proxy {
         joined
     }
 
-    /// Joins, and unless the visitor leaves, polls as advised and shops.
-    async fn visit(&mut self, gate: &str, leaves: bool) {
+    /// Joins, polls as advised and shops for `duration`. Without one, the visitor leaves the line.
+    async fn visit(&mut self, gate: &str, duration: Option<Duration>) {
         let visitor = &mut GateVisitor::new(gate, "");
         self.send(visitor, "GET", "/_flashsale/wait").await;
         let (_, mut place) = self.send(visitor, "POST", PLACE).await;
-        if leaves {
-            return;
-        }
+        let Some(duration) = duration else { return };
 
         while place["status"] == "waiting" {
             let_time_pass(Duration::from_secs(place["poll_after_seconds"].as_u64().expect("seconds"))).await;
@@ -298,7 +320,7 @@ impl Proxy {
         }
         assert!(self.reaches_site(visitor, "/").await, "{place}");
 
-        let_time_pass(VISIT_DURATION).await;
+        let_time_pass(duration).await;
         while self.reaches_site(visitor, "/thanks").await {
             self.pause().await;
         }
