@@ -19,6 +19,8 @@ use crate::measure::cpu_time;
 pub(crate) const DEFAULT_NODE_COUNT: u16 = 3;
 /// More stock than a run can reserve, but within the per-product maximum.
 pub(crate) const AMPLE_STOCK: u64 = 999_000_000;
+/// Within this time after a burst, a node starts its postponed snapshots and refills its memory reserve.
+pub(crate) const POSTPONED_WORK_DELAY: Duration = Duration::from_millis(2_100);
 
 /// Runs the launcher's calls and background tasks, but no measured load.
 pub(crate) static RUNTIME: LazyLock<Runtime> =
@@ -28,6 +30,7 @@ pub(crate) static RUNTIME: LazyLock<Runtime> =
 pub(crate) fn production_settings() -> ClusterSettings {
     ClusterSettings {
         segment_bytes: 64 << 20,
+        adapts_to_bursts: true,
         supports_released_binary: true,
         ..ClusterSettings::light_load()
     }

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::load::{HttpClients, Workload, sample_response};
+use crate::load::{HttpClients, RESERVATION_GRANTED_STATUS, Workload, sample_response};
 use crate::measure::cpu_profile::CpuProfile;
 use crate::measure::{cpu_time, min_median_max, ratio_min_median_max};
+use crate::nodes::POSTPONED_WORK_DELAY;
 use crate::server::Server;
 
 /// Maximum number of short runs at the end of the warm-up. They repeat until one gets no unexpected status.
@@ -71,8 +72,15 @@ impl ServerUnderTest {
                 String::from_utf8_lossy(&response)
             );
         }
-        target.server.wait_until_idle();
+        target.finish_background_work();
         target
+    }
+
+    fn finish_background_work(&self) {
+        if self.load.expected_status == RESERVATION_GRANTED_STATUS {
+            std::thread::sleep(POSTPONED_WORK_DELAY);
+        }
+        self.server.wait_until_idle();
     }
 
     fn connect_clients(&self) -> HttpClients {
@@ -90,13 +98,15 @@ impl ServerUnderTest {
         clients.presign_tokens(*round_duration);
         let cpu_times_before = cpu_times();
         let result = clients.run_closed_loop(*round_duration, *expected_status);
-        let cpu_times_after = cpu_times();
         assert_eq!(
             result.unexpected_count, 0,
             "{name}: some attempts had a status other than {expected_status}"
         );
+
         drop(clients);
-        self.server.wait_until_idle();
+        self.finish_background_work();
+        let cpu_times_after = cpu_times();
+
         let attempt_count = result.expected_count as f64;
         let (mut process_cpu_us, mut thread_group_cpu_us) = (Vec::new(), BTreeMap::new());
         for (before, after) in cpu_times_before.iter().zip(cpu_times_after) {

@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 
 use crate::load::RESERVATION_GRANTED_STATUS;
 use crate::measure::cpu_time;
-use crate::nodes::{Nodes, Topology, http_client, product_id_on_shard, production_settings};
+use crate::nodes::{
+    Nodes, POSTPONED_WORK_DELAY, Topology, http_client, product_id_on_shard, production_settings,
+};
 use crate::report::{ScenarioReport, format_thousands};
 
 /// Time limit for each wait and each retried request.
@@ -239,6 +241,7 @@ impl ClusterFixture {
     }
 
     pub(super) fn wait_until_idle(&self) {
+        std::thread::sleep(POSTPONED_WORK_DELAY);
         cpu_time::wait_until_idle(&self.cluster.pids(), || false);
     }
 
