@@ -1,15 +1,28 @@
 //! Sends requests for numbered buyers, and retries them until the response is definite.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use cluster::{RawConnection, raw_request};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use serde_json::json;
 
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 const SENDS_PER_REQUEST_MAX: u32 = 10_000;
+
+/// What the sale page stores for an order that is shipped, sorted by key. Every order keeps its own copy.
+pub(crate) const SHIPPING_METADATA: [(&str, &str); 7] = [
+    ("city", "San Francisco"),
+    ("country", "US"),
+    ("email", "sample.buyer@example.org"),
+    ("line1", "1200 Market Street"),
+    ("name", "Sample Buyer"),
+    ("postal_code", "94102"),
+    ("state", "CA"),
+];
 
 /// The text of a request, before and after the buyer's number.
 pub(crate) struct BuyerRequest([String; 2]);
@@ -21,18 +34,19 @@ impl BuyerRequest {
         BuyerRequest([before, after].map(String::from))
     }
 
-    /// Requests one unit at `route`. Idempotency keys are scoped to a buyer, so all buyers use the same key.
-    fn attempt(product: &str, route: &str) -> BuyerRequest {
+    /// Idempotency keys are scoped to a buyer, so all buyers use the same key.
+    fn attempt(product: &str, route: &str, body: &str) -> BuyerRequest {
         let key = format!("idempotency-key: {product}\r\n");
-        BuyerRequest::new("POST", &format!("/v1/products/{product}/{route}"), &key, r#"{"quantity":1}"#)
+        BuyerRequest::new("POST", &format!("/v1/products/{product}/{route}"), &key, body)
     }
 
     pub(crate) fn reserve(product: &str) -> BuyerRequest {
-        BuyerRequest::attempt(product, "reservations")
+        BuyerRequest::attempt(product, "reservations", r#"{"quantity":1}"#)
     }
 
     pub(crate) fn purchase(product: &str) -> BuyerRequest {
-        BuyerRequest::attempt(product, "purchases")
+        let body = json!({ "quantity": 1, "metadata": BTreeMap::from(SHIPPING_METADATA) });
+        BuyerRequest::attempt(product, "purchases", &body.to_string())
     }
 
     pub(crate) fn join_queue(group: &str) -> BuyerRequest {

@@ -8,7 +8,9 @@ mod jwt_issuer;
 mod tls;
 mod workload;
 
-pub(crate) use buyers::{BuyerRequest, Connection, distribute_requests, run_on_each_connection};
+pub(crate) use buyers::{
+    BuyerRequest, Connection, SHIPPING_METADATA, distribute_requests, run_on_each_connection,
+};
 pub(crate) use closed_loop::{HttpClients, sample_response};
 pub(crate) use http2::Http2Clients;
 pub(crate) use jwt_issuer::{JWT_AUDIENCE, JWT_ISSUER, TokenIssuer};

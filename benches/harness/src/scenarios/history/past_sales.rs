@@ -8,14 +8,17 @@ use std::time::SystemTime;
 
 use engine::command::{Confirm, InitShard, PutProduct, Reserve, UpgradeStateMachine};
 use engine::{
-    ApplyOutcome, Batch, Command, DurationMillis, IdempotencyFingerprint, MAX_STATE_MACHINE_VERSION, Money,
-    OrderId, PaymentMode, ProductId, Proposal, ReservationId, SaleTerms, Shard, ShardId, UnixMillis,
+    ApplyOutcome, Batch, Command, DurationMillis, IdempotencyFingerprint, MAX_STATE_MACHINE_VERSION,
+    Metadata, Money, OmittedIfDefault, OrderId, PaymentMode, ProductId, Proposal, ReservationId, SaleTerms,
+    Shard, ShardId, UnixMillis,
 };
 use openraft::{BasicNode, Membership};
 use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::{Disk, RealDisk};
 use raft::snapshot::SnapshotStore;
 use raft::types::{LeaderId, LogId, SnapshotMeta, StoredMembership};
+
+use crate::load::SHIPPING_METADATA;
 
 const DAY_MS: u64 = 86_400_000;
 /// Orders per batch. Batches are a millisecond apart.
@@ -113,7 +116,7 @@ fn purchase_proposals(
         product: product.clone(),
         buyer: buyer_id(buyer_number).parse().expect("a buyer id"),
         quantity: 1,
-        metadata: Default::default(),
+        metadata: OmittedIfDefault(Metadata::from_sorted(&SHIPPING_METADATA).expect("valid metadata")),
         reference: None,
         order_immediately: false,
         extras: Default::default(),

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::value_parser;
+use procfs::process::Process;
 use rustix::process::Signal;
 use serde_json::json;
 
@@ -76,6 +77,12 @@ fn filled_cluster(binary: &Path, order_count: u64) -> Nodes {
     let mut cluster = Nodes::create(binary, Topology::default(), production_settings());
     cluster.start();
     orders::place_orders(&mut cluster, order_count);
+
+    for pid in cluster.pids() {
+        let peak_kib = Process::new(pid).unwrap().status().unwrap().vmhwm.unwrap();
+        eprintln!("a node's peak memory: {} MiB", peak_kib >> 10);
+    }
+
     cluster.stop(Signal::TERM);
     cluster
 }
