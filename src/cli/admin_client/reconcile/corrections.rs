@@ -56,7 +56,8 @@ pub(super) async fn plan(api: &ApiClient, report: &ReconciliationReport) -> Resu
             blocked_commands.push(adjustment);
             blocked_products.insert(id.clone());
         }
-        notes.extend(shortfall_note(&format!("product {id}"), stock.available + stock.held, units));
+        let unsold = (stock.available + stock.held).saturating_sub(stock.shortfall);
+        notes.extend(shortfall_note(&format!("product {id}"), unsold, units));
     }
     for (group, units_by_product) in units_by_group {
         let quotas = get_optional::<QuotaListJson>(api, format!("/v1/groups/{group}/quotas")).await?;
