@@ -118,22 +118,30 @@ async fn correction_that_fails_leaves_nothing_oversold() {
     let (mut cluster, provider) = start_sale().await;
     let product = |id, stock| Product { max_per_buyer: 2, ..Product::new(id, stock).with_provider_payment() };
     cluster.api.put_product(&product("cap", 1)).await;
-    cluster.run_cli(&NODE_IDS, "backup --out backup").await.assert_success();
     let attempt = |id: &str, buyer: &str, quantity: u32| {
         let request = ApiRequest::post(format!("/v1/products/{id}/reservations"));
         request.buyer(buyer).idempotency_key("k").body(json!({ "quantity": quantity }))
     };
-    // The backup lacks the second cap, and the hat.
+
+    // Two scarves are held, but only one exists.
+    cluster.api.put_product(&product("scarf", 2)).await;
+    cluster.api.call(1, &attempt("scarf", "ben", 2)).await;
+    let recount = "product adjust scarf --on-hand 1 --expected-sold 0 --allow-shortfall --reason count";
+    cluster.run_cli(&NODE_IDS, recount).await.assert_success();
+    cluster.run_cli(&NODE_IDS, "backup --out backup").await.assert_success();
+
+    // The backup lacks the deliveries, and the hat.
+    cluster.run_cli(&NODE_IDS, "product adjust scarf --delta 3 --reason delivery").await.assert_success();
     cluster.run_cli(&NODE_IDS, "product adjust cap --delta 1 --reason delivery").await.assert_success();
     cluster.api.put_product(&product("hat", 2)).await;
-    for id in ["cap", "hat"] {
+    for id in ["cap", "hat", "scarf"] {
         pay(&cluster, &provider, &cluster.api.call(1, &attempt(id, "ann", 2)).await).await;
     }
     pay(&cluster, &provider, &reserve(&cluster, "ann", &[("gig.adult", 6)]).await).await;
 
     restore_paused(&mut cluster).await;
     let review = cluster.run_cli(&NEW_NODE_IDS, "reconcile --config restored.toml").await;
-    for note in ["product cap has 1 unsold units", "product hat is not in the backup"] {
+    for note in ["cap has 1 unsold units", "scarf has 1 unsold units", "hat is not in the backup"] {
         assert!(review.stderr.contains(note), "{review:?}");
     }
     for command in printed_commands(&review) {
