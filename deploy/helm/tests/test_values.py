@@ -41,7 +41,7 @@ class ValuesTest(unittest.TestCase):
         self.assertEqual(run("helm", "template", CHART, "--set", values).count("mountPath: /tmp"), 1)
 
     def test_drain_notice_beyond_the_grace_period_is_a_warning(self) -> None:
-        needed = {"null": [], "80s": [], "900ms": [], "81s": ["91"], "2min": ["130"], "1.5m 20 seconds": ["120"]}
+        needed = {"null": [], "80s": [], "900ms": [], "81s": ["91"], "1h": ["3610"], "1.5m 20 seconds": ["120"]}
         for notice, seconds in needed.items():
             values = f"--set=config.limits.drain_notice={notice}"
             notes = run("helm", "install", "flashsale", CHART, "--dry-run=client", values)
@@ -57,6 +57,7 @@ class ValuesTest(unittest.TestCase):
         messages = {
             "replicaCount=5": "'replicaCount' not allowed",
             "config.limit.per_ip=off": "'limit' not allowed",
+            "httpRoute.requestTimeout=1min": "does not match pattern",
             "config.cluster.replicas=2": "1, 3, 5, 7",
             "config.limits.per_ip=false": 'write "off" in quotes',
             "config.node[0].id=1": "set count, ids and zones",

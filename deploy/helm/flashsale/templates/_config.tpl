@@ -49,7 +49,7 @@ limits:
 {{- define "flashsale.seconds" }}
   {{- $seconds := 0 }}
   {{- range $part := regexFindAll "[0-9.]+[a-z]+" (toString . | nospace) -1 }}
-    {{- range $unit, $factor := dict "ms|msec|millis" 0.001 "s|secs?|seconds?" 1 "m|mins?|minutes?" 60 }}
+    {{- range $unit, $factor := dict "ms|msec|millis" 0.001 "s|secs?|seconds?" 1 "m|mins?|minutes?" 60 "h|hrs?|hours?" 3600 "d|days?" 86400 }}
       {{- if regexMatch (printf "^[0-9.]+(%s)$" $unit) $part }}
         {{- $seconds = regexFind "[0-9.]+" $part | mulf $factor | addf $seconds }}
       {{- end }}
