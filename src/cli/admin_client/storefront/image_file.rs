@@ -68,7 +68,9 @@ fn draw_thumbnail(photo: &[u8]) -> ImageResult<Vec<u8>> {
     Limits::default().reserve(decoder.total_bytes())?;
     let orientation = decoder.orientation()?;
 
-    let mut small = DynamicImage::from_decoder(decoder)?.thumbnail(THUMBNAIL_PIXELS, THUMBNAIL_PIXELS);
+    let (width, height) = decoder.dimensions();
+    let side = width.max(height).min(THUMBNAIL_PIXELS);
+    let mut small = DynamicImage::from_decoder(decoder)?.thumbnail(side, side);
     small.apply_orientation(orientation);
 
     // JPEG would turn a transparent background black.
@@ -116,6 +118,15 @@ mod tests {
             assert_eq!(small.dimensions(), (168, 100));
             assert!(small[(20, 50)][2] > 240 && small[(150, 50)][2] < 60);
         }
+    }
+
+    #[test]
+    fn small_photo_is_not_enlarged() {
+        let large = image::load_from_memory(&photo(ImageFormat::Png)).expect("decodable");
+        let mut file = Cursor::new(Vec::new());
+        large.crop_imm(200, 0, 100, 100).write_to(&mut file, ImageFormat::Png).expect("encodable");
+
+        assert_eq!(thumbnail(file.get_ref(), Purpose::Photo).expect("a thumbnail").dimensions(), (100, 100));
     }
 
     #[test]
