@@ -76,11 +76,17 @@ export async function inspect(page: Page, name: string) {
 
     const desktop = page.viewportSize()!;
     await save(page, `${name}-desktop`);
-    await page.setViewportSize({ width: 375, height: 740 });
+    await resize(page, { width: 375, height: 740 });
     const overflow = () => page.evaluate("document.documentElement.scrollWidth - innerWidth");
     await expect.poll(overflow, { message: `${name} is wider than a phone` }).toBeLessThanOrEqual(0);
     await save(page, `${name}-phone`);
-    await page.setViewportSize(desktop);
+    await resize(page, desktop);
+}
+
+/** Waits for the next frame, in which the page learns its width. A fake clock would hold up `requestAnimationFrame`. */
+async function resize(page: Page, size: { width: number; height: number }) {
+    await page.setViewportSize(size);
+    await page.evaluate("new Promise((done) => new ResizeObserver(() => done()).observe(document.body))");
 }
 
 async function save(page: Page, name: string) {
