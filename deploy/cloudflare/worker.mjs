@@ -18,6 +18,7 @@ const CHECK_TIMEOUT_MS = 2000;
 const PAGE_TIMEOUT_MS = 6000;
 const AVOID_FAILED_NODE_MS = 5000;
 const PROBE_TIMEOUT_MS = 8000;
+const PROBE_INTERVAL_MS = 2000;
 /** A node closes the connection after 16 KiB of headers, which must not look like an outage. */
 const SENT_LENGTH_MAX = 15_000;
 const JOIN_BYTES_MAX = 1024;
@@ -26,7 +27,9 @@ const JOIN_BYTES_MAX = 1024;
 const failedAt = new Map();
 /** When a node that knows the gate last answered. */
 let answeredAt = 0;
-let outageSeenAt = 0;
+/** How long the probes since then have failed. */
+let silentMs = 0;
+let probedAt = 0;
 
 export default {
     /** @type {(request: Request, env: Env) => Promise<Response>} */
@@ -108,7 +111,10 @@ async function askNodes(env, path, init, timeoutMs) {
                 redirect: "manual",
                 signal: abort.signal,
             });
-            if (answer.status < 404) answeredAt = Date.now();
+            if (answer.status < 404) {
+                answeredAt = Date.now();
+                silentMs = 0;
+            }
             if (answer.status < 500) return answer;
             await answer.body?.cancel();
         } catch (error) {
@@ -121,21 +127,30 @@ async function askNodes(env, path, init, timeoutMs) {
 }
 
 /**
- * Asks all nodes once more, with patience, so that load alone does not open the gate.
+ * Probes all nodes with patience, so that load alone does not open the gate. One quick failure is not enough,
+ * because a Worker that is out of connections cannot tell that from a dead node.
  * @type {(env: Env) => Promise<boolean>}
  */
 async function isOutage(env) {
-    if (Date.now() - answeredAt < CHECK_TIMEOUT_MS) return false;
-    if (outageSeenAt > answeredAt) return true;
+    const since = Date.now() - CHECK_TIMEOUT_MS;
+    while (answeredAt < since) {
+        if (silentMs >= PROBE_TIMEOUT_MS) return true;
 
+        // Requests share the probes. They cannot share a promise, which is lost if its request is cancelled.
+        if (Date.now() - probedAt >= PROBE_INTERVAL_MS) await probe(env);
+        else await new Promise((resolve) => setTimeout(resolve, PROBE_INTERVAL_MS / 2));
+    }
+    return false;
+}
+
+/** @type {(env: Env) => Promise<void>} */
+async function probe(env) {
     const startedAt = Date.now();
-    const probe = (/** @type {string} */ NODES) =>
-        askNodes({ ...env, NODES }, "/check", {}, PROBE_TIMEOUT_MS);
-    await Promise.all(env.NODES.split(",").map(probe));
-    if (answeredAt >= startedAt) return false;
+    probedAt = startedAt;
 
-    outageSeenAt = Date.now();
-    return true;
+    const ask = (/** @type {string} */ NODES) => askNodes({ ...env, NODES }, "/check", {}, PROBE_TIMEOUT_MS);
+    await Promise.all(env.NODES.split(",").map(ask));
+    if (answeredAt < startedAt) silentMs += Math.max(Date.now() - startedAt, PROBE_INTERVAL_MS);
 }
 
 /** @type {(names: string[], request: Request, headers: Headers) => void} */

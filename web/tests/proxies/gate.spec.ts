@@ -381,6 +381,18 @@ for (const state of ["dead", "frozen"] as const)
         await new Visitor(gates.closed).enter("/");
     });
 
+test("one probe that fails at once does not open a Worker's gate", async () => {
+    test.skip(test.info().project.name !== "workerd");
+    for (const relay of relays) await relay.set("restarted");
+    const visit = expect.poll(() => new Visitor(gates.open).status("/")).toBe(302);
+
+    await expect.poll(() => relays.every(({ seen }) => seen.has("/v1/gates/open/check"))).toBe(true);
+    for (const relay of relays) await relay.set("up");
+
+    await visit;
+    expect(servers.siteRequests).toEqual([]);
+});
+
 for (const state of ["dead", "frozen", "restarted"] as const)
     test(`fail_open decides while all nodes are ${state}`, async () => {
         for (const relay of relays) await relay.set(state);

@@ -18,6 +18,8 @@ export type NodeState = "up" | "dead" | "frozen" | "restarted";
 export type Relay = {
     url: string;
     requests: http.IncomingMessage[];
+    /** The URLs that were requested since the state was set, including health checks. */
+    seen: Set<string>;
     set: (state: NodeState) => Promise<void>;
 };
 /** The proxies take `public` for one of the system's roots. */
@@ -92,7 +94,9 @@ export class Servers {
     async relay(): Promise<Relay> {
         let state: NodeState = "up";
         const requests: http.IncomingMessage[] = [];
+        const seen = new Set<string>();
         const { server, url } = await this.listen("cluster", (request, response) => {
+            seen.add(request.url!);
             // The answer is chunked, as that of a load balancer can be.
             if (state === "restarted") response.writeHead(503).write("wait", () => response.end());
             if (state !== "up") return;
@@ -105,11 +109,12 @@ export class Servers {
         });
         const set = async (next: NodeState) => {
             state = next;
+            seen.clear();
             if (state === "dead") server.close().closeAllConnections();
             else if (!server.listening)
                 await once(server.listen(Number(new URL(url).port), "127.0.0.1"), "listening");
         };
-        return { url, requests, set };
+        return { url, requests, seen, set };
     }
 
     /** Starts a copy of WORDPRESS with its own wp-config.php, because Debian's reads /etc. */
