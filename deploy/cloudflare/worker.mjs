@@ -22,6 +22,8 @@ const PROBE_INTERVAL_MS = 2000;
 /** A node closes the connection after 16 KiB of headers, which must not look like an outage. */
 const SENT_LENGTH_MAX = 15_000;
 const JOIN_BYTES_MAX = 1024;
+const IN_FLIGHT_MAX = 256;
+const DELAY_MS_MAX = 20_000;
 
 /** @type {Map<string, number>} */
 const failedAt = new Map();
@@ -30,6 +32,8 @@ let answeredAt = 0;
 /** How long the probes since then have failed. */
 let silentMs = 0;
 let probedAt = 0;
+/** @type {Set<{ sentAt: number }>} */
+const inFlight = new Set();
 
 export default {
     /** @type {(request: Request, env: Env) => Promise<Response>} */
@@ -56,6 +60,10 @@ async function handle(request, env) {
         "X-Forwarded-Proto": url.protocol.slice(0, -1),
     });
     copyHeaders(CLIENT_HEADERS, request, headers);
+
+    // In a burst, checks that all start at once would all time out.
+    const delayedUntil = Date.now() + DELAY_MS_MAX;
+    while (isBusy() && Date.now() < delayedUntil) await sleep(Math.random() * CHECK_TIMEOUT_MS);
     if (PAGE_PATH.test(url.pathname)) return servePage(request, env, headers);
 
     headers.set("X-Forwarded-Method", request.method);
@@ -104,6 +112,8 @@ async function askNodes(env, path, init, timeoutMs) {
         const url = new URL(`/v1/gates/${env.GATE}${path}`, node);
         const abort = new AbortController();
         const timer = setTimeout(() => abort.abort(), timeoutMs);
+        const call = { sentAt: Date.now() };
+        inFlight.add(call);
         try {
             const answer = await fetch(url, {
                 ...init,
@@ -121,6 +131,7 @@ async function askNodes(env, path, init, timeoutMs) {
             console.warn(`${node} did not answer: ${error}`);
         } finally {
             clearTimeout(timer);
+            inFlight.delete(call);
         }
         failedAt.set(node, Date.now());
     }
@@ -138,7 +149,7 @@ async function isOutage(env) {
 
         // Requests share the probes. They cannot share a promise, which is lost if its request is cancelled.
         if (Date.now() - probedAt >= PROBE_INTERVAL_MS) await probe(env);
-        else await new Promise((resolve) => setTimeout(resolve, PROBE_INTERVAL_MS / 2));
+        else await sleep(PROBE_INTERVAL_MS / 2);
     }
     return false;
 }
@@ -151,6 +162,21 @@ async function probe(env) {
     const ask = (/** @type {string} */ NODES) => askNodes({ ...env, NODES }, "/check", {}, PROBE_TIMEOUT_MS);
     await Promise.all(env.NODES.split(",").map(ask));
     if (answeredAt < startedAt) silentMs += Math.max(Date.now() - startedAt, PROBE_INTERVAL_MS);
+}
+
+/** @type {() => boolean} */
+function isBusy() {
+    // A cancelled request never removes its call.
+    for (const call of inFlight) {
+        if (Date.now() - call.sentAt < CHECK_TIMEOUT_MS) break;
+        inFlight.delete(call);
+    }
+    return inFlight.size >= IN_FLIGHT_MAX && silentMs < PROBE_TIMEOUT_MS;
+}
+
+/** @type {(ms: number) => Promise<void>} */
+function sleep(ms) {
+    return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 /** @type {(names: string[], request: Request, headers: Headers) => void} */

@@ -324,6 +324,7 @@ test("a burst of 8,000 does not open a gate that fails open", async () => {
     console.log(`${servers.siteRequests.length} reached the site`, outcomes);
     expect(servers.siteRequests.length).toBeLessThanOrEqual(100);
     expect(servers.siteRequests.length).toBeGreaterThan(0);
+    if (test.info().project.name === "workerd") expect(outcomes[200]).toBeGreaterThan(7000);
 });
 
 test("a WebSocket needs a pass", async ({ page }) => {
