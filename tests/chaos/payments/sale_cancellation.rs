@@ -192,9 +192,15 @@ async fn refunds_keep_to_the_rate_limit_and_wait_behind_a_live_payment() {
     const RATE: u32 = 4;
     let mut cluster = Cluster::prepare(ClusterSettings::with_payment_provider());
     let provider = PaymentProviderSimulator::start(&cluster, "").await;
+
+    // The limit applies per account and node, so both sales use one account and one shard.
+    let config = fs::read_to_string(cluster.config_path()).expect("a file");
+    let config = config.replace("[[payment.account]]", "[[payment.account]]\nretired = true");
+    let config = config.replacen("retired = true", "retired = false", 1);
+    fs::write(cluster.config_path(), &config).expect("file is written");
     cluster.start_all().await;
+
     let api = &cluster.api.clone();
-    // On one shard, both sales share one node's limiter.
     let live = Product::on_shard(shard_of(PRODUCT), "live", 1).with_provider_payment();
     api.put_product(&live).await;
     api.put_product(&Product::new(PRODUCT, 2_000).with_provider_payment()).await;
@@ -204,14 +210,15 @@ async fn refunds_keep_to_the_rate_limit_and_wait_behind_a_live_payment() {
     wait_for_captured_orders(api, ORDERS).await;
 
     cluster.kill(&NODE_IDS);
-    let config = fs::read_to_string(cluster.config_path()).expect("a file");
     let config = config.replace("requests_per_second = 100", &format!("requests_per_second = {RATE}"));
     fs::write(cluster.config_path(), config).expect("file is written");
-    let started_at = Instant::now();
     cluster.start_all().await;
+
+    let started_at = Instant::now();
     admin(api, ApiRequest::post(CANCELLATION)).await;
     let refund_count = || provider.ledger().iter().map(|intent| intent.refund_count).sum::<usize>();
-    wait_until_some("the refunds start", TIMEOUT, async || (refund_count() > 0).then_some(())).await;
+    wait_until_some("the refunds are under way", TIMEOUT, async || (refund_count() >= 10).then_some(()))
+        .await;
 
     purchase(api, &live.id, "buyer".to_owned(), TestCard::GOOD).await;
     wait_until_some("the live payment has an order", TIMEOUT, async || {
