@@ -69,10 +69,14 @@ pub enum Bug {
     StaleHiding,
     /// A leader does not check a follower's refusal of a cart's line.
     StaleLine,
+    /// A node that has dropped a damaged last log frame votes as if the frame had never been acknowledged.
+    DroppedFrameTrusted,
+    /// Followers apply committed entries that their leader has not applied yet.
+    FollowersApplyFirst,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 30] = [
+    pub const ALL: [Bug; 32] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -103,6 +107,8 @@ impl Bug {
         Bug::StaleKey,
         Bug::StaleHiding,
         Bug::StaleLine,
+        Bug::DroppedFrameTrusted,
+        Bug::FollowersApplyFirst,
     ];
 
     pub fn name(self) -> &'static str {
@@ -137,6 +143,8 @@ impl Bug {
             Bug::StaleKey => "stale-key",
             Bug::StaleHiding => "stale-hiding",
             Bug::StaleLine => "stale-line",
+            Bug::DroppedFrameTrusted => "dropped-frame-trusted",
+            Bug::FollowersApplyFirst => "followers-apply-first",
         }
     }
 
