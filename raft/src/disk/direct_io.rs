@@ -12,7 +12,7 @@ use rustix::io::{pwrite, retry_on_intr};
 /// Required alignment of file offsets, buffer addresses and lengths. Devices need 512 or 4096.
 const BLOCK_BYTES: usize = 4096;
 /// Maximum size of one direct write.
-pub(super) const WRITE_BYTES_MAX: usize = 256 << 10;
+pub(crate) const WRITE_BYTES_MAX: usize = 256 << 10;
 
 thread_local! {
     /// Bounce buffer for data whose address is not block-aligned.

@@ -13,6 +13,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+pub(crate) use direct_io::WRITE_BYTES_MAX;
 pub use read_only::ReadOnlyDisk;
 pub use real::RealDisk;
 pub use sim::SimDisk;

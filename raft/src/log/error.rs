@@ -34,7 +34,7 @@ pub enum Error {
         remedy = operator_advice::CORRUPT_FILES_ADVICE
     )]
     Corrupt { path: PathBuf, offset: u64, reason: String },
-    /// A marker file is corrupt. The `shutdown_marker` and `high_water_mark` modules write these files.
+    /// A marker file is corrupt. The `shutdown_marker`, `high_water_mark` and `doubt` modules write these files.
     #[error(
         "{path}, which records where the log must end, is corrupt: {reason}; the node cannot start because \
          other files may also be corrupt; {remedy}",

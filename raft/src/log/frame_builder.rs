@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use primitives::ShardId;
 
-use super::frame;
 use super::record::WalRecord;
 use super::shard_state::SharedShardLogState;
 use super::write_queue::SyncWaiter;
+use super::{end_mark, frame};
 
 /// Maximum buffer capacity retained between frames.
 const RETAINED_BYTES_MAX: usize = 8 << 20;
@@ -68,6 +68,15 @@ impl FrameBuilder {
     /// Pads the frame, fills in its header and returns its bytes.
     pub(super) fn seal(&mut self, sequence: u64, opens_segment: bool, checksum_seed: u32) -> &[u8] {
         frame::seal(&mut self.buffer, sequence, self.record_count, opens_segment, checksum_seed);
+        &self.buffer
+    }
+
+    /// Appends an end mark to the sealed frame, which ends at `offset` of its segment.
+    pub(super) fn add_end_mark(&mut self, checksum_seed: u32, offset: u32) {
+        end_mark::append(&mut self.buffer, checksum_seed, offset);
+    }
+
+    pub(super) fn bytes(&self) -> &[u8] {
         &self.buffer
     }
 }

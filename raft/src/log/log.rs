@@ -9,6 +9,7 @@ use std::sync::Arc;
 use primitives::ShardId;
 use tokio::sync::watch;
 
+use super::doubt::Doubts;
 use super::error::Error;
 use super::high_water_mark::SegmentHighWaterMark;
 use super::options::Options;
@@ -58,25 +59,29 @@ impl Log {
         options.validate()?;
         disk.create_dir(dir).map_err(Error::io("create", dir))?;
 
-        let recovered = recover(&*disk, dir)?;
+        let mut recovered = recover(&*disk, dir)?;
         let shutdown_marker = CleanShutdownMarker::new(Arc::clone(&disk), dir);
         shutdown_marker.check_log_end(recovered.end, recovered.torn_frame_position)?;
-        let RecoveredLog {
-            mut replay_state,
-            mut segments,
-            mut preallocated_segments,
-            mut next_frame_offset,
-            end,
-            torn_frame_position,
-        } = recovered;
-        warn_if_torn(dir, torn_frame_position);
+        let shard_states = recovered.replay_state.build_shard_log_states(dir)?;
 
-        let last_used_segment_number = segments.back().map_or(0, |segment| segment.number);
+        let last_used_segment_number = recovered.segments.back().map_or(0, |segment| segment.number);
         let newest_segment_number = |preallocated: &VecDeque<Segment>| {
             preallocated.back().map_or(last_used_segment_number, |segment| segment.number)
         };
         let mut high_water_mark =
-            SegmentHighWaterMark::open(&*disk, dir, newest_segment_number(&preallocated_segments))?;
+            SegmentHighWaterMark::open(&*disk, dir, newest_segment_number(&recovered.preallocated_segments))?;
+
+        // This overwrites a damaged last frame, so it follows every check that can refuse the log.
+        let doubts = Doubts::open(Arc::clone(&disk), dir, &recovered, shutdown_marker.exists()?)?;
+        let RecoveredLog {
+            replay_state,
+            mut segments,
+            mut preallocated_segments,
+            mut next_frame_offset,
+            end,
+            ..
+        } = recovered;
+
         if preallocated_segments.iter().any(|segment| segment.size_bytes != options.segment_bytes) {
             high_water_mark.write(last_used_segment_number)?;
             remove_preallocated_segments(&*disk, dir, &mut preallocated_segments)?;
@@ -98,23 +103,22 @@ impl Log {
             next_frame_offset = segment::PAGE_BYTES;
         }
 
-        let shared = SharedLogState::new(options, replay_state.build_shard_log_states(dir)?);
+        let shared = SharedLogState::new(options, shard_states);
         // The marker records where the log ended at shutdown. Remove it before a write moves that end.
         shutdown_marker.remove()?;
         let pool = SegmentPool::start(allocator, preallocated_segments, Arc::clone(&shared))?;
 
         let next_sequence = replay_state.next_sequence.unwrap_or(1);
-        let log_end = end.filter(|_| torn_frame_position.is_none());
         let resume_state = ResumeState {
             segments,
             next_frame_offset,
             next_sequence,
-            log_end,
+            log_end: end,
             written_metadata_by_shard: replay_state.written_metadata_by_shard,
         };
 
         let writer = Writer::new(Arc::clone(&shared), pool, shutdown_marker, resume_state);
-        let driver = Arc::new(WriterDriver::start(shared, writer, dir)?);
+        let driver = Arc::new(WriterDriver::start(shared, doubts, writer, dir)?);
         #[cfg(feature = "simulation")]
         driver.spawn_deferred_writer();
         Ok(Log(LogHandle { driver, disk, dir: dir.to_owned() }))
@@ -169,16 +173,6 @@ impl LogHandle {
 impl Drop for Log {
     fn drop(&mut self) {
         self.driver.close();
-    }
-}
-
-fn warn_if_torn(dir: &Path, torn_at: Option<(u64, u32)>) {
-    if let Some((segment_number, offset)) = torn_at {
-        let path = segment::file_path(dir, segment_number);
-        tracing::warn!(
-            "discarding torn final frame at byte {offset} of {}; it was never acknowledged",
-            path.display()
-        );
     }
 }
 

@@ -4,17 +4,20 @@
 //! records as a *frame* and syncs it. Only then does it tell the callers that their changes are durable
 //! (group commit). Frames are stored in *segments*, fixed-size files that are preallocated and recycled.
 //!
-//! The log fails to open if any synced data is unreadable. After a crash, recovery discards only a torn
-//! (partly written) final frame, because that frame was never acknowledged. After a clean shutdown, even a
-//! torn final frame is treated as corruption.
+//! The log fails to open if a frame before the last is unreadable. After a crash, recovery discards a damaged
+//! final frame, which is usually torn (partly written). It may also have been synced and then corrupted, so every
+//! shard is then in [`Doubt`]. After a clean shutdown, a damaged final frame is treated as corruption.
 //!
 //! - `segment`, `frame`, `record`: the on-disk format, from outermost to innermost.
 //! - `entry_range`, `written_metadata`: the state that results from applying records.
 //! - `writer`, `recovery`: the write path and the startup path.
 //! - `shutdown_marker`: where the log ended at the last clean shutdown.
+//! - `end_mark`, `doubt`: whether a crashed log has lost a frame, and which shards still depend on that.
 //! - `high_water_mark`: records the newest segment that must exist, so that its loss is detected.
 
 mod checkpoint;
+mod doubt;
+mod end_mark;
 mod entry_loading;
 mod entry_range;
 mod error;
@@ -46,6 +49,7 @@ mod writer;
 mod writer_driver;
 mod written_metadata;
 
+pub use doubt::Doubt;
 pub use error::Error;
 pub use log::{Log, LogHandle};
 pub use options::{FatalErrorHook, Options, WriteMode};

@@ -100,8 +100,8 @@ impl WalRecord {
     /// # Errors
     /// Returns the reason if the record is invalid. No input causes a panic.
     pub(super) fn decode(bytes: &Bytes, checksum_seed: u32) -> Result<(ShardId, WalRecord, usize), String> {
-        let header: &[u8; HEADER_BYTES] = bytes.first_chunk().ok_or("truncated record header")?;
-        let len = HEADER_BYTES + u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize;
+        let len = WalRecord::encoded_bytes(bytes).ok_or("truncated record header")?;
+        let header = &bytes[..HEADER_BYTES];
         if len > bytes.len() {
             return Err(format!("record length is {len} bytes, but only {} remain", bytes.len()));
         }
@@ -111,6 +111,12 @@ impl WalRecord {
         let shard = ShardId(u16::from_le_bytes([header[2], header[3]]));
         let record = decode_body(header[0], bytes.slice(HEADER_BYTES..len))?;
         Ok((shard, record, len))
+    }
+
+    /// Returns the size that the record header at the start of `bytes` states, without verifying it.
+    pub(super) fn encoded_bytes(bytes: &[u8]) -> Option<usize> {
+        let header: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
+        Some(HEADER_BYTES + u32::from_le_bytes([header[4], header[5], header[6], header[7]]) as usize)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Finds the end of the write-ahead log at startup. Segment files hold frames (batches of records), and each
-//! frame is written with one sync. A torn (partly written) final frame is discarded. Any earlier corruption
-//! is an error.
+//! frame is written with one sync. A damaged final frame is discarded, and [`super::doubt`] decides what follows
+//! from that. Any earlier corruption is an error.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -30,6 +30,16 @@ pub(super) struct RecoveredLog {
     /// but its body is invalid. A torn frame is forgotten if an intact frame with the same sequence number
     /// follows it, because the log was then continued after an earlier crash.
     pub(super) torn_frame_position: Option<(u64, u32)>,
+}
+
+impl RecoveredLog {
+    /// Returns each position at which a frame after `end` can start. The writer leaves the rest of a segment unused
+    /// if a record does not fit, so that includes the start of the preallocated segments.
+    pub(super) fn next_frame_positions(&self) -> impl Iterator<Item = (&Segment, u32)> {
+        let current = self.segments.back().map(|segment| (&**segment, self.next_frame_offset));
+        let current = current.filter(|(segment, offset)| *offset < segment.size_bytes);
+        current.into_iter().chain(self.preallocated_segments.iter().map(|segment| (segment, PAGE_BYTES)))
+    }
 }
 
 /// Reads and replays the segments in `dir`.

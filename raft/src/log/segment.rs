@@ -82,7 +82,7 @@ impl SegmentHeader {
         Ok(SegmentHeader { number: read_u64(12), size_bytes: read_u32(20), salt: read_u64(24) })
     }
 
-    fn checksum_seed(&self) -> u32 {
+    pub(super) fn checksum_seed(&self) -> u32 {
         crc32c::crc32c_append(crc32c::crc32c(&self.number.to_le_bytes()), &self.salt.to_le_bytes())
     }
 }

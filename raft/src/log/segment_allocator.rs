@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+use super::end_mark;
 use super::error::Error;
 use super::high_water_mark::SegmentHighWaterMark;
 use super::segment::{self, Segment, SegmentHeader};
@@ -104,12 +105,15 @@ impl SegmentAllocator {
         Ok(segment)
     }
 
-    /// Creates the next segment file, writes its header, syncs it and renames it into place.
+    /// Creates the next segment file, writes its header and an end mark, syncs it and renames it into place.
     fn create_segment(&mut self) -> Result<Segment, Error> {
         let (temp_path, file) = self.spare_or_new_file()?;
         let salt = Uuid::new_v4().as_u64_pair().0;
         let header = SegmentHeader { number: self.next_segment_number, size_bytes: self.segment_bytes, salt };
-        file.write_at(0, &header.encode()).map_err(Error::write("write", &temp_path))?;
+        let mut pages = header.encode();
+        end_mark::append(&mut pages, header.checksum_seed(), segment::PAGE_BYTES);
+
+        file.write_at(0, &pages).map_err(Error::write("write", &temp_path))?;
         file.sync().map_err(Error::sync(&temp_path))?;
         let path = segment::file_path(&self.dir, self.next_segment_number);
         self.disk.rename(&temp_path, &path).map_err(Error::io("rename", &temp_path))?;

@@ -8,6 +8,7 @@ use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 
+use super::doubt::Doubt;
 use super::entry_range::EntryRange;
 use super::record::WalRecord;
 use super::shard_state::{ShardLogState, SharedShardLogState, entry_bytes};
@@ -35,6 +36,17 @@ impl ShardLog {
     /// visible here.
     pub fn vote(&self) -> Option<Vote> {
         self.shard.lock_state().vote
+    }
+
+    /// Like [`ShardLog::vote`], but returns `None` while this node may have forgotten a later vote. Only this vote may
+    /// confirm a leader.
+    pub fn certain_vote(&self) -> Option<Vote> {
+        if self.doubt() == Some(Doubt::VotesAndEntries) { None } else { self.vote() }
+    }
+
+    /// Returns the id of the entry at `index`, unless the log has none or has purged it.
+    pub fn log_id(&self, index: u64) -> Option<LogId> {
+        self.shard.lock_state().entry_range.log_id(index)
     }
 
     /// Returns the id of the latest membership entry appended since the node started, even if that entry has

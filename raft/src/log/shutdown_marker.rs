@@ -130,6 +130,10 @@ impl CleanShutdownMarker {
         Err(self.corrupt_segment_error(pos, reason))
     }
 
+    pub(super) fn exists(&self) -> Result<bool, Error> {
+        Ok(self.read()?.is_some())
+    }
+
     fn corrupt_segment_error(&self, (number, offset): (u64, u32), reason: String) -> Error {
         Error::Corrupt { path: segment::file_path(&self.dir, number), offset: offset.into(), reason }
     }

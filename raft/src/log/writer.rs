@@ -24,6 +24,7 @@ use super::shared_state::SharedLogState;
 use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
 use super::write_queue::WriteRequest;
 use super::written_metadata::WrittenLogMetadata;
+use crate::disk;
 
 /// The log's single writer. `WriterDriver` decides which thread it runs on.
 pub(super) struct Writer {
@@ -35,7 +36,7 @@ pub(super) struct Writer {
     next_frame_offset: u32,
     /// Sequence number of the next frame.
     next_sequence: u64,
-    /// Where the last frame ends. `None` if the log is empty or a torn frame has not been overwritten yet.
+    /// Where the last frame ends. `None` if the log is empty.
     log_end: Option<LogEnd>,
     shutdown_marker: CleanShutdownMarker,
     /// Each shard's log state according to the records written so far.
@@ -243,11 +244,14 @@ impl Writer {
             segment.checksum_seed,
         );
         let frame_checksum = frame::header_checksum(frame);
+        let frame_bytes = u32::try_from(frame.len()).expect("frame fits in a segment of at most 1 GiB");
+        let frame_end = self.next_frame_offset + frame_bytes;
+        if frame_end < segment.size_bytes {
+            self.frame_builder.add_end_mark(segment.checksum_seed, frame_end);
+        }
 
         let started_at = Instant::now();
-        segment
-            .file
-            .write_at(self.next_frame_offset.into(), frame)
+        write_first_page_last(&segment, self.next_frame_offset, self.frame_builder.bytes())
             .map_err(Error::write("write", &segment.path))?;
         if must_sync() {
             segment.file.sync().map_err(Error::sync(&segment.path))?;
@@ -260,8 +264,7 @@ impl Writer {
             self.shared.counters.set_latest_sync_time(elapsed);
         }
 
-        self.next_frame_offset +=
-            u32::try_from(self.frame_builder.len()).expect("frame fits in a segment of at most 1 GiB");
+        self.next_frame_offset = frame_end;
         self.log_end = Some(LogEnd {
             segment: segment.number,
             offset: self.next_frame_offset,
@@ -320,6 +323,18 @@ impl Writer {
         self.update_is_cleaning();
         Ok(())
     }
+}
+
+/// Writes a frame. A large one takes several system calls, between which the process can be killed. The end mark
+/// under its first page then survives, so a mere kill leaves the log in no doubt.
+fn write_first_page_last(segment: &Segment, offset: u32, bytes: &[u8]) -> io::Result<()> {
+    if bytes.len() <= disk::WRITE_BYTES_MAX {
+        return segment.file.write_at(offset.into(), bytes);
+    }
+
+    let (first_page, rest) = bytes.split_at(PAGE_BYTES as usize);
+    segment.file.write_at((offset + PAGE_BYTES).into(), rest)?;
+    segment.file.write_at(offset.into(), first_page)
 }
 
 /// Returns `true`, unless a test has enabled the deliberate bug that acknowledges writes before syncing.

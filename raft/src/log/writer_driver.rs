@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 
+use super::doubt::Doubts;
 use super::error::Error;
 use super::options::WriteMode;
 use super::shared_state::SharedLogState;
@@ -14,6 +15,7 @@ use crate::blocking::lock;
 /// Passes queued records to the writer. All shards write to the same log, so they share one driver.
 pub(super) struct WriterDriver {
     pub(super) log_state: Arc<SharedLogState>,
+    pub(super) doubts: Arc<Doubts>,
     /// The writer, unless it runs on its own thread.
     writer: Mutex<Option<Writer>>,
     writer_thread: Mutex<Option<JoinHandle<()>>>,
@@ -25,27 +27,30 @@ pub(super) struct WriterDriver {
 impl WriterDriver {
     pub(super) fn start(
         log_state: Arc<SharedLogState>,
+        doubts: Doubts,
         writer: Writer,
         dir: &Path,
     ) -> Result<WriterDriver, Error> {
         if log_state.options.write_mode != WriteMode::BackgroundThreads {
-            return Ok(WriterDriver::new(log_state, Some(writer), None));
+            return Ok(WriterDriver::new(log_state, doubts, Some(writer), None));
         }
         let panic_guard = PanicGuard { log_state: Arc::clone(&log_state), dir: dir.to_owned() };
         let writer_thread = thread::Builder::new()
             .name("log-writer".to_owned())
             .spawn(move || run_writer(panic_guard, writer))
             .map_err(|source| Error::ThreadSpawn { source })?;
-        Ok(WriterDriver::new(log_state, None, Some(writer_thread)))
+        Ok(WriterDriver::new(log_state, doubts, None, Some(writer_thread)))
     }
 
     fn new(
         log_state: Arc<SharedLogState>,
+        doubts: Doubts,
         writer: Option<Writer>,
         writer_thread: Option<JoinHandle<()>>,
     ) -> WriterDriver {
         WriterDriver {
             log_state,
+            doubts: Arc::new(doubts),
             writer: Mutex::new(writer),
             writer_thread: Mutex::new(writer_thread),
             #[cfg(feature = "simulation")]

@@ -205,7 +205,7 @@ async fn discarded_torn_frame_does_not_fail_later_open() {
     let (segment, start, _) = last_frame(&disk);
     disk.flip_bit(&segment, start + 100, 1);
     open_log(&disk, WriteMode::CallerThread).unwrap().close().await;
-    assert!(!has_marker(&disk), "no marker may be written while the torn frame remains");
+    assert!(has_marker(&disk), "an end mark has replaced the torn frame");
     let log = open_log(&disk, WriteMode::CallerThread).unwrap();
     assert_eq!(entry_count(&log).await, 39);
     append_and_sync(&mut shard_log(&log, 1), entries(2, 39..40, 10)).await.unwrap();

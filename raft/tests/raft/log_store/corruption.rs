@@ -1,5 +1,5 @@
 //! Tests opening a Raft log that was corrupted after its process was killed. If the last frame (batch of
-//! records) is damaged, it counts as a torn write and is discarded. Damage anywhere earlier makes opening
+//! records) is damaged, it is discarded, and `doubt` tests what follows. Damage anywhere earlier makes opening
 //! fail with an error that names the file and offset.
 
 use raft::disk::{Disk, SimDisk};

@@ -6,6 +6,7 @@ mod corruption;
 mod crash;
 mod data_dir;
 mod disk_faults;
+mod doubt;
 mod golden_files;
 mod openraft_suite;
 mod segment_lifecycle;

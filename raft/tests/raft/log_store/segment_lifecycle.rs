@@ -184,7 +184,7 @@ async fn open_removes_temp_files_and_keeps_unrelated_files() {
     }
     drop(open_log(&disk, WriteMode::CallerThread).unwrap());
     let names = disk.list(&log_dir()).unwrap();
-    assert_eq!(names, ["00000000000000000001.log", "made", "notes.txt"]);
+    assert_eq!(names, ["00000000000000000001.log", "doubt", "made", "notes.txt"]);
 }
 
 const PURGED_TEXT: &[u8] = b"erika-mustermann";
