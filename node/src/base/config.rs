@@ -186,6 +186,9 @@ impl Config {
             quorum_loss_probe_interval: Some(2 * millis(self.timing.election_max) + 1),
             // A restarted leader must win a new election before it leads again.
             enable_leader_restore: Some(false),
+            // Followers apply only what the leader has applied. Otherwise a buyer could learn of a write from a
+            // follower, and then get a refusal from the leader's older state (ADR 5).
+            enable_relaxed_read: Some(does_leader_apply_first()),
             // The shard's actor triggers snapshots itself, based on the log's size in bytes.
             snapshot_policy: openraft::SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: self.retained_entry_count,
@@ -195,6 +198,15 @@ impl Config {
             ..openraft::Config::default()
         }
     }
+}
+
+/// Returns `true`, unless a test has enabled the deliberate bug that lets followers get ahead.
+fn does_leader_apply_first() -> bool {
+    #[cfg(feature = "injected-bugs")]
+    if engine::injected_bugs::is_active(engine::injected_bugs::Bug::FollowersApplyFirst) {
+        return false;
+    }
+    true
 }
 
 /// Where the archive's index is stored.
