@@ -73,8 +73,9 @@ pub enum Error {
     MissingIdentity { path: PathBuf, found: &'static str },
     /// An earlier run exited because its state diverged from the other replicas.
     #[error(
-        "{reason}; refusing to start: keep {dir} for investigation and replace this node with a new one; if \
-         you are sure that its data is correct, remove {path}",
+        "{reason}; refusing to start: keep {dir} for investigation and replace this node with a new one; \
+         {advice}; if you are sure that its data is correct and agrees with the cluster's, remove {path}",
+        advice = operator_advice::ONLY_COPY_ADVICE,
         dir = .path.parent().unwrap_or(Path::new("")).display()
     )]
     Diverged { path: PathBuf, reason: String },

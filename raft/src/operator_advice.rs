@@ -7,3 +7,7 @@ pub const MISSING_FILES_ADVICE: &str = "if the files were only moved, put them b
      new one; the other nodes continue without it (on a single node, use `flashsale restore`)";
 pub(crate) const CORRUPT_FILES_ADVICE: &str = "do not restore an older copy; replace this node with a new one; the other nodes continue without it \
      (on a single node, use `flashsale restore`)";
+/// The quorum is not always right. A node that was started from an older copy forms one with a node that lagged.
+pub const ONLY_COPY_ADVICE: &str = "if another node was started from an older copy of its disk, or `cluster accept-loss` was run, this \
+     directory may hold the only copy of acknowledged orders: list them with `flashsale backup --from-data`, as \
+     docs/operate/recovery.md#list-the-orders-of-a-stopped-node describes";

@@ -9,9 +9,9 @@ use futures_util::TryFutureExt;
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use raft::data_dir::DivergenceMarker;
-use raft::fatal_exit;
 use raft::peer::{PeerPool, PeerRefusal};
 use raft::types::NodeId;
+use raft::{fatal_exit, operator_advice};
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::{error, info};
 
@@ -105,9 +105,9 @@ fn handle_comparison(
         );
         divergence_marker.write(&message);
         fatal_exit::exit_with_error(&format!(
-            "{message}; exiting, the cluster continues without this node: keep {} for investigation and \
-             replace the node",
-            divergence_marker.dir().display()
+            "{message}; exiting, the cluster continues without this node: keep {} and replace the node; {}",
+            divergence_marker.dir().display(),
+            operator_advice::ONLY_COPY_ADVICE
         ));
     }
 
