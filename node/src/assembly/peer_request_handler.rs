@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::{Feature, ShardId};
 use raft::blocking;
+use raft::log::Doubt;
 use raft::peer::{
     CallKind, CallResponder, IncomingCall, PeerPool, PeerRefusal, PeerRegistry, PeerRequestHandler,
 };
@@ -26,6 +27,7 @@ use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::failover::silence::SilentLeaders;
 use crate::cluster::health::{Health, HealthCall};
 use crate::cluster::journal_repair::{self, EventJournalCall};
+use crate::cluster::log_doubt::{self, CommitBlankCall, DoubtsCall, LogReportCall};
 use crate::cluster::membership::coordinator::{
     AdvanceReplicaMoveCall, MembershipCoordinator, ReplicaMoveProgressCall,
 };
@@ -49,7 +51,7 @@ use crate::reads::remote_cache::poller::PollProductChangesCall;
 use crate::reads::remote_cache::queries::LocalQueriesCall;
 use crate::replica::Replica;
 use crate::replica::lane_requests::{LanesHandle, RequestLaneStockCall};
-use crate::replica::replicas::{ReplicaSlot, Replicas};
+use crate::replica::replicas::Replicas;
 use crate::replica::shard::clock::{ClockReading, NodeClockReport};
 use crate::replica::shard::clock_poller::NodeTimeCall;
 use crate::replica::shard::inbox::Origin;
@@ -133,6 +135,14 @@ impl NodePeerRequestHandler {
             CanLeadCall::KIND => CanLeadCall::respond(&self.health.can_lead()),
             HealthCall::KIND => HealthCall::respond(&self.health.own_report()),
             CheckFilesCall::KIND => CheckFilesCall::respond(&self.file_repair.check().await),
+            DoubtsCall::KIND => {
+                DoubtsCall::respond(&self.cluster_view.local_doubts(DoubtsCall::request(&body)?).await)
+            }
+            // A voter may not have opened its replica yet. It does so for a candidate too.
+            LogReportCall::KIND if self.replicas.get(shard).is_none() => {
+                self.on_unknown_shard(shard.0, false);
+                Err(PeerRefusal::UnknownShard)
+            }
             StoppingCall::KIND => {
                 self.peers.expect_stop(from);
                 StoppingCall::respond(&())
@@ -169,6 +179,10 @@ impl NodePeerRequestHandler {
             NodeTimeCall::KIND => NodeTimeCall::respond(&node_time(replica).await?),
             StateHashesCall::KIND => consistency_check::handle_hashes_request(replica, body).await,
             MatchIndexCall::KIND => MatchIndexCall::respond(&self.match_index(from, replica.shard.0)),
+            LogReportCall::KIND => self.cluster_view.handle_log_report_call(replica, from).await,
+            CommitBlankCall::KIND => {
+                CommitBlankCall::respond(&log_doubt::commit_blank_as_leader(replica).await)
+            }
             EventJournalCall::KIND => journal_repair::handle_call(replica, body).await,
             OrderArchiveCall::KIND => self.archive.handle_call(replica, body).await,
             DeliveryStatusCall::KIND => DeliveryStatusCall::respond(&self.delivery.report(replica.shard)),
@@ -189,7 +203,8 @@ impl PeerRequestHandler for NodePeerRequestHandler {
     type Sink = SnapshotWriter;
 
     fn raft_group(&self, shard: u16) -> Option<Raft> {
-        self.replica(shard).map(|replica| replica.raft.clone())
+        let replica = self.replica(shard)?;
+        (replica.log.doubt() != Some(Doubt::VotesAndEntries)).then(|| replica.raft.clone())
     }
 
     fn latest_vote(&self, shard: u16) -> Option<Option<Vote>> {
@@ -207,7 +222,10 @@ impl PeerRequestHandler for NodePeerRequestHandler {
     }
 
     fn on_leader_message(&self, shard: u16) {
-        if let Some(slot) = self.replicas.slot(ShardId(shard)) {
+        // A replica that refuses the message applies nothing, so its reads are frozen.
+        if let Some(slot) = self.replicas.slot(ShardId(shard))
+            && slot.log.doubt() != Some(Doubt::VotesAndEntries)
+        {
             slot.has_heard_leader.store(true, std::sync::atomic::Ordering::Relaxed);
         }
     }
@@ -217,8 +235,14 @@ impl PeerRequestHandler for NodePeerRequestHandler {
     }
 
     fn may_vote_for(&self, shard: u16, last_log_id: Option<LogId>) -> bool {
-        let tombstone = self.replicas.slot(ShardId(shard)).and_then(ReplicaSlot::tombstone);
-        tombstone.is_none_or(|tombstone| tombstone.allows_vote_for(last_log_id))
+        let Some(slot) = self.replicas.slot(ShardId(shard)) else { return true };
+        let covers_dropped_entries = match slot.log.doubt() {
+            None => true,
+            Some(Doubt::Entries { up_to }) => last_log_id >= up_to,
+            Some(Doubt::VotesAndEntries) => false,
+        };
+        covers_dropped_entries
+            && slot.tombstone().is_none_or(|tombstone| tombstone.allows_vote_for(last_log_id))
     }
 
     async fn create_snapshot_sink(&self, shard: u16, meta: &SnapshotMeta) -> io::Result<SnapshotWriter> {

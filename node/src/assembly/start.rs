@@ -360,6 +360,7 @@ impl Node {
 
         self.spawn(leadership::watch_raft_groups(replicas()));
         self.spawn(cluster_view().run());
+        self.spawn(cluster_view().resolve_doubts());
         let balancing = balancing::run(cluster_view(), self.health.clone());
         self.track(draining().run_until_cancelled_owned(balancing).map(drop));
 

@@ -5,6 +5,7 @@ pub(crate) mod audit;
 pub(crate) mod failover;
 pub mod health;
 pub(crate) mod journal_repair;
+pub(crate) mod log_doubt;
 pub(crate) mod membership;
 pub(crate) mod memory_shortage;
 pub(crate) mod replica_lifecycle;

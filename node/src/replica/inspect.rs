@@ -76,6 +76,11 @@ impl Replicas {
         })
     }
 
+    /// Returns how many open replicas may have lost acknowledged writes with a damaged log frame.
+    pub fn in_doubt_count(&self) -> usize {
+        self.open_replicas().iter().filter(|replica| replica.log.doubt().is_some()).count()
+    }
+
     /// Returns the statistics of every shard, including those that this node does not hold.
     pub fn shard_stats(&self) -> impl Iterator<Item = (ShardId, &ShardStats)> {
         self.slots().iter().map(|slot| (slot.shard, &*slot.stats))

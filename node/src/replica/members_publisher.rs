@@ -1,5 +1,7 @@
 //! Publishes the membership in a replica's Raft log to the rest of the node.
 
+use std::sync::atomic::Ordering;
+
 use raft::members::Members;
 use raft::types::StoredMembership;
 
@@ -26,9 +28,12 @@ pub(crate) fn publish_membership(
     let is_after_last_removal = replica
         .tombstone
         .is_none_or(|tombstone| tombstone.is_membership_after_removal(*stored_membership.log_id()));
-    if replica.tombstone.is_some() {
-        replica.raft.runtime_config().elect(is_after_last_removal);
+    let may_elect = is_after_last_removal && replica.log.doubt().is_none();
+    // This runs for every message from the leader, and the switch wakes the Raft task.
+    if replica.may_elect.swap(may_elect, Ordering::Relaxed) != may_elect {
+        replica.raft.runtime_config().elect(may_elect);
     }
+
     let is_serving = is_after_last_removal && members.is_voter(*replica.raft.node_id());
     // Do not let an old membership that a learner replays replace a newer one that other nodes reported.
     if is_serving || members.log_index >= replica_slot.membership.get().log_index {

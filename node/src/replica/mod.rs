@@ -18,6 +18,7 @@ pub mod simulation;
 pub(crate) mod store;
 
 use std::io;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use engine::ShardId;
@@ -26,12 +27,13 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::storage::RaftLogStorage;
 use raft::blocking;
 use raft::disk::Disk;
+use raft::log::ShardLog;
 use raft::members::SharedMembership;
 use raft::peer::{NetworkFactory, PeerPool};
 use raft::snapshot::{SnapshotFile, SnapshotStore};
 use raft::tombstone::Tombstone;
-use raft::types::NodeId;
-use tokio::sync::{oneshot, watch};
+use raft::types::{LogId, NodeId};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -71,6 +73,11 @@ pub(crate) struct Replica {
     pub(crate) shard: ShardId,
     pub(crate) inbox: Arc<ShardInbox>,
     pub(crate) raft: Raft,
+    pub(crate) log: ShardLog,
+    /// Notified when the log is no longer in doubt, so that the replica may start elections.
+    pub(crate) doubt_settled: Notify,
+    /// Whether openraft is set to start elections.
+    may_elect: AtomicBool,
     pub(crate) leader_info: watch::Receiver<Option<LeaderInfo>>,
     pub(crate) leader_id_sender: watch::Sender<Option<NodeId>>,
     pub(crate) stats: Arc<ShardStats>,
@@ -175,6 +182,12 @@ impl Replica {
             return Err(Error::MissingSnapshot { shard, purged_index: last_purged_log_id.index, path });
         }
 
+        if let Some(snapshot_end) = snapshot_end {
+            remove_entries_that_contradict(snapshot_end, &mut shard_log)
+                .await
+                .map_err(Error::InvalidShardState)?;
+        }
+
         let core = ShardCore::new(*engine, snapshot_end, generate_random_seeds())
             .with_entry_bytes_max(deps.entry_bytes_max)
             .with_payment_admission(SharedPaymentAdmission::clone(&deps.payment_admission));
@@ -244,9 +257,10 @@ impl Replica {
 
         let tombstone = slot.tombstone();
         // A tombstone means that this node was once removed from the shard. The replica must not start
-        // elections until it sees a membership newer than that removal. `publish_membership` then enables
-        // them.
-        let raft_config = openraft::Config { enable_elect: tombstone.is_none(), ..deps.raft_config.clone() };
+        // elections until it sees a membership newer than that removal, or while its log is in doubt.
+        // `publish_membership` then enables them.
+        let enable_elect = tombstone.is_none() && shard_log.doubt().is_none();
+        let raft_config = openraft::Config { enable_elect, ..deps.raft_config.clone() };
         let started = Raft::new(
             deps.config.node,
             Arc::new(raft_config),
@@ -269,6 +283,9 @@ impl Replica {
             shard,
             inbox,
             raft,
+            log: slot.log.clone(),
+            doubt_settled: Notify::new(),
+            may_elect: AtomicBool::new(enable_elect),
             leader_info,
             leader_id_sender: slot.leader.clone(),
             stats,
@@ -324,6 +341,18 @@ impl Replica {
     pub(crate) async fn wait_for_state_machine_drop(&self) {
         self.state_machine_dropped.cancelled().await;
     }
+}
+
+/// A replica truncates such entries before it installs a leader's snapshot, but a dropped frame may have held that
+/// truncation.
+async fn remove_entries_that_contradict(snapshot_end: LogId, log: &mut ShardLog) -> io::Result<()> {
+    if log.log_id(snapshot_end.index).is_none_or(|id| id == snapshot_end) {
+        return Ok(());
+    }
+
+    let purged = log.get_log_state().await?.last_purged_log_id;
+    let committed = log.read_committed().await?;
+    log.truncate_after(committed.max(purged)).await
 }
 
 /// Stops the inventory actor, which runs the shard's state machine, and closes the journal. Stopping the

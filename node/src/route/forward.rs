@@ -342,7 +342,7 @@ impl LeaderClient {
             waiters.iter().map(|(deadline, _)| *deadline).max().unwrap_or_else(Instant::now);
         let request_count = requests.len();
         let sender_votes_for_leader =
-            self.raft_log.vote().is_some_and(|vote| LeaderTerm::from(vote.leader_id) == leader_term);
+            self.raft_log.certain_vote().is_some_and(|vote| LeaderTerm::from(vote.leader_id) == leader_term);
         let body = ForwardRequest { requests, traces, sender_votes_for_leader }.to_bytes();
 
         let started_at = Instant::now();

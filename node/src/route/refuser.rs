@@ -178,7 +178,10 @@ impl Refuser {
         let round = RefusalRound {
             leader_term: leader,
             applied_index,
-            sender_votes_for_leader: self.raft_log.vote().is_some_and(|vote| leader == vote.leader_id.into()),
+            sender_votes_for_leader: self
+                .raft_log
+                .certain_vote()
+                .is_some_and(|vote| leader == vote.leader_id.into()),
             round_trip_us: self.round_trip_us.load(Ordering::Relaxed),
             drafts,
         };

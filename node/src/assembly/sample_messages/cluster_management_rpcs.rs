@@ -13,6 +13,9 @@ use raft::sample_messages::FrameSample;
 
 use super::{call, empty_call};
 use crate::base::config::Role;
+use crate::cluster::log_doubt::{
+    AbsentVoters, CommitBlankCall, DoubtsCall, LogPosition, LogReport, LogReportCall, ReplicaInDoubt,
+};
 use crate::cluster::membership::coordinator::{AdvanceReplicaMoveCall, ReplicaMoveProgressCall};
 use crate::cluster::membership::layout::{
     ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,
@@ -32,6 +35,12 @@ pub(super) fn samples() -> Vec<FrameSample> {
         ClusterChange::Add { nodes: [(300, "c:9080".to_owned())].into(), replica_count: Some(3) };
     let replica_change_stages =
         BTreeMap::from([(0_u16, ReplicaChangeStage::Done), (513, ReplicaChangeStage::Swapping)]);
+    let leader = LeaderTerm { term: 4, node: 300 };
+    let last_entry = Some(LogPosition { leader, index: 90_001 });
+    let log_report = LogReport { vote: leader, last_entry, members: Some(members()), is_leader: true };
+    let doubt =
+        ReplicaInDoubt { shard: ShardId(513), node: 2, awaited_voters: [300].into(), is_loss_accepted: true };
+
     vec![
         call::<PollClusterViewCall>("call: directory", request),
         FrameSample::response("directory update: add", cluster_view_update(add_node_change)),
@@ -51,6 +60,12 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("move step", ReplicaChangeStage::TransferringLeadership),
         empty_call::<ReplicaMoveProgressCall>("call: move stages"),
         FrameSample::response("move stages", (300_u64, replica_change_stages)),
+        empty_call::<LogReportCall>("call: log report"),
+        FrameSample::response("log report", log_report),
+        empty_call::<CommitBlankCall>("call: commit blank"),
+        FrameSample::response("committed blank", last_entry),
+        call::<DoubtsCall>("call: doubts", AbsentVoters::AcceptLoss),
+        FrameSample::response("doubts", vec![doubt]),
     ]
 }
 

@@ -69,6 +69,11 @@ async fn run_check_loop(replica: Arc<Replica>, peers: &PeerPool, divergence_mark
 /// Compares the local log with the highest index that the leader recorded as acknowledged by this node. Reads
 /// the local Raft state directly, because openraft's metrics may lag behind it.
 async fn check_against_leader(replica: &Replica, peers: &PeerPool) -> Option<LogLoss> {
+    // A log in doubt may lack entries, but its node knows that and votes accordingly.
+    if replica.log.doubt().is_some() {
+        return None;
+    }
+
     let leader = (*replica.leader_id_sender.borrow()).filter(|leader| leader != replica.raft.node_id())?;
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let (leader_term, acked_index) =

@@ -59,7 +59,11 @@ pub(crate) async fn run_fast_failover(
     let silent_leaders = &silent_leaders;
     let draining = &draining;
     let monitors = replicas.run_for_each(|replica| async move {
-        let may_elect = || !draining.is_cancelled() && replicas.get_serving(replica.shard).is_some();
+        let may_elect = || {
+            !draining.is_cancelled()
+                && replicas.get_serving(replica.shard).is_some()
+                && replica.log.doubt().is_none()
+        };
         let exit = monitor_exit(&replica, peers.watch_refused_dials(), &may_elect);
         let silence = monitor_silence(&replica, peers, silent_leaders, &may_elect);
         if let Err(error) = try_join(exit, silence).await {

@@ -58,7 +58,13 @@ async fn watch_raft_group(replica: Arc<Replica>, replicas: &Replicas) {
         if is_serving || (leader.is_some() && membership.log_id().is_some()) {
             replica.leader_id_sender.send_if_modified(|current| std::mem::replace(current, leader) != leader);
         }
-        if metrics.changed().await.is_err() {
+
+        let is_running = tokio::select! {
+            biased;
+            changed = metrics.changed() => changed.is_ok(),
+            () = replica.doubt_settled.notified() => true,
+        };
+        if !is_running {
             let state = replica.raft.metrics().borrow_watched().running_state.clone();
             let shard = replica.shard;
             fatal_exit::exit_with_error(&format!(

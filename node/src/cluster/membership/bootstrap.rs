@@ -94,7 +94,9 @@ async fn bootstrap_groups(
         for (replica, placement) in uninitialized_groups {
             let state = group_state(&statuses, usize::from(replica.shard.0), &storage_peers);
             all_exist &= state == GroupState::Exists;
-            if state == GroupState::New && (placement.leader == config.node || is_fallback_due) {
+            // Initializing starts an election, which a log in doubt must not do.
+            let may_initialize = state == GroupState::New && replica.log.doubt().is_none();
+            if may_initialize && (placement.leader == config.node || is_fallback_due) {
                 initialize_group(config, &replica, &placement.voters).await;
             }
         }

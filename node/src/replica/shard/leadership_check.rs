@@ -62,7 +62,7 @@ impl LeadershipCheck {
     }
 
     pub fn local_vote(&self) -> Option<Vote> {
-        self.log.vote()
+        self.log.certain_vote()
     }
 
     pub fn votes_for(&self, leader_term: LeaderTerm) -> bool {

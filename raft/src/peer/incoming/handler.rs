@@ -29,7 +29,8 @@ pub trait PeerRequestHandler: Send + Sync + 'static {
     /// Assembles a received snapshot for the state machine.
     type Sink: SnapshotSink<Snapshot = <Self::StateMachine as RaftStateMachine<RaftTypes>>::SnapshotData>;
 
-    /// Returns the Raft group of `shard`, if hosted here. Must be cheap: it runs for every Raft request.
+    /// Returns the Raft group of `shard`, if it is hosted here and may take part in Raft. Must be cheap: it runs for
+    /// every Raft request.
     fn raft_group(&self, shard: u16) -> Option<Raft<RaftTypes, Self::StateMachine>>;
 
     /// Returns this node's latest vote in `shard`, even if no peer has seen it yet. The outer `None` means

@@ -32,6 +32,12 @@ impl MatchIndex {
         lock(&self.0).map(|ack| (ack.leader, ack.index))
     }
 
+    /// Forgets what the follower acknowledged, because it has announced that it may lack entries. openraft must
+    /// already allow the follower's log to revert.
+    pub fn forget(&self) {
+        *lock(&self.0) = None;
+    }
+
     /// Records that the follower's log matches that of `leader` up to `last_matching_log_id`.
     pub(super) fn record(&self, leader: LeaderId, last_matching_log_id: LogId) {
         let mut ack = lock(&self.0);

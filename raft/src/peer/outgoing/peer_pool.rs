@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use openraft::raft::VoteResponse;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -19,7 +20,7 @@ use crate::blocking::lock;
 use crate::fatal_exit::abort_on_panic;
 use crate::peer::stream::FrameBody;
 use crate::peer::{CallKind, Error, FrameKind, Options, TrafficCounters, wire};
-use crate::types::{NodeId, Vote};
+use crate::types::{LogId, NodeId, Vote};
 
 /// Shared pool with one connection per peer, opened on first use and maintained from then on.
 #[derive(Debug, Clone)]
@@ -210,6 +211,22 @@ impl PeerPool {
         let request = OutgoingRequest { kind: FrameKind::GetVote, shard, body: FrameBody::new(), deadline };
         let body = self.send(node, request).await?.wait_for_response(deadline).await?;
         decode_response::<wire::CurrentVote>(node, &body).map(|response| response.0.map(Vote::from))
+    }
+
+    /// Returns the vote and the last log id of `node` in `shard`. Every release answers this, because the request is
+    /// a pre-vote for term 0, which changes nothing.
+    pub async fn fetch_log_end(
+        &self,
+        node: NodeId,
+        shard: u16,
+        deadline: Instant,
+    ) -> Result<(Vote, Option<LogId>), Error> {
+        let body = wire::encode(&wire::VoteRequest::probe(self.options().node));
+        let request = OutgoingRequest { kind: FrameKind::PreVote, shard, body, deadline };
+
+        let body = self.send(node, request).await?.wait_for_response(deadline).await?;
+        let response = VoteResponse::from(decode_response::<wire::VoteResponse>(node, &body)?);
+        Ok((response.vote, response.last_log_id))
     }
 
     pub(super) async fn send(&self, node: NodeId, request: OutgoingRequest) -> Result<SentRequest, Error> {

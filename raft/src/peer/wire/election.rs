@@ -25,6 +25,16 @@ impl From<openraft::raft::VoteRequest<RaftTypes>> for VoteRequest {
 }
 
 impl VoteRequest {
+    /// Returns a pre-vote that `sender` sends only for the vote and the log id in the response. It claims the newest
+    /// possible log, because a node that once deleted a replica does not respond to an older one.
+    pub(crate) fn probe(sender: NodeId) -> VoteRequest {
+        VoteRequest {
+            vote: Vote { term: 0, node: sender, is_committed: false },
+            last_log_id: Some(LogId { term: u64::MAX, node: sender, index: 0 }),
+            is_leadership_transfer: false,
+        }
+    }
+
     /// Converts the request for a node whose vote is `own_vote`.
     ///
     /// openraft ends a lease only for a transfer that the lease's holder started, but the message does not

@@ -15,8 +15,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use crate::peer::support::follower_fixture::{
-    AppendInputStream, FOLLOWER, FollowerFixture, LEADER, append_request, entry, log_id, open_ended_stream,
-    rpc_option, send_appends_and_collect, single_append_stream,
+    AppendInputStream, FOLLOWER, FollowerFixture, LEADER, TERM, append_request, entry, leader_vote, log_id,
+    open_ended_stream, rpc_option, send_appends_and_collect, single_append_stream,
 };
 use crate::peer::support::request_handler::HOSTED_SHARD;
 use crate::peer::support::state_machine::MemorySnapshot;
@@ -66,6 +66,20 @@ async fn appends_are_pipelined_up_to_limit_and_acknowledged_in_order() {
         fixture.follower_node.storage.log.entries().iter().map(|entry| entry.log_id.index).collect();
     assert_eq!(written, (0..100).collect::<Vec<u64>>());
     drop(responses);
+    fixture.stop().await;
+}
+
+#[tokio::test]
+async fn probe_returns_the_end_of_the_log_and_changes_nothing() {
+    let fixture = FollowerFixture::start().await;
+    let mut network = fixture.raft_client().await;
+    send_appends_and_collect(&mut network, single_append_stream(append_request(0..3, 10))).await;
+
+    for _ in 0..2 {
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        let end = fixture.leader_peer_pool.fetch_log_end(FOLLOWER, HOSTED_SHARD, deadline).await.unwrap();
+        assert_eq!(end, (leader_vote(TERM), Some(log_id(2))));
+    }
     fixture.stop().await;
 }
 

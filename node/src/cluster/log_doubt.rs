@@ -1,0 +1,370 @@
+//! Ends a replica's [`Doubt`], by learning from the other replicas what a dropped log frame may have held.
+//! `docs/adr/0038-damaged-last-frame.md` has the argument.
+//!
+//! The replica needs two bounds: a vote that is at least as high as any that it forgot, and a log position that
+//! covers every entry that it acknowledged. It gets them from the reports of all voters, or from a leader that still
+//! commits without it. If neither is possible, it waits, until an operator accepts the possible loss.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use bytes::Bytes;
+use engine::ShardId;
+use futures_util::future::{BoxFuture, join_all};
+use openraft::ServerState;
+use openraft::raft::VoteRequest;
+use raft::log::Doubt;
+use raft::members::Members;
+use raft::peer::{Error, PeerRefusal};
+use raft::types::{LeaderId, LogId, NodeId, Vote};
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
+
+use crate::base::peer_call::{ANY_SHARD, Call, call};
+use crate::cluster::view::ClusterView;
+use crate::replica::Replica;
+use crate::replica::shard::request::LeaderTerm;
+
+const REPORT_TIMEOUT: Duration = Duration::from_millis(800);
+/// Allows for slow syncs. A leader without a quorum answers much sooner.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Allows for a survey with a hung voter and a failed leadership check, and keeps the cluster's status prompt.
+const DOUBTS_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// After a power loss, the nodes start at different times. A shorter wait is not worth a warning.
+const WARN_AFTER: Duration = Duration::from_secs(3);
+
+// Tells a replica that the caller is in doubt, and fetches the end of its log.
+call!(pub(crate) LogReportCall = 46: () => LogReport);
+
+// Asks a shard's leader to commit a new blank entry. The response is `None` if it has no quorum.
+call!(pub(crate) CommitBlankCall = 47: () => Option<LogPosition>);
+
+// Fetches the node's replicas that are in doubt.
+call!(pub(crate) DoubtsCall = 48: AbsentVoters => Vec<ReplicaInDoubt>);
+
+/// A [`LogId`] in a message. It has the same order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub(crate) struct LogPosition {
+    pub(crate) leader: LeaderTerm,
+    pub(crate) index: u64,
+}
+
+impl From<LogId> for LogPosition {
+    fn from(id: LogId) -> LogPosition {
+        LogPosition { leader: id.leader_id.into(), index: id.index }
+    }
+}
+
+impl From<LogPosition> for LogId {
+    fn from(position: LogPosition) -> LogId {
+        LogId { leader_id: position.leader.into(), index: position.index }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct LogReport {
+    pub(crate) vote: LeaderTerm,
+    pub(crate) last_entry: Option<LogPosition>,
+    /// The newest membership in the log. Releases up to 0.5.0 do not report it.
+    pub(crate) members: Option<Members>,
+    pub(crate) is_leader: bool,
+}
+
+/// What a replica in doubt does about voters that do not answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum AbsentVoters {
+    Wait,
+    /// Goes on with a quorum. Writes that only the absent voters have are lost.
+    AcceptLoss,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ReplicaInDoubt {
+    pub shard: ShardId,
+    pub node: NodeId,
+    /// The absent voters that may have the only copy of a write. Empty if the replica is being refilled.
+    pub awaited_voters: BTreeSet<NodeId>,
+    /// Whether this request has made the replica go on without them.
+    pub is_loss_accepted: bool,
+}
+
+/// The reports of a shard's replicas, including this node's. All were made after this node started.
+struct Survey {
+    reports: BTreeMap<NodeId, LogReport>,
+    /// Stands in while no report has a membership.
+    known_members: Members,
+}
+
+impl Survey {
+    /// Returns the membership of the newest log, because the dropped frame may have changed it.
+    fn members(&self) -> &Members {
+        let with_members = self.reports.values().filter(|report| report.members.is_some());
+        let newest = with_members.max_by_key(|report| report.last_entry);
+        newest.and_then(|report| report.members.as_ref()).unwrap_or(&self.known_members)
+    }
+
+    /// Returns `None` before the first election.
+    fn highest_vote(&self) -> Option<LeaderTerm> {
+        self.reports.values().map(|report| report.vote).filter(|vote| vote.term > 0).max()
+    }
+
+    fn last_entry(&self) -> Option<LogId> {
+        self.reports.values().filter_map(|report| report.last_entry).max().map(LogId::from)
+    }
+
+    /// Returns the nodes whose reports are missing for the bounds to be sure.
+    fn absent_voters(&self) -> BTreeSet<NodeId> {
+        let mut needed = self.members().all_voters();
+        // A leader that has removed itself from the voters still counts their acknowledgements.
+        needed.extend(self.highest_vote().map(|vote| vote.node));
+
+        needed.retain(|node| !self.reports.contains_key(node));
+        needed
+    }
+
+    fn leader(&self) -> Option<NodeId> {
+        let leaders = self.reports.values().filter(|report| report.is_leader);
+        leaders.map(|report| report.vote).max().map(|vote| vote.node)
+    }
+
+    fn has_quorum(&self) -> bool {
+        self.members().is_quorum(&self.reports.keys().copied().collect())
+    }
+}
+
+impl ClusterView {
+    /// Ends the doubt of each replica that is open or opens later.
+    pub(crate) async fn resolve_doubts(self) {
+        self.replicas.run_for_each(|replica| self.resolve_doubt(replica)).await;
+    }
+
+    async fn resolve_doubt(&self, replica: Arc<Replica>) {
+        if replica.log.doubt().is_none() {
+            return;
+        }
+
+        let shard = replica.shard;
+        let mut warn_at = Some(Instant::now() + WARN_AFTER);
+        // The survey is repeated while the replica is refilled. The entry that it waits for may not have been synced
+        // anywhere, so a crash of its holder can lower the bound.
+        while replica.log.doubt().is_some() {
+            let doubt = self.narrow_doubt(&replica, AbsentVoters::Wait).await;
+            if matches!(replica.log.settle_doubt().await, Ok(true)) {
+                break;
+            }
+
+            if let Some(ReplicaInDoubt { awaited_voters, .. }) = doubt
+                && !awaited_voters.is_empty()
+                && warn_at.take_if(|at| *at <= Instant::now()).is_some()
+            {
+                warn!(
+                    %shard,
+                    ?awaited_voters,
+                    "this replica cannot vote, because an absent voter may have the only copy of a write that it \
+                     dropped; start that node, or see docs/operate/recovery.md#damaged-last-write"
+                );
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+
+        replica.doubt_settled.notify_one();
+        info!(%shard, "the replica's log is no longer in doubt");
+    }
+
+    /// Tries once to get the two bounds. Returns `None` if the replica's Raft group has stopped.
+    async fn narrow_doubt(&self, replica: &Replica, policy: AbsentVoters) -> Option<ReplicaInDoubt> {
+        let shard = replica.shard;
+        let survey = self.survey(replica).await?;
+        let absent_voters = survey.absent_voters();
+        let mut doubt = ReplicaInDoubt {
+            shard,
+            node: self.config.node,
+            awaited_voters: BTreeSet::new(),
+            is_loss_accepted: false,
+        };
+
+        if absent_voters.is_empty() {
+            adopt_bounds(replica, survey.highest_vote(), survey.last_entry()).await?;
+            return Some(doubt);
+        }
+        if matches!(replica.log.doubt(), Some(Doubt::Entries { up_to }) if up_to <= survey.last_entry()) {
+            return Some(doubt);
+        }
+        if let Some(entry) = self.commit_blank(shard, survey.leader()).await {
+            adopt_bounds(replica, Some(entry.leader), Some(entry.into())).await?;
+            return Some(doubt);
+        }
+
+        // Without a quorum the shard would stay down, and the loss would be for nothing.
+        if policy == AbsentVoters::AcceptLoss && survey.has_quorum() {
+            warn!(%shard, ?absent_voters, "an operator accepted the loss of writes that only absent voters have");
+            adopt_bounds(replica, survey.highest_vote(), survey.last_entry()).await?;
+            doubt.is_loss_accepted = true;
+        }
+        doubt.awaited_voters = absent_voters;
+        Some(doubt)
+    }
+
+    /// Asks the shard's members for their reports, and then any further voters that those reports name.
+    async fn survey(&self, replica: &Replica) -> Option<Survey> {
+        let own_id = self.config.node;
+        let reports = BTreeMap::from([(own_id, local_report(replica).await?)]);
+        let mut survey = Survey { reports, known_members: self.members(replica.shard) };
+
+        let mut asked = BTreeSet::from([own_id]);
+        loop {
+            let mut nodes = survey.absent_voters();
+            nodes.extend(survey.members().nodes().chain(survey.known_members.nodes()));
+            nodes.retain(|&node| asked.insert(node));
+            if nodes.is_empty() {
+                return Some(survey);
+            }
+
+            let fetch = |node| async move { Some((node, self.fetch_log_report(node, replica.shard).await?)) };
+            survey.reports.extend(join_all(nodes.into_iter().map(fetch)).await.into_iter().flatten());
+        }
+    }
+
+    async fn fetch_log_report(&self, node: NodeId, shard: ShardId) -> Option<LogReport> {
+        let deadline = Instant::now() + REPORT_TIMEOUT;
+        match LogReportCall::send(&self.peers, node, shard, &(), deadline).await {
+            Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => {
+                let (vote, last_log_id) = self.peers.fetch_log_end(node, shard.0, deadline).await.ok()?;
+                Some(LogReport {
+                    vote: vote.leader_id.into(),
+                    last_entry: last_log_id.map(LogPosition::from),
+                    members: None,
+                    is_leader: false,
+                })
+            }
+            result => result.ok(),
+        }
+    }
+
+    async fn commit_blank(&self, shard: ShardId, leader: Option<NodeId>) -> Option<LogPosition> {
+        CommitBlankCall::send(&self.peers, leader?, shard, &(), Instant::now() + COMMIT_TIMEOUT).await.ok()?
+    }
+
+    /// Handles [`LogReportCall`].
+    pub(crate) async fn handle_log_report_call(
+        &self,
+        replica: &Replica,
+        from: NodeId,
+    ) -> Result<Bytes, PeerRefusal> {
+        // A leader must send again what the caller has acknowledged and dropped. openraft has to allow that first,
+        // because only the match index keeps the resulting conflict from reaching it.
+        if matches!(replica.raft.trigger().allow_next_revert(&from, true).await, Ok(Ok(()))) {
+            self.peers.match_index(from, replica.shard.0).forget();
+        }
+
+        LogReportCall::respond(&local_report(replica).await.ok_or(PeerRefusal::Stopping)?)
+    }
+
+    /// Returns the replicas in doubt on every node that responds, after each has applied `policy`.
+    pub fn replicas_in_doubt(&self, policy: AbsentVoters) -> BoxFuture<'_, Vec<ReplicaInDoubt>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + DOUBTS_TIMEOUT;
+            let ask = |node| DoubtsCall::send(&self.peers, node, ANY_SHARD, &policy, deadline);
+            let remote = join_all(self.peers.connected_nodes().into_iter().map(ask));
+            let local = tokio::time::timeout_at(deadline, self.local_doubts(policy));
+
+            let (local, remote) = tokio::join!(local, remote);
+            local.into_iter().chain(remote.into_iter().flatten()).flatten().collect()
+        })
+    }
+
+    pub(crate) async fn local_doubts(&self, policy: AbsentVoters) -> Vec<ReplicaInDoubt> {
+        let mut replicas = self.replicas.open_replicas();
+        replicas.retain(|replica| replica.log.doubt().is_some());
+
+        let attempts = replicas.iter().map(|replica| replica.while_open(self.narrow_doubt(replica, policy)));
+        join_all(attempts).await.into_iter().flatten().flatten().collect()
+    }
+}
+
+async fn local_report(replica: &Replica) -> Option<LogReport> {
+    let report = replica.raft.with_raft_state(|state| LogReport {
+        vote: state.vote_ref().leader_id.into(),
+        last_entry: state.log_ids.last().copied().map(LogPosition::from),
+        members: Members::from_log(state.membership_state.effective()),
+        is_leader: state.server_state == ServerState::Leader,
+    });
+    report.await.ok()
+}
+
+/// Durably raises the replica's vote to `vote`, and then lets it follow a leader until its log reaches `last_entry`.
+async fn adopt_bounds(replica: &Replica, vote: Option<LeaderTerm>, last_entry: Option<LogId>) -> Option<()> {
+    let state = replica.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied()));
+    let (own_vote, last_log_id) = state.await.ok()?;
+
+    // Once the replica follows a leader again, it has its votes back. Adopting a later candidate's would depose that
+    // leader for nothing.
+    if replica.log.doubt() == Some(Doubt::VotesAndEntries)
+        && let Some(leader_id) = vote.map(LeaderId::from).filter(|&leader_id| leader_id > own_vote.leader_id)
+    {
+        // The request poses as a transfer, which ends the lease that a restarted replica gives its last leader. No
+        // candidate gets the response, so it elects nobody.
+        let request = VoteRequest {
+            vote: Vote { leader_id, committed: false },
+            last_log_id,
+            leadership_transfer_from: Some(own_vote),
+        };
+        let response = replica.raft.vote(request).await.ok()?;
+        if response.vote.leader_id < leader_id {
+            return None;
+        }
+    }
+
+    replica.log.narrow_doubt(last_entry);
+    Some(())
+}
+
+/// Handles [`CommitBlankCall`].
+pub(crate) async fn commit_blank_as_leader(replica: &Replica) -> Option<LogPosition> {
+    // The caller asks again and again. Without a quorum, each call would add an entry that cannot commit.
+    let leader_term = replica.leader_info.borrow().as_ref()?.leader_term;
+    if !replica.leadership_check.confirm(leader_term).await {
+        return None;
+    }
+
+    let response = replica.raft.write_blank().await.ok()?;
+    Some(response.log_id.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn members(voters: &[NodeId]) -> Members {
+        Members::from_config(voters.iter().map(|&node| (node, String::new())).collect())
+    }
+
+    fn report(leader: NodeId, index: u64, voters: &[NodeId]) -> LogReport {
+        let leader = LeaderTerm { term: 4, node: leader };
+        let last_entry = Some(LogPosition { leader, index });
+        LogReport { vote: leader, last_entry, members: Some(members(voters)), is_leader: false }
+    }
+
+    fn absent_voters(reports: impl Into<BTreeMap<NodeId, LogReport>>) -> Vec<NodeId> {
+        let survey = Survey { reports: reports.into(), known_members: members(&[1, 2, 3]) };
+        Vec::from_iter(survey.absent_voters())
+    }
+
+    #[test]
+    fn quorum_of_reports_is_not_enough() {
+        assert_eq!(absent_voters([(2, report(3, 9, &[1, 2, 3])), (3, report(3, 8, &[1, 2, 3]))]), [1]);
+    }
+
+    #[test]
+    fn newest_log_decides_who_must_report() {
+        assert_eq!(absent_voters([(2, report(3, 8, &[1, 2, 3])), (3, report(3, 9, &[2, 3, 4]))]), [4]);
+    }
+
+    #[test]
+    fn leader_must_report_although_it_is_no_voter() {
+        assert_eq!(absent_voters([(2, report(1, 9, &[2, 3])), (3, report(1, 9, &[2, 3]))]), [1]);
+    }
+}
