@@ -7,8 +7,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use api_model::{
-    AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, CutShardSnapshot,
-    ReplacementStage, ReplacementStatus, ShardReplacementStatus,
+    AcceptedLoss, AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut,
+    CutShardSnapshot, ReplacementStage, ReplacementStatus, ShardLoss, ShardReplacementStatus,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -18,7 +18,8 @@ use gateway::backend_api::{
 };
 use node::backup::restore::BackupReadError;
 use node::{
-    BackupSnapshotError, ChangeError, CutSnapshotId, Node, ReplaceError, ReplicaChangeStage, SnapshotDownload,
+    AbsentVoters, BackupSnapshotError, ChangeError, CutSnapshotId, Node, ReplaceError, ReplicaChangeStage,
+    SnapshotDownload,
 };
 use tokio::sync::Semaphore;
 
@@ -76,6 +77,19 @@ impl ClusterAdmin for NodeClusterAdmin {
 
     async fn compact_logs(&self, deadline: Instant) -> Vec<(u64, Result<(), String>)> {
         self.node.backups.compact_logs(deadline.into()).await
+    }
+
+    async fn accept_loss(&self) -> AcceptedLoss {
+        let mut doubts = self.node.cluster_view.replicas_in_doubt(AbsentVoters::AcceptLoss).await;
+        doubts.retain(|doubt| !doubt.awaited_voters.is_empty());
+        doubts.sort_by_key(|doubt| doubt.shard);
+
+        let shards = doubts.chunk_by(|one, other| one.shard == other.shard).map(|doubts| ShardLoss {
+            id: doubts[0].shard.0,
+            absent_voters: cluster_status::awaited_voters(doubts),
+            accepted: doubts.iter().all(|doubt| doubt.is_loss_accepted),
+        });
+        AcceptedLoss { shards: shards.collect() }
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {

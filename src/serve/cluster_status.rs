@@ -1,7 +1,7 @@
 //! Builds the cluster status from three sources: the state that each replica reports, each shard's Raft
 //! membership, and the cluster layout (the replicated list of nodes).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api_model::{
@@ -11,7 +11,7 @@ use api_model::{
 use engine::{CommandResult, Query, ShardId, ShardResponse};
 use futures_util::future::join_all;
 use node::replica::shard::request::ShardOp;
-use node::{ChangeProgress, Node, ReplicaChangeStage, ReplicaReport, Role};
+use node::{AbsentVoters, ChangeProgress, Node, ReplicaChangeStage, ReplicaInDoubt, ReplicaReport, Role};
 use raft::members::Members;
 
 /// Maximum wait for the cluster layout, after which the status is built without it. Operators need the status
@@ -26,12 +26,13 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         .map(ShardId)
         .map(|shard| async move { (shard, node.cluster_view.replica_reports(shard, false, None).await) });
     let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.membership.cluster_layout());
-    let (reports, topology, layout, paused_shards, health) = tokio::join!(
+    let (reports, topology, layout, paused_shards, health, doubts) = tokio::join!(
         join_all(report_fetches),
         node.cluster_view.topology(),
         layout,
         paused_shards(node),
-        node.health.fetch_reports()
+        node.health.fetch_reports(),
+        node.cluster_view.replicas_in_doubt(AbsentVoters::Wait)
     );
     let (layout, progress) = layout.ok().and_then(Result::ok).unzip();
     let pids: BTreeMap<u64, u32> = reports
@@ -88,9 +89,9 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             }),
         }
     });
-    let shards = reports
-        .iter()
-        .filter_map(|(shard, reports)| Some(shard_status(*shard, topology.members.get(shard)?, reports)));
+    let shards = reports.iter().filter_map(|(shard, reports)| {
+        Some(shard_status(*shard, topology.members.get(shard)?, reports, &doubts))
+    });
     let voter_count = || {
         let members = topology.members.values().next()?;
         u16::try_from(members.target_voters().len()).ok()
@@ -190,16 +191,30 @@ fn shard_move_status(shard_move: node::ShardMove) -> ShardMove {
 }
 
 /// Builds a shard's status from its members and their reports.
-fn shard_status(shard: ShardId, members: &Members, reports: &[ReplicaReport]) -> ShardStatus {
+fn shard_status(
+    shard: ShardId,
+    members: &Members,
+    reports: &[ReplicaReport],
+    doubts: &[ReplicaInDoubt],
+) -> ShardStatus {
+    let doubts = Vec::from_iter(doubts.iter().filter(|doubt| doubt.shard == shard).cloned());
+    let doubt_of = |node| doubts.iter().find(|doubt| doubt.node == node);
+
     let max_log_index = reports.iter().map(|report| report.last_log_index).max().unwrap_or(0);
     // The replica with the highest term has the most recent view of the leader.
     let highest_term_report = reports.iter().max_by_key(|report| (report.term, report.leader));
     let leader = highest_term_report.and_then(|report| report.leader);
-    let is_reached = |leader: &u64| reports.iter().any(|report| report.node == *leader);
-    let has_quorum = members.is_quorum(&reports.iter().map(|report| report.node).collect());
+
+    // A replica that waits for absent voters follows no leader, so it adds nothing to a quorum.
+    let mut active: BTreeSet<u64> = reports.iter().map(|report| report.node).collect();
+    active.retain(|&node| doubt_of(node).is_none_or(|doubt| doubt.awaited_voters.is_empty()));
+    let has_quorum = members.is_quorum(&active);
+    let leader = leader.filter(|leader| has_quorum && active.contains(leader));
+
     ShardStatus {
         id: shard.0,
-        leader: leader.filter(|leader| has_quorum && is_reached(leader)),
+        leader,
+        awaited_voters: if has_quorum { Vec::new() } else { awaited_voters(&doubts) },
         term: highest_term_report.map_or(0, |report| report.term),
         members: members
             .nodes()
@@ -213,9 +228,15 @@ fn shard_status(shard: ShardId, members: &Members, reports: &[ReplicaReport]) ->
                 applied_index: report.applied_index,
                 lag: max_log_index.saturating_sub(report.applied_index),
                 snapshot_index: report.snapshot_index,
+                in_doubt: doubt_of(report.node).is_some(),
             })
             .collect(),
     }
+}
+
+pub(super) fn awaited_voters(doubts: &[ReplicaInDoubt]) -> Vec<u64> {
+    let voters: BTreeSet<u64> = doubts.iter().flat_map(|doubt| &doubt.awaited_voters).copied().collect();
+    Vec::from_iter(voters)
 }
 
 fn member_role(members: &Members, node: u64) -> MemberRole {
@@ -230,8 +251,6 @@ fn member_role(members: &Members, node: u64) -> MemberRole {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     fn members(voters: &[&[u64]]) -> Members {
@@ -263,7 +282,7 @@ mod tests {
     }
 
     fn leader(reports: &[ReplicaReport]) -> Option<u64> {
-        shard_status(ShardId(0), &members(&[&[1, 2, 3]]), reports).leader
+        shard_status(ShardId(0), &members(&[&[1, 2, 3]]), reports, &[]).leader
     }
 
     #[test]
@@ -279,8 +298,24 @@ mod tests {
     }
 
     #[test]
+    fn replica_that_waits_for_a_voter_confirms_no_leader() {
+        let doubt = ReplicaInDoubt {
+            shard: ShardId(0),
+            node: 2,
+            awaited_voters: [3].into(),
+            is_loss_accepted: false,
+        };
+        let reports = [report(1, 4, 1), report(2, 4, 1)];
+
+        let status = shard_status(ShardId(0), &members(&[&[1, 2, 3]]), &reports, &[doubt]);
+        assert_eq!((status.leader, status.awaited_voters), (None, vec![3]));
+        assert_eq!(Vec::from_iter(status.replicas.iter().map(|replica| replica.in_doubt)), [false, true]);
+    }
+
+    #[test]
     fn lag_is_relative_to_longest_log() {
-        let status = shard_status(ShardId(0), &members(&[&[1, 2, 3]]), &[report(1, 4, 1), report(2, 4, 1)]);
+        let status =
+            shard_status(ShardId(0), &members(&[&[1, 2, 3]]), &[report(1, 4, 1), report(2, 4, 1)], &[]);
         assert_eq!(status.replicas.iter().map(|replica| replica.lag).collect::<Vec<_>>(), [1, 2]);
     }
 }

@@ -177,6 +177,7 @@ async fn every_client_command_works_against_the_admin_listeners() {
         ("cluster status", "shard"),
         ("cluster resume", ""),
         ("cluster compact", ""),
+        ("cluster accept-loss --yes", "no shard waits"),
         ("cluster rebalance", ""),
         ("cluster abort", ""),
     ] {

@@ -115,6 +115,11 @@ pub struct ShardStatus {
     pub members: Vec<MemberStatus>,
     /// The reachable replicas.
     pub replicas: Vec<ReplicaStatus>,
+    /// The absent voters that the shard must wait for, because they may have the only copy of a write that a
+    /// replica in doubt has dropped. Empty while the shard has a leader.
+    #[serde(default)]
+    #[schema(required)]
+    pub awaited_voters: Vec<u64>,
 }
 
 /// A member of a shard's Raft group.
@@ -165,6 +170,11 @@ pub struct ReplicaStatus {
     #[serde(default)]
     #[schema(required)]
     pub snapshot_index: u64,
+    /// Whether the replica dropped a damaged last write after a crash, and has not yet made sure that it lacks
+    /// nothing that it acknowledged.
+    #[serde(default)]
+    #[schema(required)]
+    pub in_doubt: bool,
 }
 
 /// A set of shard snapshots for a backup, taken while no stock moved between the shards.
@@ -201,4 +211,22 @@ pub struct NodeCompaction {
     pub id: u64,
     /// Why the node did not finish. Null if it did.
     pub error: Option<String>,
+}
+
+/// The result of accepting the loss of writes that only absent voters may have.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct AcceptedLoss {
+    /// The shards that were waiting for a voter.
+    pub shards: Vec<ShardLoss>,
+}
+
+/// A shard that was waiting for a voter.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ShardLoss {
+    /// The shard number.
+    pub id: u16,
+    /// The IDs of the nodes that it was waiting for.
+    pub absent_voters: Vec<u64>,
+    /// Whether the shard goes on without them. If not, too few of its voters are reachable.
+    pub accepted: bool,
 }

@@ -115,6 +115,7 @@ pub(crate) fn router(
     accounts::email_sign_in::declare_routes(&mut table);
     accounts::buyers::declare_routes(&mut table);
     cluster::compaction::declare_routes(&mut table);
+    cluster::accept_loss::declare_routes(&mut table);
 
     table.start_section("Operation", "Monitor and administer the cluster.");
     cluster::admin::declare_routes(&mut table);

@@ -4,7 +4,8 @@ use std::io;
 use std::time::Instant;
 
 use api_model::{
-    AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, ReplacementStatus,
+    AcceptedLoss, AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut,
+    ReplacementStatus,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -91,6 +92,9 @@ pub trait ClusterAdmin: Send + Sync + 'static {
     /// Removes the entries acknowledged so far from every node's log files. Returns each node's id and result
     /// by `deadline`.
     async fn compact_logs(&self, deadline: Instant) -> Vec<(u64, Result<(), String>)>;
+
+    /// Makes each shard that waits for absent voters go on without them, if it has a quorum.
+    async fn accept_loss(&self) -> AcceptedLoss;
 
     /// Recounts the stock, reservations, orders and payments of one product, or of all products, on every
     /// replica.

@@ -1,5 +1,6 @@
 //! Status and administration of the cluster, and the probes and pages of a node.
 
+pub(crate) mod accept_loss;
 pub(crate) mod admin;
 pub(crate) mod assets;
 mod change_body;

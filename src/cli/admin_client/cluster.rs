@@ -13,7 +13,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::table::Table;
-use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster_change, replace_node};
+use super::{ApiClient, ApiRequest, ConnectionArgs, Error, accept_loss, cluster_change, replace_node};
 use crate::output;
 
 /// How long `--check` waits for an election in a shard whose quorum is reachable.
@@ -49,6 +49,7 @@ pub enum Command {
     Compact(super::compact::Args),
     Abort(cluster_change::AbortArgs),
     SetAddress(cluster_change::SetAddressArgs),
+    AcceptLoss(accept_loss::Args),
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
@@ -68,6 +69,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Replace(args) => replace_node::run(args).await,
         Command::Abort(args) => cluster_change::abort(args).await,
         Command::SetAddress(args) => cluster_change::set_address(args).await,
+        Command::AcceptLoss(args) => accept_loss::run(args).await,
     }
 }
 
@@ -78,6 +80,8 @@ async fn check_health(target: &ConnectionArgs) -> Result<(), Error> {
         leaderless_shards(&status).map(|shard| format!("shard {}", shard.id)).collect();
     let result = if leaderless_shard_names.is_empty() {
         Ok(())
+    } else if let Some(reason) = accept_loss::describe_wait(&status) {
+        Err(Error::AwaitsVoter { reason })
     } else if leaderless_shards(&status).all(has_reachable_quorum) {
         Err(Error::NoLeader { node: status.answered_by, shards: leaderless_shard_names.join(", ") })
     } else {
@@ -199,6 +203,7 @@ fn format_status(cluster: ClusterStatus) -> String {
             )
         }));
     }
+    sections.extend(accept_loss::describe_wait(&cluster).map(|wait| format!("warning: {wait}")));
     sections.extend(cluster_warnings(&cluster));
     sections.extend(cluster.nodes.iter().flat_map(|node| health_warnings(node, &cluster)));
     sections.join("\n\n")
@@ -250,7 +255,8 @@ fn health_warnings(node: &NodeStatus, cluster: &ClusterStatus) -> Vec<String> {
 /// nodes.
 pub(super) fn cluster_warnings(cluster: &ClusterStatus) -> Vec<String> {
     let unreachable = cluster.nodes.iter().filter(|node| !node.reachable);
-    let has_quorum = cluster.shards.iter().all(has_reachable_quorum);
+    let has_quorum =
+        cluster.shards.iter().all(|shard| has_reachable_quorum(shard) && shard.awaited_voters.is_empty());
     let describe = |node: &NodeStatus| {
         let reaches = |other: &&NodeStatus| {
             other.id != cluster.answered_by
@@ -359,12 +365,14 @@ fn format_leader(shard: &ShardStatus) -> String {
     match shard.leader {
         Some(leader) => leader.to_string(),
         None if !has_reachable_quorum(shard) => "no quorum".to_owned(),
+        None if !shard.awaited_voters.is_empty() => "waits for a voter".to_owned(),
         None => "none".to_owned(),
     }
 }
 
 fn format_replicas(shard: &ShardStatus) -> String {
     let replica = |replica: &ReplicaStatus| match replica.lag {
+        _ if replica.in_doubt => format!("{}: {} (in doubt)", replica.node, replica.applied_index),
         0 => format!("{}: {}", replica.node, replica.applied_index),
         lag => format!("{}: {} ({lag} behind)", replica.node, replica.applied_index),
     };
@@ -382,10 +390,11 @@ mod tests {
             lag,
             last_log_index: 40,
             snapshot_index: 0,
+            in_doubt: false,
         };
         let replicas = (1..).zip(lags).map(replica).collect();
         let members = (1..4).map(|node| member(node, "voter")).collect();
-        ShardStatus { id: 0, leader, term: 3, members, replicas }
+        ShardStatus { id: 0, leader, term: 3, members, replicas, awaited_voters: Vec::new() }
     }
 
     fn member(node: u64, role: &str) -> MemberStatus {

@@ -62,6 +62,8 @@ pub enum Error {
          node at the peer address shown, or repeat the check after the election"
     )]
     NoLeader { node: u64, shards: String },
+    #[error("{reason}")]
+    AwaitsVoter { reason: String },
     #[error("not every node has compacted its log; remove the cause, and run the command again")]
     CompactionIncomplete,
     #[error("delivery to {names} is failing; it resumes once the cause shown is removed")]

@@ -1,5 +1,6 @@
 //! Admin commands: a command-line client for the cluster's HTTP API.
 
+mod accept_loss;
 mod access_mode;
 mod activity;
 mod api;

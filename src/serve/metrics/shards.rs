@@ -163,6 +163,8 @@ pub(super) fn write_storage_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     )?;
     let help = "1 while the log, an event journal or a state machine is slow, stuck or failing";
     writer.write_gauge("flashsale_node_degraded", help, u64::from(node.health.disk().problem.is_some()))?;
+    let help = "Replicas that dropped a damaged last write and may lack acknowledged entries";
+    writer.write_gauge("flashsale_replicas_in_doubt", help, node.replicas.in_doubt_count() as u64)?;
     let help = "Damaged snapshots and log segments that this node has found";
     writer.write_counter("flashsale_damaged_files", help, node.file_repair.found_count())?;
     // If `statvfs` fails, omit the disk metrics instead of failing the scrape.

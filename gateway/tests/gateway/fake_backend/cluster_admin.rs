@@ -4,9 +4,9 @@ use std::sync::LazyLock;
 use std::time::Instant;
 
 use api_model::{
-    AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, CutShardSnapshot,
-    MoveStage, NodeRole, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit, ReplacementStage,
-    ReplacementStatus, ShardMove, ShardReplacementStatus,
+    AcceptedLoss, AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut,
+    CutShardSnapshot, MoveStage, NodeRole, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit,
+    ReplacementStage, ReplacementStatus, ShardLoss, ShardMove, ShardReplacementStatus,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -175,6 +175,10 @@ impl ClusterAdmin for FakeBackend {
 
     async fn compact_logs(&self, _: Instant) -> Vec<(u64, Result<(), String>)> {
         vec![(1, Ok(()))]
+    }
+
+    async fn accept_loss(&self) -> AcceptedLoss {
+        AcceptedLoss { shards: vec![ShardLoss { id: 0, absent_voters: vec![3], accepted: true }] }
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {

@@ -81,6 +81,10 @@ export const cluster = (transport: Transport) => ({
     resume: (options?: RequestOptions): Promise<api.ClusterStatus> =>
         transport.send({ method: "POST", path: v1`/cluster/resume` }, options),
 
+    /** Makes the shards with `awaited_voters` go on without them, which can lose acknowledged writes. */
+    acceptLoss: (options?: RequestOptions): Promise<api.AcceptedLoss> =>
+        transport.send({ method: "POST", path: v1`/cluster/accept-loss` }, options),
+
     /** Recounts every replica, which can take a minute. */
     audit: (query?: api.AuditQuery, options?: RequestOptions): Promise<api.AuditReport> =>
         transport.send({ method: "GET", path: v1`/audit`, query, timeout: 120_000 }, options),

@@ -1,0 +1,92 @@
+//! `flashsale cluster accept-loss`: resumes shards that wait for an absent voter.
+
+use api_model::{AcceptedLoss, ClusterStatus, ShardLoss};
+
+use super::{ApiRequest, ConnectionArgs, Error};
+use crate::output;
+
+const RUNBOOK: &str = "docs/operate/recovery.md#damaged-last-write";
+const NO_WAITING_SHARD: &str = "no shard waits for an absent voter; nothing was changed";
+
+/// Resumes shards that wait for an absent voter, at the risk of losing acknowledged writes.
+///
+/// After a crash, a node may have dropped a damaged write of which only an absent node has a copy. Start that node if
+/// you can, which loses nothing. Otherwise this command goes on without it, and the units of a lost hold or order can
+/// be sold again. Without --yes, it only shows the shards that wait.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Accept the possible loss. This cannot be undone.
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    connection: ConnectionArgs,
+}
+
+pub(super) async fn run(Args { yes, connection }: Args) -> Result<(), Error> {
+    if !yes {
+        return connection.call_and_print(ApiRequest::get("/v1/cluster"), format_preview).await;
+    }
+
+    let response = connection.api_client()?.call(ApiRequest::post("/v1/cluster/accept-loss", None)).await?;
+    let json = response.raw_body.clone();
+    let AcceptedLoss { shards } = response.json()?;
+    output::print_line(if connection.json { json } else { format_result(&shards) });
+
+    let waiting = Vec::from_iter(shards.iter().filter(|shard| !shard.accepted).map(|shard| shard.id.into()));
+    if waiting.is_empty() { Ok(()) } else { Err(Error::NoQuorum { shards: list("shard", &waiting) }) }
+}
+
+fn format_preview(cluster: ClusterStatus) -> String {
+    match describe_wait(&cluster) {
+        Some(wait) => format!("{wait}\nnothing was changed; add --yes to accept the possible loss"),
+        None => NO_WAITING_SHARD.to_owned(),
+    }
+}
+
+fn format_result(shards: &[ShardLoss]) -> String {
+    if shards.is_empty() {
+        return NO_WAITING_SHARD.to_owned();
+    }
+
+    let mut lines = Vec::new();
+    for ShardLoss { id, absent_voters, accepted } in shards {
+        let outcome = if *accepted { "goes on without" } else { "has no quorum, and still waits for" };
+        lines.push(format!("shard {id} {outcome} {}", list("node", absent_voters)));
+    }
+
+    if shards.iter().any(|shard| shard.accepted) {
+        lines.push(format!(
+            "do not start an absent node again, because that would erase its copy of any lost order; replace it, and \
+             see {RUNBOOK}"
+        ));
+    }
+    lines.join("\n")
+}
+
+/// Says which shards wait for whom and what to do, if any shard waits.
+pub(super) fn describe_wait(cluster: &ClusterStatus) -> Option<String> {
+    let waiting = Vec::from_iter(cluster.shards.iter().filter(|shard| !shard.awaited_voters.is_empty()));
+    if waiting.is_empty() {
+        return None;
+    }
+
+    let shards = Vec::from_iter(waiting.iter().map(|shard| shard.id.into()));
+    let replicas = waiting.iter().flat_map(|shard| &shard.replicas);
+    let in_doubt = Vec::from_iter(replicas.filter(|replica| replica.in_doubt).map(|replica| replica.node));
+    let awaited = Vec::from_iter(waiting.iter().flat_map(|shard| shard.awaited_voters.iter().copied()));
+
+    let awaited = list("node", &awaited);
+    Some(format!(
+        "{} must wait for {awaited}, which may have the only copy of a damaged write that {} dropped after a crash; \
+         start {awaited} or, if that is impossible, run `flashsale cluster accept-loss` ({RUNBOOK})",
+        list("shard", &shards),
+        list("node", &in_doubt),
+    ))
+}
+
+/// Formats ids as "node 1" or "nodes 1, 3".
+fn list(noun: &str, ids: &[u64]) -> String {
+    let ids = std::collections::BTreeSet::from_iter(ids);
+    let plural = if ids.len() == 1 { "" } else { "s" };
+    format!("{noun}{plural} {}", Vec::from_iter(ids.into_iter().map(u64::to_string)).join(", "))
+}
