@@ -2,6 +2,7 @@
 
 mod cluster_status;
 mod crashes;
+mod damaged_last_frame;
 mod delayed_duplicate;
 mod disk_full;
 mod failed_fsync;
@@ -12,6 +13,7 @@ mod graceful_shutdown;
 mod hold_expiry;
 mod hold_polling;
 mod idempotency_key_reuse;
+mod lagging_leader;
 mod leader_paused;
 mod lost_data_directory;
 mod sick_machines;
