@@ -3,6 +3,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::time::Duration;
 
 use engine::{Refusal, Shard, ShardId};
 use raft::members::Members;
@@ -15,6 +16,9 @@ use crate::replica::shard::state_hash_history::StateHashHistory;
 
 /// The simulated machine that a node runs on.
 pub trait SimulatedNodeHost: raft::simulation::SimulatedHost {
+    /// Returns how long a replica must wait before it applies its next entries.
+    fn apply_delay(&self) -> Duration;
+
     /// Called when a replica receives `requests`, in order.
     fn on_requests(&self, shard: ShardId, requests: &[(LeaderRequest, ReplyTo)]);
 
@@ -68,6 +72,13 @@ fn current_host() -> Option<Rc<dyn SimulatedNodeHost>> {
 
 pub(crate) fn is_simulating() -> bool {
     current_host().is_some()
+}
+
+pub(crate) async fn delay_apply() {
+    let delay = current_host().map(|host| host.apply_delay());
+    if let Some(delay) = delay.filter(|delay| !delay.is_zero()) {
+        tokio::time::sleep(delay).await;
+    }
 }
 
 pub(crate) fn on_follower_refusals(refusals: &[Option<Refusal>]) {

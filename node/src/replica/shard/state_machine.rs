@@ -107,6 +107,9 @@ impl ShardStateMachine {
             return Ok(());
         }
         self.event_journal.wait_for_queue_space().await;
+        #[cfg(feature = "simulation")]
+        crate::replica::simulation::delay_apply().await;
+
         let (applied_tx, applied_rx) = oneshot::channel();
         let (entries, responders): (Vec<CommittedEntry>, Vec<_>) =
             pending.drain(..).map(|pending| (pending.committed, pending.responder)).unzip();

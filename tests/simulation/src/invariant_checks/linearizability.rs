@@ -2,8 +2,9 @@
 //!
 //! Every write is in the log, so the log fixes the order of writes. A read (a query, or a refusal that was
 //! not logged) must observe the state at some log index. That index must be at least the index of every
-//! operation that completed before the read was invoked. Some replica must also have applied that index by
-//! the time the read completed. The check picks the smallest valid index, which constrains later reads the
+//! operation that completed before the read was invoked, and of every entry that a replica had applied by then,
+//! because a client can learn of such an entry from a local read. Some replica must also have applied that index
+//! by the time the read completed. The check picks the smallest valid index, which constrains later reads the
 //! least.
 //!
 //! Because the write order is known, this check is exact and takes O(n log n). With an unknown write order,
@@ -68,7 +69,8 @@ fn check_shard(shard: ShardId, reference: &ReferenceShard, records: &[OpRecord])
     let (mut max_completed_index, mut lower_bounds, mut violations) = (0, BTreeMap::new(), Vec::new());
     for (time, is_completion, record_id, record) in events {
         if !is_completion {
-            lower_bounds.insert(record_id, max_completed_index);
+            let visible_index = time.checked_sub(1).map_or(0, |before| reference.last_index_at(before));
+            lower_bounds.insert(record_id, max_completed_index.max(visible_index));
             continue;
         }
         let lower_bound = lower_bounds.remove(&record_id).unwrap_or(0);

@@ -27,6 +27,8 @@ pub(crate) struct MachineTiming {
     disk_stall_fault: RefCell<Option<FaultHandle>>,
     /// No sync or blocking work finishes before this time.
     hung_until_ms: Cell<u64>,
+    /// How long replicas wait before each apply, in milliseconds.
+    slow_apply: RefCell<Option<(u64, FaultHandle)>>,
     /// Error of the wall clock, in milliseconds.
     wall_offset_ms: Cell<i64>,
     wall_clock_fault: RefCell<Option<FaultHandle>>,
@@ -44,6 +46,7 @@ impl MachineTiming {
             sync_latency_range_ms: Cell::new(SYNC_LATENCY_RANGE_MS),
             disk_stall_fault: RefCell::default(),
             hung_until_ms: Cell::new(0),
+            slow_apply: RefCell::default(),
             wall_offset_ms: Cell::new(0),
             wall_clock_fault: RefCell::default(),
             rng,
@@ -63,6 +66,14 @@ impl MachineTiming {
     pub(crate) fn unstall_disk(&self) {
         self.sync_latency_range_ms.set(SYNC_LATENCY_RANGE_MS);
         self.disk_stall_fault.replace(None);
+    }
+
+    pub(crate) fn delay_applies(&self, delay_ms: u64, fault: FaultHandle) {
+        self.slow_apply.replace(Some((delay_ms, fault)));
+    }
+
+    pub(crate) fn stop_delaying_applies(&self) {
+        self.slow_apply.replace(None);
     }
 
     /// Offsets the wall clock by `offset_ms` milliseconds.
@@ -131,6 +142,12 @@ impl raft::simulation::SimulatedHost for SimNodeEnvironment {
 }
 
 impl node::replica::simulation::SimulatedNodeHost for SimNodeEnvironment {
+    fn apply_delay(&self) -> Duration {
+        let Some((delay_ms, fault)) = &*self.timing.slow_apply.borrow() else { return Duration::ZERO };
+        fault.mark_effective();
+        Duration::from_millis(*delay_ms)
+    }
+
     fn on_requests(&self, shard: ShardId, requests: &[(LeaderRequest, ReplyTo)]) {
         let requests = requests.iter().map(|(request, _)| request);
         self.checker.borrow_mut().on_requests(self.node, shard, requests);

@@ -1,6 +1,7 @@
 //! Runs a whole simulation. Machines, network, clients and faults advance together, one millisecond at a
 //! time.
 
+mod damaged_frame;
 mod final_checks;
 mod lasting_faults;
 mod nemesis;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use raft::disk::SimDisk;
 
+use super::damaged_frame::DamagedFrame;
 use super::plan::{FaultKind, LAST_UPGRADED_NODE};
 use super::simulation::Simulation;
 use crate::fault_stats::FaultHandle;
@@ -24,6 +25,16 @@ pub(crate) struct Nemesis {
     skewed_node: Option<u64>,
     /// The only node whose files are damaged in this run, so that a quorum always has a good copy.
     damaged_node: Option<u64>,
+    pending_frame_damage: Option<PendingFrameDamage>,
+}
+
+/// The second step of [`FaultKind::DamagedLastFrame`].
+struct PendingFrameDamage {
+    due_at: u64,
+    victim: u64,
+    /// The nodes that crashed in the first step, and so lack the victim's last entries.
+    lagging_nodes: BTreeSet<u64>,
+    handle: FaultHandle,
 }
 
 /// A fault to undo.
@@ -32,13 +43,21 @@ enum Repair {
     NodeLinks,
     DiskStall(u64),
     DiskFull(u64),
+    SlowApply(u64),
     PaymentProviderLink,
 }
 
 impl Nemesis {
     pub(crate) fn new(rng: SimRng) -> Nemesis {
         let next_fault_at = 1_500 + rng.below(1_000);
-        Nemesis { rng, next_fault_at, scheduled_repairs: Vec::new(), skewed_node: None, damaged_node: None }
+        Nemesis {
+            rng,
+            next_fault_at,
+            scheduled_repairs: Vec::new(),
+            skewed_node: None,
+            damaged_node: None,
+            pending_frame_damage: None,
+        }
     }
 
     /// Applies the repairs that are due and injects a fault if one is due.
@@ -52,6 +71,9 @@ impl Nemesis {
             sim.timeline.increment("rolling upgrades");
             sim.slot(LAST_UPGRADED_NODE).machine.upgrade();
             self.crash(sim, LAST_UPGRADED_NODE, CrashKind::Kill);
+        }
+        if let Some(damage) = self.pending_frame_damage.take_if(|damage| damage.due_at <= now) {
+            self.damage_last_frame(sim, &damage);
         }
         if now >= self.next_fault_at {
             let fault = *self.rng.choose(&sim.plan.fault_kinds);
@@ -89,8 +111,10 @@ impl Nemesis {
             }
             slot.machine.resume();
             slot.machine.timing.unstall_disk();
+            slot.machine.timing.stop_delaying_applies();
         }
         self.scheduled_repairs.clear();
+        self.pending_frame_damage = None;
     }
 
     /// Cuts the power of all nodes, lets `millis` pass for every wall clock, and schedules the restarts.
@@ -129,6 +153,7 @@ impl Nemesis {
             Repair::NodeLinks => sim.network.heal_links(),
             Repair::PaymentProviderLink => self.set_provider_conditions(sim, ProviderLinkConditions::HEALTHY),
             Repair::DiskStall(node) => sim.slot(node).machine.timing.unstall_disk(),
+            Repair::SlowApply(node) => sim.slot(node).machine.timing.stop_delaying_applies(),
             Repair::DiskFull(node) => {
                 let slot = sim.slot(node);
                 (slot.is_disk_full, slot.disk_full_fault) = (false, None);
@@ -261,6 +286,15 @@ impl Nemesis {
                 let node = *self.damaged_node.get_or_insert(node);
                 self.damage_file(sim, node, &handle);
             }
+            FaultKind::DamagedLastFrame => {
+                let victim = *self.damaged_node.get_or_insert(node);
+                self.prepare_frame_damage(sim, victim, handle);
+            }
+            FaultKind::SlowApply => {
+                let delay_ms = self.rng.in_range(50..=1_000);
+                sim.slot(node).machine.timing.delay_applies(delay_ms, handle);
+                self.schedule_repair(sim, 500, 4_000, Repair::SlowApply(node));
+            }
             FaultKind::WallClockSkew => {
                 let offset =
                     *self.rng.choose(&[-24 * HOUR_MS, -HOUR_MS, HOUR_MS, 24 * HOUR_MS, -30_000, 30_000, 0]);
@@ -316,6 +350,51 @@ impl Nemesis {
             disk.truncate(path, offset);
         }
         handle.mark_effective();
+    }
+
+    /// Crashes a minority without `victim`, so that the next entries need the victim for their quorum.
+    fn prepare_frame_damage(&mut self, sim: &mut Simulation, victim: u64, handle: FaultHandle) {
+        let mut others = sim.node_ids();
+        others.retain(|&node| node != victim);
+        self.rng.shuffle(&mut others);
+        let lagging_nodes = BTreeSet::from_iter(others.iter().copied().take(others.len() / 2));
+
+        let due_at = sim.clock.now_ms() + self.rng.in_range(20..=600);
+        for &node in &lagging_nodes {
+            let slot = sim.slot(node);
+            slot.machine.crash(CrashKind::Kill);
+            slot.start_at = Some(due_at + self.rng.in_range(20..=200));
+        }
+        self.pending_frame_damage = Some(PendingFrameDamage { due_at, victim, lagging_nodes, handle });
+    }
+
+    fn damage_last_frame(&mut self, sim: &mut Simulation, damage: &PendingFrameDamage) {
+        let now = sim.clock.now_ms();
+        let PendingFrameDamage { victim, lagging_nodes, handle, .. } = damage;
+        // A leader that survives still counts the victim's lost acknowledgements, or may have been deposed by its
+        // lost vote.
+        let crashes_others = self.rng.percent_chance(70);
+        for node in sim.node_ids().into_iter().filter(|node| !lagging_nodes.contains(node)) {
+            if node != *victim && crashes_others {
+                let slot = sim.slot(node);
+                slot.machine.crash(CrashKind::Kill);
+                slot.start_at = Some(now + self.rng.in_range(1_000..=2_500));
+            }
+        }
+
+        // A node that is down may have shut down cleanly, and then knows where its log must end.
+        let slot = sim.slot(*victim);
+        if !slot.machine.is_serving() {
+            return;
+        }
+        slot.machine.crash(CrashKind::Kill);
+        slot.start_at = Some(now + self.rng.in_range(20..=200));
+        slot.damaged_frame = DamagedFrame::inject(&slot.machine.disk, &self.rng);
+
+        if slot.damaged_frame.is_some() {
+            sim.timeline.log(format_args!("damaged the last log frame of node {victim}"));
+            handle.mark_effective();
+        }
     }
 
     fn nearly_full_capacity(&self, disk: &SimDisk) -> usize {

@@ -52,6 +52,11 @@ pub(crate) enum FaultKind {
     DiskFull,
     /// A file of stored events or of archived orders is corrupted or truncated.
     FileDamage,
+    /// A node falls behind, and then all others crash. One of them restarts with a damaged last log frame, together
+    /// with the node that is behind and before the rest.
+    DamagedLastFrame,
+    /// A node applies entries late, although its log and its Raft task keep up.
+    SlowApply,
     /// A wall clock is skewed by 30 seconds, an hour or a day, or is corrected.
     WallClockSkew,
     ProviderUnreachable,
@@ -121,6 +126,8 @@ impl FaultKind {
             FaultKind::SyncFailure => "failed sync",
             FaultKind::DiskFull => "disk full",
             FaultKind::FileDamage => "damaged file",
+            FaultKind::DamagedLastFrame => "damaged last frame",
+            FaultKind::SlowApply => "slow apply",
             FaultKind::WallClockSkew => "wall clock skew",
             FaultKind::ProviderUnreachable => "provider unreachable",
             FaultKind::ProviderDelay => "provider delay",
@@ -179,6 +186,8 @@ const ARCHIVE_PHASE_PERCENT: u64 = 25;
 const SHORT_RETENTION_PERCENT: u64 = 20;
 /// Percentage of runs with a queue, a waitlist and a draw.
 const ACCESS_SALES_PERCENT: u64 = 30;
+/// Percentage of runs with a damaged last frame, and also of those with slow applies.
+const REPLICA_FAULT_PERCENT: u64 = 20;
 /// Percentage of runs that start as a rolling upgrade.
 const UPGRADE_PERCENT: u64 = 15;
 /// Among the runs without an upgrade or access sales, the percentage that start from a paused restore.
@@ -273,6 +282,16 @@ impl RunPlan {
         self
     }
 
+    /// Adds the faults that set one replica apart from the others, in some runs.
+    pub(super) fn with_replica_faults(mut self, rng: &SimRng) -> RunPlan {
+        for fault in [FaultKind::DamagedLastFrame, FaultKind::SlowApply] {
+            if self.replica_count > 1 && rng.percent_chance(REPLICA_FAULT_PERCENT) {
+                self.fault_kinds.push(fault);
+            }
+        }
+        self
+    }
+
     /// Chooses whether the run starts from a backup, and the version of that backup or of the old node.
     pub(super) fn with_origin(mut self, rng: &SimRng) -> RunPlan {
         // A restore needs every node to be upgraded, and the checks of access lists do not model the pause.
@@ -295,10 +314,9 @@ impl RunPlan {
     /// Returns whether shards may lose a replica or shrink to a single replica. They may not if the run skews
     /// wall clocks or damages files, because recovery from those faults needs the other replicas.
     pub(super) fn may_reduce_redundancy(&self) -> bool {
-        !self
-            .fault_kinds
-            .iter()
-            .any(|fault| matches!(fault, FaultKind::WallClockSkew | FaultKind::FileDamage))
+        !self.fault_kinds.iter().any(|fault| {
+            matches!(fault, FaultKind::WallClockSkew | FaultKind::FileDamage | FaultKind::DamagedLastFrame)
+        })
     }
 
     /// Returns the configuration of `node`. It lists the nodes of `layout`, and is not updated when the

@@ -4,8 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use node::{Config, JournalRetention};
+use node::{AbsentVoters, Config, JournalRetention};
 
+use super::damaged_frame::DamagedFrame;
 use super::plan::RunPlan;
 use super::restore;
 use super::scaling_plan::{RunFocus, ScalePlan};
@@ -27,6 +28,7 @@ use crate::timeline::RunTimeline;
 use crate::watchdog::{self, Watchdog};
 
 const DUPLICATE_CHARGE_CHECK_INTERVAL_MS: u64 = 100;
+const ACCEPT_LOSS_INTERVAL_MS: u64 = 500;
 
 /// A machine with its pending faults and restart time.
 pub(crate) struct NodeSlot {
@@ -44,6 +46,8 @@ pub(crate) struct NodeSlot {
     pub(crate) sync_fault: Option<(u64, FaultHandle)>,
     /// The pending disk-full fault, and the disk's count of refused writes when it was injected.
     pub(crate) disk_full_fault: Option<(u64, FaultHandle)>,
+    /// Damage to the log that no process has recovered from yet.
+    pub(crate) damaged_frame: Option<DamagedFrame>,
     /// The simulated time, in milliseconds, at which the process starts next.
     pub(crate) start_at: Option<u64>,
 }
@@ -61,6 +65,7 @@ impl NodeSlot {
             send_crash_fault: None,
             sync_fault: None,
             disk_full_fault: None,
+            damaged_frame: None,
             start_at: Some(0),
         }
     }
@@ -109,6 +114,8 @@ pub(crate) struct Simulation {
     /// The machines that never start again. They are kept because pending faults and repairs may still refer
     /// to them.
     retired_slots: Vec<NodeSlot>,
+    /// Whether one of them failed while it was still a member.
+    has_lost_node: bool,
     pub(crate) layout: Rc<RefCell<ClusterLayout>>,
     pub(crate) machine_env: MachineEnv,
     pub(crate) clients: ClientDriver,
@@ -133,6 +140,7 @@ impl Simulation {
         let scale_plan = ScalePlan::random(&scale_rng, node_count, focus);
         let plan = RunPlan::random(&rng.fork("plan"), node_count)
             .with_scale(scale_plan, &scale_rng)
+            .with_replica_faults(&SimRng::new(seed).fork("replica faults"))
             .with_origin(&SimRng::new(seed).fork("origin"));
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
         let mut checker =
@@ -219,6 +227,7 @@ impl Simulation {
             op_history,
             slots,
             retired_slots: Vec::new(),
+            has_lost_node: false,
             layout,
             machine_env,
             clients,
@@ -280,6 +289,9 @@ impl Simulation {
         self.randomness_beacon.advance_time(self.clock.wall_ms(), &self.timeline);
         self.clients.step();
         self.update_machines();
+        if self.has_lost_node && now.is_multiple_of(ACCEPT_LOSS_INTERVAL_MS) {
+            self.accept_loss();
+        }
         if let Some(provider) = &self.payment_provider {
             provider.step();
             if now.is_multiple_of(DUPLICATE_CHARGE_CHECK_INTERVAL_MS) {
@@ -324,12 +336,20 @@ impl Simulation {
             }
             Some(NodeState::Failed(reason)) => {
                 self.timeline.log(format_args!("node {node} failed to start: {reason}"));
-                if !slot.may_exit {
-                    report(format!("node {node} failed to start: {reason}"));
-                }
                 slot.machine.crash(CrashKind::Kill);
                 slot.start_at = Some(now + restart_delay);
+
+                // A node is right to refuse its log if it can tell that the frame was synced, for example because it
+                // has since deleted the segments that the frame made obsolete. The run goes on with the log intact.
+                if let Some(frame) = slot.damaged_frame.take_if(|_| reason.contains("replace this node")) {
+                    self.timeline.increment("damaged last frames that prevented a start");
+                    frame.repair(&slot.machine.disk);
+                    slot.start_at = Some(now);
+                } else if !slot.may_exit {
+                    report(format!("node {node} failed to start: {reason}"));
+                }
             }
+            Some(NodeState::Up(_)) => slot.damaged_frame = None,
             Some(NodeState::Stopped) => {
                 self.timeline.log(format_args!("node {node} shut down gracefully"));
                 slot.machine.crash(CrashKind::Kill);
@@ -352,8 +372,23 @@ impl Simulation {
                     self.slots.push(NodeSlot::new(config, &self.scale_rng, self.machine_env.clone()));
                 }
                 MachineRequest::Stop(node) => self.retire(node, CrashKind::Kill),
-                MachineRequest::FailPermanently(node) => self.retire(node, CrashKind::PowerLoss(0)),
+                MachineRequest::FailPermanently(node) => {
+                    self.has_lost_node = true;
+                    self.retire(node, CrashKind::PowerLoss(0));
+                }
             }
+        }
+    }
+
+    /// Does what an operator must do if a replica in doubt waits for a lost node. Nothing acknowledged is lost, because
+    /// a run that loses nodes damages no frame, so a dropped frame was only torn.
+    fn accept_loss(&self) {
+        let is_in_doubt = |process: &&SimProcess| matches!(process.state(), NodeState::Up(node) if node.replicas.in_doubt_count() > 0);
+        for process in self.slots.iter().filter_map(|slot| slot.machine.process()).filter(is_in_doubt) {
+            self.timeline.increment("requests to accept a loss");
+            process.spawn_job(|node| async move {
+                node.cluster_view.replicas_in_doubt(AbsentVoters::AcceptLoss).await;
+            });
         }
     }
 

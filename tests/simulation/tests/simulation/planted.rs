@@ -57,6 +57,23 @@ fn detects_ack_before_sync() {
 
 #[test]
 #[ignore = "run by .ci/slow-tests"]
+fn detects_vote_after_a_damaged_last_frame() {
+    assert_detected(
+        3,
+        "dropped-frame-trusted",
+        100,
+        &["log conflict", "durability", "exited unexpectedly: "],
+    );
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
+fn detects_leader_that_answers_from_an_older_state_than_a_follower() {
+    assert_detected(3, "followers-apply-first", 100, &["linearizability"]);
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_unpersisted_vote() {
     assert_detected(3, "vote-forgotten", 40, &["log conflict", "exited unexpectedly: ", "panic: "]);
 }
