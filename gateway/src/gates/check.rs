@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api_model::schemas;
 use axum::extract::RawQuery;
-use axum::http::header::{ACCEPT, ACCESS_CONTROL_REQUEST_METHOD, CACHE_CONTROL, LOCATION, ORIGIN};
+use axum::http::header::{CACHE_CONTROL, LOCATION, ORIGIN};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use engine::GroupId;
@@ -12,6 +12,7 @@ use utoipa::openapi;
 
 use super::client_kind::{ClientKind, RETRY_SOON, refuse_script};
 use super::local::{ClientLookup, LocalGate, LocalGates};
+use super::preflight;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{get, parameters};
@@ -25,9 +26,6 @@ pub(super) const NO_STORE: (HeaderName, HeaderValue) = (CACHE_CONTROL, HeaderVal
 static URI_HEADER: HeaderName = HeaderName::from_static("x-forwarded-uri");
 /// Proxies refuse longer URLs. A visitor who asked for one returns to the home page.
 const ENCODED_RETURN_BYTES_MAX: usize = 8_000;
-/// A preflight carries no cookie, so all visitors share this rate.
-const PREFLIGHTS_PER_SLOT_MINUTE: u32 = 10;
-const PREFLIGHTS_PER_MINUTE_MIN: u32 = 600;
 
 pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
     let header =
@@ -49,6 +47,11 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
                 "With `forwarded`, a request without `Accept` is from a script.",
             ),
             parameters::optional_query_parameter(
+                "preflight",
+                schemas::string().build(),
+                "With `418`, a CORS preflight is answered with that status instead of refused.",
+            ),
+            parameters::optional_query_parameter(
                 "status",
                 schemas::string().build(),
                 "With `401`, every refusal has that status, as nginx requires.",
@@ -59,6 +62,10 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
         .response(307, openapi::Response::new("The same, for a `POST`."))
         .response(401, openapi::Response::new("A refusal, whose status is in `Flashsale-Status`."))
         .response(403, openapi::Response::new("The address is blocked."))
+        .response(
+            418,
+            openapi::Response::new("The answer to a preflight, which the proxy sends with status 204."),
+        )
         .error_codes(&[ErrorCode::RateLimited, ErrorCode::Unavailable])
         .register(table, RouteCategory::Shop, with_state(gates, check_new_gate));
 }
@@ -114,6 +121,7 @@ fn check(
                 client,
                 kind,
                 has_cookie: visitor.is_some(),
+                can_relay_preflight: has_parameter("preflight=418"),
             }
             .refusal()
         }
@@ -134,17 +142,27 @@ struct RequestWithoutPass<'r> {
     client: ClientLookup<'r>,
     kind: ClientKind,
     has_cookie: bool,
+    can_relay_preflight: bool,
 }
 
 impl RequestWithoutPass<'_> {
     /// Returns `None` if the request may reach the site.
     fn refusal(&self) -> Option<Response> {
+        let method = self.headers.get("x-forwarded-method").map_or(&b"POST"[..], HeaderValue::as_bytes);
+        if method != b"OPTIONS" {
+            return self.refusal_for(method);
+        }
+
+        // Anyone can send a preflight's headers, and a site may answer `OPTIONS` with a page, or run the method that
+        // a parameter names. So it passes only if a `GET` would.
+        let is_refused = self.refusal_for(b"GET").is_some();
+        is_refused.then(|| self.answer_options())
+    }
+
+    fn refusal_for(&self, method: &[u8]) -> Option<Response> {
         let Self { gate, headers, uri, .. } = *self;
-        let method = headers.get("x-forwarded-method").map_or(&b"POST"[..], HeaderValue::as_bytes);
         let is_read = matches!(method, b"GET" | b"HEAD");
-        if (is_read && gate.view.options().bypasses_well_known && gate.paths.is_well_known(uri))
-            || (method == b"OPTIONS" && self.admit_preflight())
-        {
+        if is_read && gate.view.options().bypasses_well_known && gate.paths.is_well_known(uri) {
             return None;
         }
 
@@ -155,9 +173,7 @@ impl RequestWithoutPass<'_> {
         let can_take_pass = self.has_cookie && headers.get(ORIGIN).is_none_or(|sender| sender == origin);
         Some(match self.kind {
             ClientKind::Browser if can_redirect => redirect(),
-            ClientKind::Browser => {
-                try_later("This request was not processed. Reload the page to enter the waiting room.\n")
-            }
+            ClientKind::Browser => refuse_browser(),
             _ if can_redirect && (can_take_pass || (gate.has_room() && !gate.has_guests())) => redirect(),
             _ if self.admit_guest() => return None,
             ClientKind::Reader if can_redirect => redirect(),
@@ -165,18 +181,29 @@ impl RequestWithoutPass<'_> {
         })
     }
 
-    /// Behind a proxy that forwards no headers, any `OPTIONS` request counts as a preflight.
-    fn admit_preflight(&self) -> bool {
-        let slot_count = self.gate.view.queue.settings.max_active;
-        let rate = (slot_count * PREFLIGHTS_PER_SLOT_MINUTE).max(PREFLIGHTS_PER_MINUTE_MIN);
-        (self.headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD) || !self.headers.contains_key(ACCEPT))
-            && self.gate.usage.preflights.take(rate, (self.client)())
+    /// Answers an `OPTIONS` request that may not reach the site.
+    fn answer_options(&self) -> Response {
+        if self.can_relay_preflight
+            && let Some(answer) = preflight::answer(self.gate, self.headers)
+        {
+            return answer;
+        }
+
+        match self.kind {
+            ClientKind::Browser => refuse_browser(),
+            ClientKind::Reader | ClientKind::Script => refuse_script(self.gate, self.headers),
+        }
     }
 
     fn admit_guest(&self) -> bool {
         let rate = self.gate.view.options().guest_requests_per_minute.filter(|&rate| rate > 0);
         rate.is_some_and(|rate| self.gate.has_room() && self.gate.usage.guests.take(rate, (self.client)()))
     }
+}
+
+/// For a method that a redirect cannot take to the waiting page.
+fn refuse_browser() -> Response {
+    try_later("This request was not processed. Reload the page to enter the waiting room.\n")
 }
 
 /// Plain text, because proxies show it to the visitor.

@@ -49,13 +49,19 @@ pub(super) fn refuse_script(gate: &LocalGate, headers: &HeaderMap) -> Response {
         r#"{{"title":"This request needs a pass","status":429,"code":"not_admitted","waiting_url":"{url}"}}"#
     );
 
-    let sender = headers.get(ORIGIN).filter(|it| it.to_str().is_ok_and(|it| gate.has_origin(it)));
-    let cors = sender.map(|sender| {
-        [
-            (ACCESS_CONTROL_ALLOW_ORIGIN, sender.clone()),
-            (ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true")),
-        ]
-    });
+    let cors = allow_own_origin(gate, headers);
     let fixed = [NO_STORE, RETRY_SOON, (CONTENT_TYPE, HeaderValue::from_static("application/problem+json"))];
     (StatusCode::TOO_MANY_REQUESTS, fixed, [("flashsale-waiting-url", url)], cors, body).into_response()
+}
+
+/// Returns the headers that let a script read a response, if it runs on one of the gate's origins.
+pub(super) fn allow_own_origin(
+    gate: &LocalGate,
+    headers: &HeaderMap,
+) -> Option<[(HeaderName, HeaderValue); 2]> {
+    let sender = headers.get(ORIGIN).filter(|it| it.to_str().is_ok_and(|it| gate.has_origin(it)))?;
+    Some([
+        (ACCESS_CONTROL_ALLOW_ORIGIN, sender.clone()),
+        (ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true")),
+    ])
 }

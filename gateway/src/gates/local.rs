@@ -69,7 +69,6 @@ pub(super) struct Usage {
     /// When the shard was last too busy to be read.
     overloaded_at: Mutex<Option<Instant>>,
     pub(super) guests: RequestBudget,
-    pub(super) preflights: RequestBudget,
     pub(super) history: History,
 }
 

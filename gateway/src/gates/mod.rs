@@ -7,6 +7,7 @@ mod history;
 mod linked_origins;
 pub(crate) mod local;
 mod paths;
+mod preflight;
 mod request_budget;
 pub(crate) mod routes;
 mod settings_body;

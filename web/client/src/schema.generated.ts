@@ -5328,6 +5328,8 @@ export interface operations {
             query?: {
                 /** @description With `forwarded`, a request without `Accept` is from a script. */
                 headers?: string;
+                /** @description With `418`, a CORS preflight is answered with that status instead of refused. */
+                preflight?: string;
                 /** @description With `401`, every refusal has that status, as nginx requires. */
                 status?: string;
             };

@@ -1,6 +1,7 @@
 //! Tests gates as a proxy and its visitors use them. Time is paused, so a node's loop runs without delay.
 
 mod addresses;
+mod preflights;
 mod returning;
 mod without_pass;
 

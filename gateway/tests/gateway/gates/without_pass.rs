@@ -64,7 +64,7 @@ async fn gate_without_guests_redirects_everyone_while_there_is_room() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn well_known_files_and_preflights_pass_a_closed_gate() {
+async fn well_known_files_pass_a_closed_gate() {
     let node = &gate(json!({ "paused": true, "protect": ["/", "/.well-known/shop"] })).await;
     let mut client = Browser::default();
     for uri in ["/robots.txt", "/.well-known/acme-challenge/a_b"] {
@@ -74,10 +74,6 @@ async fn well_known_files_and_preflights_pass_a_closed_gate() {
     for uri in ["/robots.txt?add=1", "/.well-known/x?add=1", "/.well-known/../cart", "/.well-known/shop"] {
         assert_eq!(client.check(node, uri).await, 302, "{uri}");
     }
-
-    assert_eq!(passed_count(node, Browser::with(MONITOR), Method::OPTIONS).await, 0);
-    let preflight = Browser::with(&[MONITOR[0], ("Access-Control-Request-Method", "PUT")]);
-    assert_eq!(passed_count(node, preflight, Method::OPTIONS).await, 50);
 
     put(node, json!({ "bypass_well_known": false })).await.assert_status(200);
     assert_eq!(client.check(node, "/robots.txt").await, 302);
