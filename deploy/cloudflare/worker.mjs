@@ -4,15 +4,19 @@
 
 const PAGE_PATH = /^\/_flashsale\/(wait|place|assets\/\w+\.\w+)$/;
 const PAGE_HEADERS = ["Accept-Encoding", "Challenge-Solution", "Content-Type"];
-/** These tell a browser from a crawler or a script. */
+/** These tell a browser from a crawler or a script, and describe a CORS preflight. */
 const CLIENT_HEADERS = [
     "Accept",
+    "Access-Control-Request-Headers",
     "Access-Control-Request-Method",
     "Flashsale-Bypass",
     "Origin",
     "Sec-Fetch-Mode",
     "Upgrade-Insecure-Requests",
 ];
+/** The status of the node's answer to a CORS preflight that may not reach the site. */
+const PREFLIGHT_STATUS = 418;
+const CHECK_PATH = `/check?headers=forwarded&preflight=${PREFLIGHT_STATUS}`;
 const CHECK_TIMEOUT_MS = 2000;
 /** Above a node's own `limits.request_timeout`. */
 const PAGE_TIMEOUT_MS = 6000;
@@ -68,13 +72,16 @@ async function handle(request, env) {
 
     headers.set("X-Forwarded-Method", request.method);
     headers.set("X-Forwarded-Uri", url.pathname + url.search);
-    const check = (/** @type {number} */ ms) => askNodes(env, "/check?headers=forwarded", { headers }, ms);
+    const check = (/** @type {number} */ ms) => askNodes(env, CHECK_PATH, { headers }, ms);
     let answer = await check(CHECK_TIMEOUT_MS);
     const isDown = (!answer || answer.status === 404) && (await isOutage(env));
     if (!answer && !isDown) answer = await check(PROBE_TIMEOUT_MS);
 
     if (!answer || answer.status === 404) {
         if (!isDown || !failsOpen(env)) return unavailable(request, "5");
+    } else if (answer.status === PREFLIGHT_STATUS) {
+        await answer.body?.cancel();
+        return new Response(null, { status: 204, headers: answer.headers });
     } else if (answer.status !== 204) return answer;
 
     const onward = new Request(request);

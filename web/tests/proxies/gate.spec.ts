@@ -1,75 +1,20 @@
 // Every test runs behind each proxy. One proxy serves all the gates.
 
 import { randomBytes } from "node:crypto";
-import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import http from "node:http";
-import https from "node:https";
-import { text } from "node:stream/consumers";
 import { freeAddresses } from "../cluster";
 import { Cluster, expect, test } from "../fixtures";
 import { type Gate, PROXIES } from "./proxies";
-import { digest, type Echo, type Relay, Servers } from "./servers";
-
-type Options = { method?: string; headers?: http.OutgoingHttpHeaders; body?: Buffer | string };
-type Answer = { status: number; headers: http.IncomingHttpHeaders; body: string };
+import { digest, type Relay, Servers } from "./servers";
+import { type Options, Visitor } from "./visitor";
 
 const GUIDE = new URL("../../../docs/integrate/gate.md", import.meta.url);
-const BROWSER = { Accept: "text/html", "Upgrade-Insecure-Requests": "1" };
 const FORM: Options = { method: "POST", body: "size=42" };
 
 let servers: Servers;
 let relays: Relay[];
 let gates: Record<"shop" | "blog" | "open" | "closed" | "untrustedNodes" | "untrustedSite" | "drop", Gate>;
-
-/** A client that keeps the gate's cookie, and sends paths as they are written. */
-class Visitor {
-    cookie = "";
-    agent?: http.Agent;
-
-    constructor(
-        gate: Gate,
-        readonly origin: string = gate.origins[0]!,
-        readonly kind: http.OutgoingHttpHeaders = BROWSER,
-    ) {}
-
-    async send(path: string, { method, headers, body }: Options = {}): Promise<Answer> {
-        const request = (this.origin.startsWith("https") ? https : http).request(this.origin, {
-            path,
-            method,
-            // Cloudflare adds the address before a Worker runs.
-            headers: {
-                "CF-Connecting-IP": "127.0.0.1",
-                ...this.kind,
-                ...headers,
-                cookie: (headers?.cookie ?? "a=b; ") + this.cookie,
-            },
-            family: 4,
-            agent: this.agent,
-            rejectUnauthorized: false,
-        });
-        const [response] = (await once(request.end(body), "response")) as [http.IncomingMessage];
-        request.on("error", () => request.destroy());
-        this.cookie = response.headers["set-cookie"]?.[0]?.split(";")[0] ?? this.cookie;
-        return { status: response.statusCode!, headers: response.headers, body: await text(response) };
-    }
-
-    async status(path: string, options?: Options): Promise<number> {
-        return (await this.send(path, options)).status;
-    }
-
-    /** Follows the gate's redirects, and returns what the site received. */
-    async enter(path: string, options: Options = {}): Promise<Echo> {
-        for (let redirects = 0; redirects < 4; redirects++) {
-            const { status, headers, body } = await this.send(path, options);
-            if (status === 200) return JSON.parse(body);
-            expect(status, body).toBe(options.method === "POST" ? 307 : 302);
-            expect(new URL(headers.location!).origin).toBe(this.origin);
-            path = headers.location!.slice(this.origin.length);
-        }
-        throw new Error("too many redirects");
-    }
-}
 
 function setGate({ name }: Gate, ...args: string[]): void {
     servers.flashsale("gate", "set", name, ...args);
@@ -214,13 +159,19 @@ test("no spelling of a path reaches the site or another route of a node", async 
         `/_flashsale/${up.repeat(2)}closed/_flashsale/wait`,
         `/${up}closed/${up}_flashsale/wait`,
     ]);
-    for (const path of [...paths, "/v1/gates/open/check", "/_flashsale/check", "/_flashsale/place%0a"])
+    for (const path of [
+        ...paths,
+        "/v1/gates/open/check",
+        "/_flashsale/check",
+        "/_flashsale/preflight",
+        "/_flashsale/place%0a",
+    ])
         await new Visitor(gates.open).send(path);
     // A Worker gets `/free//../cart` as `/free/cart`, and so does the site.
     expect(servers.siteRequests.filter((url) => url !== "/free/cart")).toEqual([]);
     for (const { url } of relays.flatMap((relay) => relay.requests))
         expect(url).toMatch(
-            /^\/v1\/gates\/open\/(check(\?(status=401&?)?(headers=forwarded)?)?|_flashsale\/(wait|place))$/,
+            /^\/v1\/gates\/open\/(check(\?(status=401&?)?(headers=forwarded&preflight=418)?)?|_flashsale\/(wait|place))$/,
         );
 });
 
@@ -246,10 +197,9 @@ test("a request that is too large for a node does not open the gate", async () =
         const filler = "a".repeat(size);
         const requests: [string, Options][] = [
             [`/${filler}`, {}],
-            ...["filler", "Origin", "Flashsale-Bypass"].map((name): [string, Options] => [
-                "/",
-                { headers: { [name]: filler } },
-            ]),
+            ...["filler", "Origin", "Flashsale-Bypass", "Access-Control-Request-Headers"].map(
+                (name): [string, Options] => ["/", { headers: { [name]: filler } }],
+            ),
             ["/", { headers: { cookie: `flashsale_gate_${gates.shop.name}=${filler}` } }],
         ];
         for (const [path, options] of requests) {
@@ -269,7 +219,7 @@ test("robots reach a site that has room, and otherwise get 429", async () => {
     expect(await new Visitor(gate, origin, { Accept: "text/html" }).status("/")).toBe(200);
 
     servers.flashsale("gate", "pause", gate.name);
-    for (const method of ["GET", "POST", "PUT"]) {
+    for (const method of ["GET", "POST", "PUT", "OPTIONS"]) {
         const { status, headers, body } = await script.send("/a.png", { method });
         expect([status, headers["retry-after"], headers["content-type"]]).toEqual([
             429,
@@ -278,8 +228,6 @@ test("robots reach a site that has room, and otherwise get 429", async () => {
         ]);
         expect(JSON.parse(body).waiting_url).toBe(`${origin}/_flashsale/wait`);
     }
-    const preflight = { Accept: "*/*", "Access-Control-Request-Method": "PUT" };
-    expect(await script.status("/", { method: "OPTIONS", headers: preflight })).toBe(200);
     expect(await script.status("/robots.txt")).toBe(200);
     expect(await script.status("/", { headers: { "Flashsale-Bypass": "0123456789abcdef" } })).toBe(200);
 

@@ -1,8 +1,9 @@
 // Starts each proxy with the output of `flashsale gate config`. Only listening addresses and certificate paths change.
 
-import { copyFileSync, mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { freeAddresses } from "../cluster";
+import { type Release, releasedConfig, releasedFile } from "./releases";
 import type { Servers } from "./servers";
 
 export type Gate = {
@@ -16,9 +17,12 @@ export type Gate = {
 
 const WORKER = new URL("../../../deploy/cloudflare/worker.mjs", import.meta.url);
 
-export const PROXIES: Record<string, (servers: Servers, gates: Gate[]) => Promise<void>> = {
-    async nginx(servers, gates) {
-        const config = printConfigs(servers, "nginx", gates)
+/** With a `release`, the proxy has that release's configuration. */
+type Start = (servers: Servers, gates: Gate[], release?: Release) => Promise<void>;
+
+export const PROXIES: Record<string, Start> = {
+    async nginx(servers, gates, release) {
+        const config = printConfigs(servers, "nginx", gates, release)
             .join("")
             .replace(/listen \[::\].*/g, "")
             .replace(/listen (?=\d)/g, "listen 127.0.0.1:")
@@ -38,18 +42,18 @@ export const PROXIES: Record<string, (servers: Servers, gates: Gate[]) => Promis
         await servers.spawn("nginx", ["-p", servers.cluster.directory, "-c", file], gates[0]!.origins[0]!);
     },
 
-    async caddy(servers, gates) {
+    async caddy(servers, gates, release) {
         const options = ["admin off", "local_certs", "skip_install_trust", "auto_https disable_redirects"];
-        const config = printConfigs(servers, "caddy", gates)
+        const config = printConfigs(servers, "caddy", gates, release)
             .join("")
             .replace(/^http.* \{$/gm, "$&\nbind 127.0.0.1");
         servers.write("Caddyfile", ["{", ...options, "}", config].join("\n"));
         await servers.spawn("caddy", ["run"], gates[0]!.origins[0]!);
     },
 
-    async traefik(servers, gates) {
+    async traefik(servers, gates, release) {
         const [inner] = await freeAddresses(1);
-        const configs = printConfigs(servers, "traefik", gates).map((it) =>
+        const configs = printConfigs(servers, "traefik", gates, release).map((it) =>
             it.replaceAll("127.0.0.1:8079", inner!),
         );
         mkdirSync(servers.cluster.path("dynamic"));
@@ -67,8 +71,11 @@ export const PROXIES: Record<string, (servers: Servers, gates: Gate[]) => Promis
         await servers.spawn("traefik", ["--configFile", file], gates[0]!.origins[0]!);
     },
 
-    async workerd(servers, gates) {
-        copyFileSync(WORKER, servers.cluster.path("worker.mjs"));
+    async workerd(servers, gates, release) {
+        const worker = release
+            ? releasedFile(release, "deploy/cloudflare/worker.mjs")
+            : readFileSync(WORKER, "utf8");
+        servers.write("worker.mjs", worker);
         // Cloudflare sends a Worker's request for its own route to the site.
         servers.write(
             "outbound.mjs",
@@ -109,7 +116,9 @@ export const PROXIES: Record<string, (servers: Servers, gates: Gate[]) => Promis
     },
 };
 
-function printConfigs(servers: Servers, proxy: string, gates: Gate[]): string[] {
+function printConfigs(servers: Servers, proxy: string, gates: Gate[], release?: Release): string[] {
+    if (release) return gates.map((gate) => releasedConfig(release, proxy, gate));
+
     return gates.map(({ name, site, nodes, ca }) =>
         servers.flashsale(
             "gate",

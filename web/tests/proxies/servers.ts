@@ -77,7 +77,11 @@ export class Servers {
             this.siteRequests.push(url);
             if (headers["echo-status"] === "crash") return void request.socket.destroy();
             const echo: Echo = { method, url, headers, digest: digest(await buffer(request).catch(String)) };
-            response.writeHead(Number(headers["echo-status"] ?? 200), { "WWW-Authenticate": "Basic" });
+            response.writeHead(Number(headers["echo-status"] ?? 200), {
+                "WWW-Authenticate": "Basic",
+                "Access-Control-Allow-Origin": headers.origin ?? "",
+                "Access-Control-Allow-Credentials": "true",
+            });
             response.end(JSON.stringify(echo));
         });
         server.on("upgrade", ({ headers }, socket) => {
