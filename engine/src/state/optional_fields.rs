@@ -76,6 +76,8 @@ crate::extension! {
     pub(crate) struct SaleExtension {
         /// For an order from a late payment, when the hold that it replaced had expired.
         1 => pub(crate) replaced_hold_expired_at: Option<UnixMillis>,
+        /// For such an order, when that hold had been made. Recorded from rules 6.
+        2 => pub(crate) replaced_hold_created_at: Option<UnixMillis>,
     }
 }
 

@@ -153,6 +153,10 @@ features! {
         Shortfalls,
         StockTokens,
     }
+    6 => {
+        /// A payment reference is refused only for a hold that was made in place of another that it has bought.
+        SharedPayments,
+    }
 }
 
 impl Feature {

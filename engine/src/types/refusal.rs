@@ -219,7 +219,7 @@ pub enum ConflictingStatus {
     /// The buyer has [`CANCELLED_FREE_ORDERS_MAX`](super::limits::CANCELLED_FREE_ORDERS_MAX) cancelled orders in the
     /// group.
     TooManyCancellations,
-    /// The payment of a late confirmation already has another order of the same product.
+    /// The payment has bought the same product through a hold that replaced this one, or that this one replaced.
     PaymentUsed,
     /// An image to use is not complete, or a part does not continue an upload.
     ImageMissing,

@@ -4,6 +4,7 @@ mod case;
 mod rules_3;
 mod rules_4;
 mod rules_5;
+mod rules_6;
 
 use std::fs;
 use std::panic::AssertUnwindSafe;
@@ -102,6 +103,7 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::RestockOnce => rules_5::restock_once(case).await,
         Feature::Shortfalls => rules_5::shortfalls(case).await,
         Feature::StockTokens => rules_5::stock_tokens(case).await,
+        Feature::SharedPayments => rules_6::shared_payments(case).await,
     }
 }
 

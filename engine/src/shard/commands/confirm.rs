@@ -7,6 +7,7 @@ use crate::codec::OmittedIfDefault;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::state::StorageSlot;
+use crate::state::optional_fields::SaleExtension;
 use crate::state::order::Order;
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
@@ -100,7 +101,10 @@ fn replace_expired(
     if shard.buyers.id(hold.buyer_slot).is_erased() {
         return Err(Refusal::ReservationExpired);
     }
-    if orders_from_payment(shard, hold, command).next().is_some() {
+    let expired_at = UnixMillis(hold.retained_until().0.saturating_sub(RECORD_RETENTION.0));
+    if has_paid_for_earlier_hold(shard, hold, command)
+        || has_paid_for_later_hold(shard, hold, expired_at, command)
+    {
         return Err(Refusal::Conflict(ConflictingStatus::PaymentUsed));
     }
     order::check_external_payment(shard, expired)?;
@@ -113,9 +117,10 @@ fn replace_expired(
     let attempt = ReservationAttempt::from(&request);
     let buyer = reservation_checks::find_buyer(shard, &hash_key, &request, None);
     let product = reservation_checks::find_product(shard, &hash_key, &attempt)?;
-    let expired_at = shard
-        .has(Feature::LatePayments)
-        .then(|| UnixMillis(hold.retained_until().0.saturating_sub(RECORD_RETENTION.0)));
+    let extension = SaleExtension {
+        replaced_hold_expired_at: shard.has(Feature::LatePayments).then_some(expired_at),
+        replaced_hold_created_at: shard.has(Feature::SharedPayments).then_some(hold.created_at),
+    };
 
     let slot = ctx.with_repeated_turn(expired, |ctx| {
         reservation_checks::check_reservable(ctx.shard, &attempt, product, buyer)?;
@@ -128,7 +133,7 @@ fn replace_expired(
         new.optional = hold.optional.clone();
         new.optional.change_sale(|sale| {
             sale.code = code;
-            sale.extension.replaced_hold_expired_at = expired_at;
+            sale.extension = extension;
         });
         new.amount = hold.amount;
         new.currency = hold.currency;
@@ -156,11 +161,40 @@ fn orders_from_payment<'s>(
 }
 
 /// Returns whether `hold` was made in place of an expired hold, for which the payment has since got an order.
+///
+/// A buyer who has that order needs no other hold for it. A later one is a new purchase, even if the shop uses a
+/// reference such as `cash` again. Within the order's millisecond the sequence is unknown, so refusing is safer.
 fn has_paid_for_earlier_hold(shard: &Shard, hold: &Reservation, command: &Confirm) -> bool {
-    let expiry = |order: &Order| order.optional.sale().extension.replaced_hold_expired_at;
+    let was_replaced_by_hold = |order: &Order| {
+        let expired_at = order.optional.sale().extension.replaced_hold_expired_at;
+        let is_new_purchase = shard.has(Feature::SharedPayments) && order.created_at < hold.created_at;
+        expired_at.is_some_and(|time| time <= hold.created_at) && !is_new_purchase
+    };
     shard.orders.may_have_late_order(hold.buyer_slot)
         && !shard.buyers.id(hold.buyer_slot).is_erased()
-        && orders_from_payment(shard, hold, command).filter_map(expiry).any(|time| time <= hold.created_at)
+        && orders_from_payment(shard, hold, command).any(was_replaced_by_hold)
+}
+
+/// Returns whether the payment has bought a hold that was made in place of the expired `hold`. Before rules 6, every
+/// other order counts as such.
+fn has_paid_for_later_hold(
+    shard: &Shard,
+    hold: &Reservation,
+    expired_at: UnixMillis,
+    command: &Confirm,
+) -> bool {
+    orders_from_payment(shard, hold, command)
+        .any(|order| !shard.has(Feature::SharedPayments) || expired_at <= reserved_at(shard, order))
+}
+
+/// Returns when the hold that the buyer paid for was made. If that is not known, returns the latest possible time.
+fn reserved_at(shard: &Shard, order: &Order) -> UnixMillis {
+    let late = order.optional.sale().extension;
+    let reservation = shard.reservations.find(order.reservation).map(|slot| shard.reservations.at(slot));
+    late.replaced_hold_created_at
+        .or(late.replaced_hold_expired_at)
+        .or(reservation.map(|it| it.created_at))
+        .unwrap_or(order.created_at)
 }
 
 impl Shard {

@@ -37,6 +37,7 @@ mod draw_entrants;
 mod fixtures;
 mod gate_crowd;
 mod gates;
+mod late_payments;
 mod payment_provider_commands;
 mod payment_syncs;
 mod reference;

@@ -180,7 +180,7 @@ pub(crate) fn action(pace: TimePace) -> impl Strategy<Value = Action> {
         53 => hold_actions,
         provider_action_weight => provider_actions,
         36 => state_machine_v2_action(),
-        2 => select(vec![Action::UpgradeStateMachine(2), Action::UpgradeStateMachine(5), Action::ResumeShard]),
+        2 => select(vec![Action::UpgradeStateMachine(2), Action::UpgradeStateMachine(6), Action::ResumeShard]),
         9 => admin_action(),
         5 => catalog_edit(),
         16 => (past_request, any::<bool>()).prop_map(|(past, keeps_ids)| Action::Resend(past, keeps_ids)),
@@ -220,7 +220,7 @@ fn admin_action() -> impl Strategy<Value = Action> {
         1 => product_number().prop_map(Action::Archive),
         9 => (product_number(), delta).prop_map(|(product, delta)| Action::AdjustStock(product, delta)),
         1 => Just(Action::InitShard),
-        1 => (0..7_u16).prop_map(Action::UpgradeStateMachine),
+        1 => (0..8_u16).prop_map(Action::UpgradeStateMachine),
     ]
 }
 

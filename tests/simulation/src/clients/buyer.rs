@@ -221,7 +221,10 @@ impl Buyer {
         let (rng, reservation) = (&self.client.rng, hold.id);
         let paid_price = if rng.percent_chance(40) { hold.price } else { unit_price() };
         let order = OrderId::new(product.shard, self.client.unix_millis(), rng.next_u64());
-        let payment_reference = format!("pay-{reservation}").parse().expect("valid payment reference");
+        // Some shops give every payment the same reference.
+        let is_cash = order.random_bits().is_multiple_of(3);
+        let reference = if is_cash { "cash".to_owned() } else { format!("pay-{reservation}") };
+        let payment_reference = reference.parse().expect("valid payment reference");
         let confirm = Confirm {
             reservation,
             buyer: None,

@@ -90,7 +90,7 @@ impl ModelShard {
             Command::InitShard(_) | Command::ResumeShard => {}
             Command::UpgradeStateMachine(upgrade) => {
                 refusals.add_if(
-                    !(self.active_state_machine_version()..=5).contains(&upgrade.version),
+                    !(self.active_state_machine_version()..=6).contains(&upgrade.version),
                     Refusal::Invalid(engine::InvalidField::StateMachineVersion),
                 );
             }
@@ -228,6 +228,7 @@ impl ModelShard {
         self.is_state_machine_v3 = version >= 3;
         self.is_state_machine_v4 |= version >= 4;
         self.is_state_machine_v5 |= version >= 5;
+        self.is_state_machine_v6 |= version >= 6;
         if version >= 2 && !self.is_state_machine_v2 {
             let attempts = self.reservations.values().flat_map(|record| &record.payment_attempts);
             self.edge_cases.extend(attempts.map(|payment| format!("activation: {:?}", payment.stage)));
