@@ -178,6 +178,7 @@ fn refund_command(number: u64) -> Command {
         amount: None,
         restock: true,
         lines: Default::default(),
+        extension: Default::default(),
     })
 }
 

@@ -368,6 +368,16 @@ impl ApplyContext<'_> {
             (0..).map(|offset| RefundId::new(self.shard.id, self.now().0, seed.wrapping_add(offset)));
         let id = ids.find(|&id| self.shard.refunds.find(id).is_none()).unwrap_or_default();
         // After a refusal the order is listed, as after a failure at the provider.
-        _ = refund::run(self, &Refund { id, order, amount: None, restock: false, lines: Default::default() });
+        _ = refund::run(
+            self,
+            &Refund {
+                id,
+                order,
+                amount: None,
+                restock: false,
+                lines: Default::default(),
+                extension: Default::default(),
+            },
+        );
     }
 }

@@ -3,11 +3,12 @@
 //! Units leave the packing list when their refund starts, and come back if it fails. They go back on sale only once it
 //! has succeeded. A return and a refund in one line are taken to concern the same units, so none is restocked twice.
 //! The exception is a refund without restock after the return: it is for another unit, such as a broken one.
+//! No such guess is needed for a refund that says how many units go back on sale.
 
 use super::Shard;
 use super::context::ApplyContext;
 use crate::state::StorageSlot;
-use crate::types::command::RefundLines;
+use crate::types::command::{Refund, RefundLines};
 use crate::types::money::nearest_share;
 use crate::types::view::{OrderStatus, OrderView, RefundStatus, RefundView};
 use crate::types::{ConflictingStatus, EventPayload, Feature, InvalidField, ProductId, Refusal};
@@ -72,56 +73,148 @@ fn unrefunded_returns(order: &OrderView, index: usize, returned: u32, refunded: 
     returned.saturating_sub(refunded.saturating_sub(written_off))
 }
 
-/// What a refund without an amount would do, if the pending refunds succeed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+fn units_in(lines: &[(ProductId, u32)], product: &ProductId) -> u32 {
+    lines.iter().find(|(id, _)| id == product).map_or(0, |&(_, units)| units)
+}
+
+fn pending(refunds: &[RefundView]) -> impl Iterator<Item = &RefundView> {
+    refunds.iter().filter(|refund| refund.status == RefundStatus::Pending)
+}
+
+/// Returns the units of a product that pending refunds have said they will restock.
+fn promised_units(refunds: &[RefundView], product: &ProductId) -> u32 {
+    pending(refunds).filter_map(|refund| refund.extension.exact_units_of(&refund.lines, product)).sum()
+}
+
+/// Checks the exact numbers of a refund, if it has any, against the most that `restockable` allows for each line.
+fn check_exact_units(refund: &Refund, restockable: impl Fn(&ProductId, u32) -> u32) -> Result<(), Refusal> {
+    let exact_units = &refund.extension.exact_units;
+    if exact_units.is_empty() {
+        return Ok(());
+    }
+
+    let lines = refund.lines.as_ref().map_or(&[][..], |lines| &lines.units);
+    if exact_units.len() != lines.len() || refund.restock != exact_units.iter().any(|&units| units > 0) {
+        return Err(Refusal::Invalid(InvalidField::Restock));
+    }
+    for (index, ((product, named), &units)) in (0..=u8::MAX).zip(lines.iter().zip(exact_units)) {
+        let restockable = restockable(product, *named);
+        if units > restockable {
+            return Err(Refusal::Invalid(InvalidField::RestockQuantity { index, restockable }));
+        }
+    }
+    Ok(())
+}
+
+/// What a refund would do, if the pending refunds succeed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RefundPreview {
+    /// What a refund without an amount would return.
     pub amount: u64,
     pub refundable_amount: u64,
-    /// The units that `restock` would put on sale.
+    /// The lines that the refund names, or else all that are left.
+    pub lines: Vec<LinePreview>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LinePreview {
+    pub product: ProductId,
+    pub restocked_units: u32,
+    /// The highest exact number that the refund could give.
     pub restockable_units: u32,
 }
 
 /// Works on views, so that it serves archived orders too. `refunds` are all those of the order.
 ///
 /// # Errors
-/// Refuses `lines` as the refund would.
+/// Refuses the lines as the refund would.
 pub fn preview(
     order: &OrderView,
     refunds: &[RefundView],
-    lines: Option<&RefundLines>,
+    refund: &Refund,
     rules: u16,
 ) -> Result<RefundPreview, Refusal> {
     if matches!(order.status, OrderStatus::Refunded | OrderStatus::Cancelled) {
         return Err(Refusal::Conflict(ConflictingStatus::Order(order.status)));
     }
 
-    let pending = || refunds.iter().filter(|refund| refund.status == RefundStatus::Pending);
-    let spent = order.refunded_amount + pending().map(|refund| refund.price.amount).sum::<u64>();
+    let spent = order.refunded_amount + pending(refunds).map(|refund| refund.price.amount).sum::<u64>();
     let refundable_amount = order.price.amount.saturating_sub(*order.uncaptured_amount + spent);
-    let share = lines.map(|lines| amount_of(order, lines, refundable_amount)).transpose()?;
+    let share =
+        refund.lines.as_deref().map(|lines| amount_of(order, lines, refundable_amount)).transpose()?;
 
-    let named = lines.map_or_else(|| remaining_units(order), |lines| lines.units.clone());
-    let uncounted = || pending().filter(|refund| !refund.restock && Feature::RestockOnce.is_in(rules));
-    let mut restockable_units = 0;
+    let named = refund.lines.as_deref().map_or_else(|| remaining_units(order), |lines| lines.units.clone());
+    let mut lines = Vec::new();
     for (index, line) in order.lines().into_iter().enumerate() {
-        let units_in = |lines: &[(ProductId, u32)]| {
-            lines.iter().find(|(id, _)| *id == line.product).map_or(0, |&(_, units)| units)
-        };
-        let refunded = order
-            .refunded_units_of(index)
-            .saturating_sub(uncounted().map(|refund| units_in(&refund.lines)).sum());
-        restockable_units +=
-            units_in(&named).saturating_sub(unrefunded_returns(order, index, line.returned_units, refunded));
-    }
+        let units = units_in(&named, &line.product);
+        if units == 0 {
+            continue;
+        }
 
-    Ok(RefundPreview {
-        amount: share.flatten().unwrap_or(refundable_amount),
-        refundable_amount,
-        restockable_units,
-    })
+        let promised = promised_units(refunds, &line.product);
+        let restocked_units = match refund.extension.exact_units_of(&named, &line.product) {
+            Some(exact) => exact,
+            None if refund.restock => {
+                let uncounted = if Feature::RestockOnce.is_in(rules) {
+                    pending_write_offs(refunds, &line.product)
+                } else {
+                    0
+                };
+                let refunded = order.refunded_units_of(index).saturating_sub(uncounted);
+                units.saturating_sub(unrefunded_returns(
+                    order,
+                    index,
+                    line.returned_units + promised,
+                    refunded,
+                ))
+            }
+            None => 0,
+        };
+        let restockable_units = units.min(line.sold_units().saturating_sub(promised));
+        lines.push(LinePreview { product: line.product, restocked_units, restockable_units });
+    }
+    check_exact_units(refund, |product, _| {
+        lines.iter().find(|line| line.product == *product).map_or(0, |line| line.restockable_units)
+    })?;
+
+    Ok(RefundPreview { amount: share.flatten().unwrap_or(refundable_amount), refundable_amount, lines })
+}
+
+/// Returns the units of a product in pending refunds that restock none of it.
+fn pending_write_offs(refunds: &[RefundView], product: &ProductId) -> u32 {
+    pending(refunds)
+        .filter(|refund| {
+            !refund.restock || refund.extension.exact_units_of(&refund.lines, product) == Some(0)
+        })
+        .map(|refund| units_in(&refund.lines, product))
+        .sum()
 }
 
 impl Shard {
+    /// Call it once the refund's lines are known to be valid.
+    pub(super) fn check_exact_restock(
+        &self,
+        order_slot: StorageSlot,
+        refund: &Refund,
+    ) -> Result<(), Refusal> {
+        check_exact_units(refund, |product, named| {
+            let order = self.order_view(order_slot);
+            let lines = order.lines();
+            let Some(index) = lines.iter().position(|line| line.product == *product) else { return 0 };
+            let refunds = Vec::from_iter(
+                self.refunds.iter_for_order(order_slot, None).map(|slot| self.refund_view(slot)),
+            );
+
+            // The units of a refund that the bank has sent back are on sale already. Without this bound, repeating
+            // that refund would also sell units that the buyer keeps.
+            let restocked =
+                self.orders.at(order_slot).line_refunds().map_or(0, |it| it.restocked_units[index]);
+            let refunded_and_sold = (order.refunded_units_of(index) + named).saturating_sub(restocked);
+            let sold = refunded_and_sold.min(lines[index].sold_units());
+            named.min(sold.saturating_sub(promised_units(&refunds, product)))
+        })
+    }
+
     /// Sums, for each line of an order, the units in the refunds that `counts` selects.
     fn refunded_units(&self, order: StorageSlot, counts: fn(RefundStatus) -> bool) -> Vec<u32> {
         let units_of = |&(product, _): &(StorageSlot, u32)| {
@@ -180,16 +273,17 @@ impl ApplyContext<'_> {
         let products = self.shard.sold_lines(order);
         let view = self.shard.order_view(refund.order);
         for (index, (line, (product, _))) in view.lines().into_iter().zip(products).enumerate() {
-            let named =
-                refund.lines.iter().find(|(id, _)| *id == line.product).map_or(0, |&(_, units)| units);
+            let named = units_in(&refund.lines, &line.product);
+            let exact = refund.restock_options.exact_units_of(&refund.lines, &line.product);
             let returned =
                 unrefunded_returns(&view, index, line.returned_units, refunded[index].saturating_sub(named));
-            if !refund.wants_restock {
+            if !refund.wants_restock || exact == Some(0) {
                 self.write_off(refund.order, index, named.min(returned));
                 continue;
             }
 
-            let units = named.saturating_sub(returned);
+            // Units can have been returned while the refund was pending.
+            let units = exact.map_or(named.saturating_sub(returned), |units| units.min(line.sold_units()));
             if units == 0 {
                 continue;
             }

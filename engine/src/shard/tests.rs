@@ -100,6 +100,7 @@ fn refund(number: u64) -> Command {
         amount: None,
         restock: true,
         lines: Default::default(),
+        extension: Default::default(),
     })
 }
 
@@ -399,6 +400,7 @@ fn frozen_product_refuses_payments_and_restocks() {
         amount: None,
         restock: true,
         lines: Default::default(),
+        extension: Default::default(),
     });
     let (outcomes, _) = apply(&mut shard, START_TIME, vec![refund]);
     assert_eq!(outcomes, [ApplyOutcome::Refused(Refusal::SalePaused)]);

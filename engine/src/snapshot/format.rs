@@ -32,7 +32,7 @@ use crate::state::stock_lane::Lane;
 use crate::types::access::AccessListId;
 use crate::types::access_code::CodeSetView;
 use crate::types::archive::ArchiveFile;
-use crate::types::command::CasRegister;
+use crate::types::command::{CasRegister, RestockOptions};
 use crate::types::operator::{Activity, Revocation, StaffToken};
 use crate::types::sale::SaleView;
 use crate::types::storefront::{ImagePart, StorefrontView};
@@ -186,6 +186,7 @@ pub(super) struct RefundRow {
     pub(super) amount: u64,
     pub(super) order: u32,
     pub(super) lines: OmittedIfDefault<Vec<(ProductId, u32)>>,
+    pub(super) extension: RestockOptions,
     pub(super) restock: bool,
 }
 

@@ -104,6 +104,7 @@ impl RankMaps {
             amount: record.amount,
             order: self.orders.rank_of(record.order),
             lines: OmittedIfDefault(record.lines.clone()),
+            extension: record.restock_options.clone(),
             restock: record.wants_restock,
         }
     }

@@ -169,6 +169,7 @@ impl SnapshotLoader {
             amount: row.amount,
             order: row.order,
             lines: row.lines.to_vec(),
+            restock_options: row.extension.clone(),
             wants_restock: row.restock,
             provider_refund: None,
         });

@@ -12,6 +12,7 @@ use super::{NO_SLOT, StorageSlot};
 use crate::codec::OmittedIfDefault;
 use crate::types::archive::ArchiveTotals;
 use crate::types::cart::LineTotals;
+use crate::types::command::RestockOptions;
 use crate::types::limits::{ARCHIVED_REFUNDS_MAX, RECORD_RETENTION};
 use crate::types::operator::Activity;
 use crate::types::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, RefundView};
@@ -50,6 +51,7 @@ struct ArchivedRefund {
     created_at: UnixMillis,
     amount: u64,
     lines: OmittedIfDefault<Vec<(ProductId, u32)>>,
+    extension: RestockOptions,
     wants_restock: bool,
     provider_refund: Option<Box<ProviderRefund>>,
 }
@@ -86,6 +88,7 @@ impl ArchivedOrder {
             created_at: refund.created_at,
             amount: refund.amount,
             lines: OmittedIfDefault(refund.lines.clone()),
+            extension: refund.restock_options.clone(),
             wants_restock: refund.wants_restock,
             provider_refund: refund.provider_refund.clone(),
         };
@@ -186,12 +189,21 @@ impl ArchivedOrder {
     /// Converts the refunds to in-memory records, oldest first.
     pub(crate) fn to_refunds(&self, order_slot: StorageSlot) -> impl DoubleEndedIterator<Item = Refund> {
         self.refunds.iter().cloned().map(
-            move |ArchivedRefund { id, created_at, amount, lines, wants_restock, provider_refund }| Refund {
+            move |ArchivedRefund {
+                      id,
+                      created_at,
+                      amount,
+                      lines,
+                      extension,
+                      wants_restock,
+                      provider_refund,
+                  }| Refund {
                 id,
                 created_at,
                 amount,
                 order: order_slot,
                 lines: lines.0,
+                restock_options: extension,
                 wants_restock,
                 provider_refund,
             },

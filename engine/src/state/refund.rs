@@ -10,6 +10,7 @@ use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
 use super::state_hash::{DigestKind, DigestMixer};
 use super::{StorageSlot, hashing};
 use crate::codec::OmittedIfDefault;
+use crate::types::command::RestockOptions;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
 use crate::types::view::{RefundStatus, RefundView};
 use crate::types::{
@@ -72,6 +73,7 @@ pub(crate) struct Refund {
     pub(crate) order: StorageSlot,
     /// The refunded products and their units. Empty for a refund of only an amount.
     pub(crate) lines: Vec<(ProductId, u32)>,
+    pub(crate) restock_options: RestockOptions,
     pub(crate) wants_restock: bool,
     /// `None` if the merchant refunded the money itself and only recorded it here. Such a refund is complete
     /// at once.
@@ -137,6 +139,7 @@ impl Refund {
             lines: OmittedIfDefault(self.lines.clone()),
             price: Money { amount: self.amount, currency },
             is_made_at_provider: OmittedIfDefault(self.origin() == RefundOrigin::AtProvider),
+            extension: self.restock_options.clone(),
             restock: self.wants_restock,
             status: self.status(),
             error: self.provider_refund.as_ref().and_then(|provider| provider.error.clone()),
@@ -152,6 +155,8 @@ impl Refund {
             .mix_u64(self.amount)
             .mix_u64(u64::from(self.wants_restock));
         let mixer = if self.lines.is_empty() { mixer } else { mixer.mix_encoded(&self.lines) };
+        let has_options = self.restock_options != RestockOptions::default();
+        let mixer = if has_options { mixer.mix_encoded(&self.restock_options) } else { mixer };
         self.provider_refund.as_ref().map_or(mixer, |provider| mixer.mix_u64(provider.digest())).finish()
     }
 }

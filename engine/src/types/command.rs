@@ -429,8 +429,26 @@ pub struct Refund {
     pub lines: OmittedIfDefault<Option<Box<RefundLines>>>,
     /// The amount in minor units of the order's currency. `None` refunds the share of `lines`, or else the remainder.
     pub amount: Option<u64>,
+    pub extension: RestockOptions,
     /// Whether the units go back on sale. Without `lines`, the refund must cover the whole remaining amount.
     pub restock: bool,
+}
+
+crate::extension! {
+    /// A refund keeps these until it succeeds, which is when its units go back on sale.
+    pub struct RestockOptions {
+        /// For each of the refund's lines, how many units go back on sale, beside those that are back already. If it is
+        /// empty, that follows from the order's returns.
+        1 => pub exact_units: Vec<u32>,
+    }
+}
+
+impl RestockOptions {
+    /// `lines` are those of the refund.
+    pub fn exact_units_of(&self, lines: &[(ProductId, u32)], product: &ProductId) -> Option<u32> {
+        let index = lines.iter().position(|(id, _)| id == product)?;
+        self.exact_units.get(index).copied()
+    }
 }
 
 /// The units that a refund takes out of an order.

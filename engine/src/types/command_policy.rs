@@ -83,6 +83,9 @@ impl Command {
                 .reserve
                 .required_state_machine_version()
                 .max(purchase.params.required_state_machine_version()),
+            Command::Refund(refund) if !refund.extension.exact_units.is_empty() => {
+                Feature::ExactRestocks.version()
+            }
             Command::Refund(refund) if refund.lines.is_some() => Feature::LineRefunds.version(),
             Command::Code(code) if matches!(&code.action, CodeAction::PutSet(_, terms) if *terms.is_reusable_after_refund) => {
                 Feature::ReusableCodes.version()

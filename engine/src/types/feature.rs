@@ -154,6 +154,8 @@ features! {
         StockTokens,
     }
     6 => {
+        /// A refund can say how many units of each line go back on sale.
+        ExactRestocks,
         /// A payment reference is refused only for a hold that was made in place of another that it has bought.
         SharedPayments,
     }

@@ -317,4 +317,6 @@ pub enum InvalidField {
     TotalTooSmall { total: u64, min: u64 },
     /// The units at this position of a refund: at least 1, and at most those that are not refunded yet.
     RefundQuantity { index: u8, refundable: u32 },
+    /// The units to restock at this position of a refund: at most its units, and only those that are still sold.
+    RestockQuantity { index: u8, restockable: u32 },
 }

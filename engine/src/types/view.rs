@@ -4,6 +4,7 @@ use bincode::{Decode, Encode};
 
 use super::ExtraChargeKind;
 use super::cart::Line;
+use super::command::RestockOptions;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::ProductViewLane;
 use super::metadata::Metadata;
@@ -307,6 +308,7 @@ pub struct RefundView {
     /// Whether the refund was made outside this server, directly at the provider (for example, in its
     /// dashboard).
     pub is_made_at_provider: OmittedIfDefault<bool>,
+    pub extension: RestockOptions,
     /// Whether units go back on sale: those of `lines`, or else all once the order is fully refunded.
     pub restock: bool,
     pub status: RefundStatus,

@@ -137,6 +137,7 @@ fn order_with_too_many_refunds_is_not_archived() {
             amount: Some(1),
             restock: false,
             lines: Default::default(),
+            extension: Default::default(),
         }))
     };
     let refunds = (0..ARCHIVED_REFUNDS_MAX).flat_map(|number| [refund(0, number), refund(1, number)]);

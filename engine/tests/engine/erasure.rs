@@ -77,6 +77,7 @@ fn idempotency_keys_of_erased_buyers_do_not_block_refunds() {
         amount: None,
         restock: false,
         lines: Default::default(),
+        extension: Default::default(),
     };
     let refund = proposal(Some(IDEMPOTENCY_KEYS_PER_BUYER), Command::Refund(refund));
     let outcomes = apply(&mut reload_from_snapshot(&shard), START_TIME, [refund.clone(), refund]).outcomes;

@@ -257,6 +257,7 @@ fn restoring_an_arbitrary_order_never_panics() {
                 amount: None,
                 restock: true,
                 lines: Default::default(),
+                extension: Default::default(),
             }),
         ];
         let mut shard = load_snapshot(sample_shards::SHARD, &chunks).expect("the sample should load");

@@ -396,6 +396,7 @@ fn refund(order_number: u64, refund_number: u64, amount: Option<u64>, restock: b
         amount,
         restock,
         lines: Default::default(),
+        extension: Default::default(),
     })
 }
 

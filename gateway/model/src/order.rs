@@ -246,6 +246,10 @@ pub struct RefundJson {
 pub struct RefundLineJson {
     pub product_id: String,
     pub quantity: u32,
+    /// Present if the request said how many of these units go back on sale.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub restock_quantity: Option<u32>,
 }
 
 impl From<&RefundView> for RefundJson {
@@ -263,7 +267,11 @@ impl From<&RefundView> for RefundJson {
             lines: refund
                 .lines
                 .iter()
-                .map(|(id, quantity)| RefundLineJson { product_id: id.to_string(), quantity: *quantity })
+                .map(|(id, quantity)| RefundLineJson {
+                    product_id: id.to_string(),
+                    quantity: *quantity,
+                    restock_quantity: refund.extension.exact_units_of(&refund.lines, id),
+                })
                 .collect(),
         }
     }

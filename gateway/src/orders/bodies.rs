@@ -1,14 +1,16 @@
 //! The request bodies for refunding an order and returning units of an order.
 
 use api_model::schemas;
-use engine::command::{Refund, RefundLines};
+use engine::command::{Refund, RefundLines, RestockOptions};
 use engine::{OmittedIfDefault, OrderId, ProductId, limits};
 use serde::Deserialize;
 use utoipa::ToSchema;
 use utoipa::openapi::Object;
 
 use crate::backend_api::ids;
-use crate::handler::shared_fields::{QUANTITY_FIELD, deserialize_integer, deserialize_integer_or_null};
+use crate::handler::shared_fields::{
+    QUANTITY_FIELD, deserialize_integer, deserialize_integer_or_null, deserialize_some,
+};
 use crate::http::body::json_body::{FieldSpec, JsonBody, JsonObject};
 use crate::http::problem::Problem;
 
@@ -20,8 +22,10 @@ pub(crate) struct RefundBody {
     /// The default is the share of `lines`, or else all that is left.
     #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     amount: Option<u64>,
-    #[serde(default)]
-    restock: bool,
+    /// Whether the units go back on sale. Units that were returned earlier can count as some of them.
+    #[serde(default, deserialize_with = "deserialize_some")]
+    #[schema(nullable = false)]
+    restock: Option<bool>,
     /// The units to refund. They are no longer to be shipped.
     #[schema(value_type = Option<Vec<RefundLineInput>>, min_items = 1, max_items = 20)]
     lines: Option<Vec<JsonObject<RefundLineInput>>>,
@@ -37,6 +41,11 @@ struct RefundLineInput {
     #[schema(minimum = 1, maximum = 1_000_000)]
     #[serde(deserialize_with = "deserialize_integer")]
     quantity: u32,
+    /// Exactly how many of these units go back on sale, beside any that were returned earlier. Set it in every line or
+    /// in none. It replaces `restock`.
+    #[schema(maximum = 1_000_000)]
+    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
+    restock_quantity: Option<u32>,
 }
 
 impl JsonBody for RefundBody {
@@ -50,20 +59,43 @@ impl JsonBody for RefundBody {
         ("lines", "a list of 1 to 20 objects with `product_id` and `quantity`, or null"),
         ("lines.product_id", ProductId::EXPECTED),
         ("lines.quantity", QUANTITY_FIELD.1),
+        ("lines.restock_quantity", "an integer from 0 to the line's `quantity`, or null"),
     ];
 }
 
 impl RefundBody {
     pub(crate) fn validate(self, order: OrderId) -> Result<Refund, Problem> {
-        let RefundBody { amount, restock, lines } = self;
-        let lines = lines.as_deref().map(Self::validate_lines).transpose()?;
+        let RefundBody { amount, restock, lines: inputs } = self;
+        let lines = inputs.as_deref().map(Self::validate_lines).transpose()?;
+        let exact_units = Self::validate_restock_quantities(inputs.as_deref().unwrap_or_default())?;
+
+        let restocks_any = exact_units.iter().any(|&units| units > 0);
+        if !exact_units.is_empty() && restock == Some(!restocks_any) {
+            return Err(Problem::invalid_request(
+                "`restock` contradicts the lines' `restock_quantity`; leave it out",
+            ));
+        }
+
         Ok(Refund {
             id: ids::new_refund_id(order.shard()),
             order,
             lines: OmittedIfDefault(lines),
             amount,
-            restock,
+            extension: RestockOptions { exact_units },
+            restock: restock.unwrap_or(restocks_any),
         })
+    }
+
+    fn validate_restock_quantities(lines: &[JsonObject<RefundLineInput>]) -> Result<Vec<u32>, Problem> {
+        let exact_units = Vec::from_iter(lines.iter().filter_map(|JsonObject(line)| line.restock_quantity));
+        let missing = lines.iter().position(|JsonObject(line)| line.restock_quantity.is_none());
+        match missing {
+            Some(index) if !exact_units.is_empty() => Err(Problem::invalid_field(
+                &format!("lines[{index}].restock_quantity"),
+                "an integer, because another line has one; use 0 to put no units back on sale",
+            )),
+            _ => Ok(exact_units),
+        }
     }
 
     fn validate_lines(lines: &[JsonObject<RefundLineInput>]) -> Result<Box<RefundLines>, Problem> {

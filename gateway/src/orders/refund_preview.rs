@@ -5,8 +5,9 @@ use std::time::Instant;
 use api_model::schemas;
 use axum::http::StatusCode;
 use axum::response::Response;
+use engine::line_refunds::{self, LinePreview};
 use engine::view::RefundView;
-use engine::{InvalidField, OrderId, Query, Refusal, ShardResponse, line_refunds};
+use engine::{Feature, InvalidField, OrderId, Query, Refusal, ShardResponse};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -43,6 +44,31 @@ struct RefundPreviewJson {
     refundable_amount: u64,
     /// The units that would go back on sale.
     restocked_quantity: u32,
+    /// The refunded lines, in the order's sequence. Absent until the cluster accepts `restock_quantity`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    lines: Option<Vec<LinePreviewJson>>,
+}
+
+/// What a refund would do to the stock of one product.
+#[derive(Serialize, ToSchema)]
+#[schema(as = RefundPreviewLine)]
+struct LinePreviewJson {
+    product_id: String,
+    /// The units that would go back on sale.
+    restocked_quantity: u32,
+    /// The highest `restock_quantity` for this line.
+    restockable_quantity: u32,
+}
+
+impl From<&LinePreview> for LinePreviewJson {
+    fn from(line: &LinePreview) -> LinePreviewJson {
+        LinePreviewJson {
+            product_id: line.product.to_string(),
+            restocked_quantity: line.restocked_units,
+            restockable_quantity: line.restockable_units,
+        }
+    }
 }
 
 impl ResponseObject for RefundPreviewJson {}
@@ -56,7 +82,11 @@ async fn preview_refund(PathId(id): PathId<OrderId>, mut request: ApiRequest) ->
     let refunds = read_refunds(&context, id, request.deadline).await?;
     set_amount_step(&context, &order, &mut refund);
     let rules = context.backend.shard_client.state_machine_version(shard);
-    let preview = line_refunds::preview(&order, &refunds, refund.lines.as_deref(), rules)?;
+    let has_exact_restocks = Feature::ExactRestocks.is_in(rules);
+    if !has_exact_restocks && !refund.extension.exact_units.is_empty() {
+        return Err(Refusal::NotReady.into());
+    }
+    let preview = line_refunds::preview(&order, &refunds, &refund, rules)?;
 
     let amount = refund.amount.unwrap_or(preview.amount);
     let is_only_an_amount = refund.lines.is_none() && amount < preview.refundable_amount;
@@ -71,7 +101,8 @@ async fn preview_refund(PathId(id): PathId<OrderId>, mut request: ApiRequest) ->
         amount,
         currency: order.price.currency.to_string(),
         refundable_amount: preview.refundable_amount,
-        restocked_quantity: if refund.restock { preview.restockable_units } else { 0 },
+        restocked_quantity: preview.lines.iter().map(|line| line.restocked_units).sum(),
+        lines: has_exact_restocks.then(|| preview.lines.iter().map(LinePreviewJson::from).collect()),
     };
     Ok(json_response(StatusCode::OK, &json))
 }

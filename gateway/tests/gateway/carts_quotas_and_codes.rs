@@ -247,6 +247,42 @@ async fn returned_unit_is_restocked_once_as_the_preview_says() {
 }
 
 #[tokio::test]
+async fn refund_says_how_many_units_go_back_on_sale() {
+    let fixture = sale().await;
+    let order = buy_cart(&fixture, &[("gig.b", 2), ("gig.a", 1)], None).await;
+    let post = |path: &str, body: &Value| {
+        let request = fixture.post(&format!("/v1/orders/{order}/{path}")).bearer_token(ADMIN_TOKEN);
+        request.idempotency_key(if path == "returns" { "return" } else { "refund" }).json(body)
+    };
+    let line = |quantity: u32, restocked: u32| json!({ "product_id": "gig.b", "quantity": quantity, "restock_quantity": restocked });
+    post("returns", &json!({ "product_id": "gig.b", "quantity": 1 })).await.assert_status(201);
+
+    let without_number = json!({ "product_id": "gig.a", "quantity": 1 });
+    for (body, cause) in [
+        (json!({ "lines": [line(1, 1), without_number] }), "`lines[1].restock_quantity`"),
+        (json!({ "lines": [line(1, 1)], "restock": false }), "contradicts"),
+        (json!({ "lines": [line(1, 0)], "restock": true }), "contradicts"),
+        (json!({ "lines": [line(2, 2)] }), "at most 1"),
+    ] {
+        for path in ["refunds/preview", "refunds"] {
+            post(path, &body).await.assert_invalid_request(&[cause]);
+        }
+    }
+
+    // `restock` would take this for the returned unit.
+    let body = json!({ "lines": [line(1, 1)] });
+    let preview = post("refunds/preview", &body).await.assert_status(200);
+    assert_eq!(
+        preview["lines"],
+        json!([{ "product_id": "gig.b", "restocked_quantity": 1, "restockable_quantity": 1 }])
+    );
+    let refund = post("refunds", &body).await.assert_status(202);
+    assert_eq!(refund["lines"], body["lines"]);
+    assert_eq!(refund["restock"], true);
+    assert_eq!(fixture.stock_counts("gig.b").await, [5, 5, 0, 0]);
+}
+
+#[tokio::test]
 async fn code_can_return_after_a_refund_and_only_the_shop_sees_its_set() {
     let fixture = sale().await;
     let terms = json!({ "unlocks": ["gig.vip"], "reusable_after_refund": true });

@@ -3,6 +3,8 @@
 mod export;
 mod query;
 
+use std::collections::BTreeMap;
+
 use api_model::{ChargeJson, DisputeJson, ListPageJson, OrderJson, OrderLineJson, RefundJson, ReturnJson};
 use catalog::money::format_with_currency;
 use clap::Subcommand;
@@ -94,6 +96,15 @@ pub enum Command {
         /// Put the units back on sale. Without --line, this refund must complete a full refund of the order.
         #[arg(long)]
         restock: bool,
+        /// Put exactly these units of a --line back on sale, beside any that were returned earlier. The other lines stay
+        /// sold. Can be repeated.
+        #[arg(
+            long = "restock-line",
+            value_name = "PRODUCT=UNITS",
+            requires = "lines",
+            conflicts_with = "restock"
+        )]
+        restocked_lines: Vec<String>,
         #[command(flatten)]
         connection: ConnectionArgs,
     },
@@ -170,14 +181,16 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let render = |OrderJson { id, .. }| format!("the confirmation of order {id} will be sent again");
             connection.call_and_print(ApiRequest::post(order_path(&id, "/confirmation"), None), render).await
         }
-        Command::Refund { id, lines, amount, restock, connection } => {
+        Command::Refund { id, lines, amount, restock, restocked_lines, connection } => {
             let id = resolve_number(id, &connection).await?;
-            let mut body = json!({"amount": amount, "restock": restock});
+            let mut body = json!({"amount": amount});
+            if restocked_lines.is_empty() {
+                body["restock"] = json!(restock);
+            }
             if !lines.is_empty() {
                 let order =
                     connection.api_client()?.call(ApiRequest::get(order_path(&id, ""))).await?.json()?;
-                body["lines"] =
-                    lines.iter().map(|text| parse_line(text, &order)).collect::<Result<_, _>>()?;
+                body["lines"] = refund_lines(&lines, &restocked_lines, &order)?;
             }
             connection
                 .call_and_print(ApiRequest::post(order_path(&id, "/refunds"), Some(body)), format_refund)
@@ -251,7 +264,38 @@ pub(super) async fn search(text: &str, connection: &ConnectionArgs) -> Result<Ve
     Ok(reply.json::<ListPageJson<OrderJson>>()?.data)
 }
 
-fn parse_line(text: &str, order: &OrderJson) -> Result<Value, Error> {
+fn refund_lines(refunded: &[String], restocked: &[String], order: &OrderJson) -> Result<Value, Error> {
+    let mut lines = Vec::new();
+    for text in refunded {
+        let (product, quantity) = parse_line("--line", text, order)?;
+        lines.push(json!({"product_id": product, "quantity": quantity}));
+    }
+
+    let mut restocked_units = BTreeMap::new();
+    for text in restocked {
+        let (product, units) = parse_line("--restock-line", text, order)?;
+        let problem = if !text.contains('=') {
+            "has no number; add one, such as =1"
+        } else if !lines.iter().any(|line| line["product_id"] == product) {
+            "is not refunded; name its product with --line too"
+        } else if restocked_units.insert(product, units).is_some() {
+            "repeats a product; name it once"
+        } else {
+            continue;
+        };
+        return Err(Error::Usage(format!("--restock-line {text:?} {problem}")));
+    }
+
+    if !restocked.is_empty() {
+        for line in &mut lines {
+            let units = line["product_id"].as_str().and_then(|product| restocked_units.get(product));
+            line["restock_quantity"] = json!(units.copied().unwrap_or(0));
+        }
+    }
+    Ok(lines.into())
+}
+
+fn parse_line<'o>(flag: &str, text: &str, order: &'o OrderJson) -> Result<(&'o str, u32), Error> {
     let find = |name: &str| {
         let mut by_sku = order.lines.iter().filter(|line| line.sku.as_deref() == Some(name.trim()));
         let only_by_sku = by_sku.next().filter(|_| by_sku.next().is_none());
@@ -260,13 +304,13 @@ fn parse_line(text: &str, order: &OrderJson) -> Result<Value, Error> {
     let whole = find(text).map(|line| (line, line.quantity.saturating_sub(line.refunded_quantity)));
     let part = || text.rsplit_once('=').and_then(|(name, units)| find(name).zip(units.trim().parse().ok()));
     let (line, quantity) = whole.or_else(part).ok_or_else(|| {
-        let lines = order.lines.iter().map(|line| format!("--line {}={}", line.product_id, line.quantity));
+        let lines = order.lines.iter().map(|line| format!("{flag} {}={}", line.product_id, line.quantity));
         Error::Usage(format!(
-            "--line {text:?} is not a line of this order, which has {}",
+            "{flag} {text:?} is not a line of this order, which has {}",
             Vec::from_iter(lines).join(" ")
         ))
     })?;
-    Ok(json!({"product_id": line.product_id, "quantity": quantity}))
+    Ok((&line.product_id, quantity))
 }
 
 fn parse_entry(text: &str) -> Result<(String, String), &'static str> {
@@ -518,7 +562,9 @@ fn format_refunds(refunds: Vec<RefundJson>) -> String {
     {
         let amount = format_with_currency(amount, &currency);
         let failure = failure_reason.unwrap_or_default();
-        let restock = if restock { "yes" } else { "no" };
+        let exact_units = lines.iter().filter_map(|line| line.restock_quantity).reduce(|a, b| a + b);
+        let restock =
+            exact_units.map_or(if restock { "yes" } else { "no" }.to_owned(), |units| units.to_string());
         let lines =
             Vec::from_iter(lines.iter().map(|line| format!("{} × {}", line.quantity, line.product_id)));
         table.push_row([&id, &status, &amount, &source, &restock, &created_at, &failure, &lines.join(", ")]);

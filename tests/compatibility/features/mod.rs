@@ -103,6 +103,7 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::RestockOnce => rules_5::restock_once(case).await,
         Feature::Shortfalls => rules_5::shortfalls(case).await,
         Feature::StockTokens => rules_5::stock_tokens(case).await,
+        Feature::ExactRestocks => rules_6::exact_restocks(case).await,
         Feature::SharedPayments => rules_6::shared_payments(case).await,
     }
 }

@@ -27,3 +27,24 @@ pub(super) async fn shared_payments(case: &Case<'_>) {
     let anns_next = case.hold("ann", json!({})).await;
     case.expect(&confirm(&anns_next).await, json!([409, 200]));
 }
+
+/// Buys two units, returns one and refunds one without restock. Returns the order's path.
+async fn order_with_refunded_return(case: &Case<'_>) -> String {
+    let hold = case.hold("ann", json!({})).await;
+    case.ok(&format!("PATCH {hold}"), json!({"quantity": 2})).await;
+    let order = case.confirm(&hold, 2380).await;
+    case.ok(&format!("POST {order}/returns"), json!({"quantity": 1})).await;
+    case.ok(&format!("POST {order}/refunds"), json!({"lines": [{"product_id": "~.a", "quantity": 1}]})).await;
+    order
+}
+
+pub(super) async fn exact_restocks(case: &Case<'_>) {
+    let order = order_with_refunded_return(case).await;
+    let preview = case.ok(&format!("POST {order}/refunds/preview"), json!({})).await;
+    case.expect(&preview["lines"][0]["restockable_quantity"], json!([null, 1]));
+
+    let refund = json!({"lines": [{"product_id": "~.a", "quantity": 1, "restock_quantity": 1}]});
+    case.needs_upgrade(&format!("POST {order}/refunds/preview"), refund.clone()).await;
+    case.needs_upgrade(&format!("POST {order}/refunds"), refund).await;
+    case.expect(&case.ok(&format!("GET {order}"), EMPTY).await["returned_quantity"], json!([1, 2]));
+}

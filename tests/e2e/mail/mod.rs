@@ -326,6 +326,19 @@ async fn mail_names_what_was_refunded_or_cancelled() {
         .any(|it| it.contains("Mug") && !it.contains("Hoodie"));
     assert!(names_only_the_mug);
 
+    for (flags, cause) in [
+        ("--line Mug --restock-line Mug", "has no number"),
+        ("--line Mug --restock-line Hoodie=1", "is not refunded"),
+        ("--line Mug --restock-line Mug=1 --restock-line gig.Mug=0", "repeats a product"),
+    ] {
+        cli(&format!("order refund {order} {flags}")).await.assert_fails(2, cause);
+    }
+    let exact =
+        cli(&format!("order refund {order} --line Mug --line Hoodie=1 --restock-line Hoodie=1 --json"))
+            .await
+            .json();
+    assert_eq!([0, 1].map(|line| exact["lines"][line]["restock_quantity"].as_u64()), [Some(0), Some(1)]);
+
     // Nothing was collected for the rest.
     assert_eq!(cli("sale cancel gig --yes --json").await.json()["amounts"][0]["remaining_amount"], 0);
 }

@@ -26,6 +26,7 @@ async fn backfill_copies_live_and_archived_orders_and_can_be_retried() {
             amount: None,
             restock: true,
             lines: Default::default(),
+            extension: Default::default(),
         }));
         if product == "old" {
             shard.apply(Command::ArchiveProduct(parse(product)));

@@ -66,8 +66,14 @@ impl Shop {
         shard.put_product_with_sku("shoe", Some("S"));
         shard.buy("shoe", "ann");
         let order = shard.buy("shoe", "bob");
-        let refund =
-            Refund { id: RefundId(order.0), order, amount: None, restock: true, lines: Default::default() };
+        let refund = Refund {
+            id: RefundId(order.0),
+            order,
+            amount: None,
+            restock: true,
+            lines: Default::default(),
+            extension: Default::default(),
+        };
         shard.apply(Command::Refund(refund));
         shard.apply(Command::ArchiveProduct(parse("shoe")));
         shard.apply(Command::EraseBuyer(parse("ann")));

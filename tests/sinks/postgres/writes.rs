@@ -38,6 +38,7 @@ async fn events_of_every_type_update_their_rows() {
         amount: Some(300),
         restock: false,
         lines: Default::default(),
+        extension: Default::default(),
     }));
     shard.apply(Command::ReturnUnits(ReturnUnits {
         id: ReturnId(order.0),
@@ -165,6 +166,7 @@ async fn lines_cover_carts_and_the_rows_of_schema_1() {
         lines,
         amount: None,
         restock: false,
+        extension: Default::default(),
     }));
     shard.deliver(&sink).await.expect("written");
     assert_eq!(query_as_text(&admin, packing_sql).await, "shoe|2");
@@ -188,6 +190,7 @@ async fn packing_list_omits_refunded_orders_and_cancelled_sales_also_in_rows_of_
         amount: None,
         restock: false,
         lines: Default::default(),
+        extension: Default::default(),
     }));
     shard.apply(Command::CancelSale(parse("cap")));
     shard.deliver(&sink).await.expect("written");

@@ -31,6 +31,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &CancelFreeOrder) -> Hand
                 amount: None,
                 restock: true,
                 lines: Default::default(),
+                extension: Default::default(),
             },
         )?;
         ctx.shard.return_code_use_of_order(slot);

@@ -66,6 +66,7 @@ fn build_refund(shard: &Shard, order_slot: StorageSlot, command: &Refund) -> Res
         amount: 0,
         order: order_slot,
         lines: Vec::new(),
+        restock_options: command.extension.clone(),
         wants_restock: command.restock,
         provider_refund: None,
     };
@@ -87,6 +88,7 @@ fn build_refund(shard: &Shard, order_slot: StorageSlot, command: &Refund) -> Res
     if refund.restocks_whole_order() && (refund.amount != refundable || order.restocked) {
         return Err(Refusal::Invalid(InvalidField::Restock));
     }
+    shard.check_exact_restock(order_slot, command)?;
 
     if refund.lines.is_empty() && refund.amount == refundable && order.line_refunds().is_some() {
         // Earlier refunds have decided whether their own units go back on sale.

@@ -228,6 +228,7 @@ impl ApplyContext<'_> {
             amount,
             order: order_slot,
             lines: Vec::new(),
+            restock_options: Default::default(),
             wants_restock: false,
             provider_refund,
         })

@@ -223,6 +223,7 @@ impl Model {
                         amount: Some(PRICE / 2),
                         restock: false,
                         lines: Default::default(),
+                        extension: Default::default(),
                     }),
                     None,
                 )

@@ -317,6 +317,7 @@ fn run_step(subject: &mut Subject, model: &mut Model, number: u64, step: Step) {
                 amount: None,
                 restock: true,
                 lines: Default::default(),
+                extension: Default::default(),
             };
             assert_eq!(subject.send(Command::Refund(refund)).is_ok(), !record.is_refunded);
             record.is_refunded = true;

@@ -44,6 +44,7 @@ mod reference;
 mod replicas;
 mod required_coverage;
 mod reservation_edits;
+mod restocks;
 mod runner;
 mod sale;
 mod step_generators;

@@ -177,6 +177,7 @@ fn run_sale(steps: Vec<(SaleStep, bool)>) {
                     amount: None,
                     restock: false,
                     lines: Default::default(),
+                    extension: Default::default(),
                 };
                 subject.send(Command::Refund(refund)).expect("accepted");
                 let created =

@@ -288,7 +288,14 @@ impl ActionResolver {
             RefundAmount::Fixed(amount) => Some(amount),
         };
         let id = self.choose_refund_id(id);
-        Command::Refund(engine::command::Refund { id, order, amount, restock, lines: Default::default() })
+        Command::Refund(engine::command::Refund {
+            id,
+            order,
+            amount,
+            restock,
+            lines: Default::default(),
+            extension: Default::default(),
+        })
     }
 
     fn choose_reservation_id(&mut self, id: IdChoice) -> ReservationId {

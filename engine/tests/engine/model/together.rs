@@ -9,7 +9,7 @@ use engine::access::{AccessCommand, AccessMode, JoinRequest};
 use engine::access_code::CodeAction;
 use engine::command::{
     Cancel, ChangeStock, Confirm, ConfirmOptions, Pay, RecountOptions, Refund, RefundLines, Reserve,
-    ReturnUnits, StockChange,
+    RestockOptions, ReturnUnits, StockChange,
 };
 use engine::saga::{PaymentTaskReport, PaymentTaskStep, ProviderResult};
 use engine::sale::{Rates, SaleSettings, SetSale};
@@ -39,6 +39,7 @@ enum Step {
         order: usize,
         line: usize,
         restock: bool,
+        is_exact: bool,
     },
     /// Confirms an external payment for an expired hold.
     ConfirmLate(usize),
@@ -66,8 +67,8 @@ fn features_keep_their_invariants_together() {
         14 => (0..99_usize).prop_map(|choice| Step::Cart(CartStep::Confirm(choice))),
         16 => (1..7_usize).prop_map(Step::Provider),
         4 => (0..99_usize).prop_map(Step::RefundPart),
-        8 => (0..99_usize, 0..3_usize, any::<bool>())
-            .prop_map(|(order, line, restock)| Step::RefundLine { order, line, restock }),
+        8 => (0..99_usize, 0..3_usize, any::<bool>(), any::<bool>())
+            .prop_map(|(order, line, restock, is_exact)| Step::RefundLine { order, line, restock, is_exact }),
         6 => (0..99_usize).prop_map(Step::ConfirmLate),
         4 => (0..6_u64).prop_map(Step::Erase),
         6 => (0..PRODUCTS.len(), 0..6_u64).prop_map(|(product, units)| Step::Recount(product, units)),
@@ -203,6 +204,7 @@ impl Run {
                 amount,
                 restock: amount.is_none(),
                 lines: Default::default(),
+                extension: Default::default(),
             }))
         };
         let edit = |edit| Command::EditReservation(Box::new(edit));
@@ -252,16 +254,18 @@ impl Run {
             Step::Cart(CartStep::Queue(true)) => set_access_mode("x", AccessMode::Queue(queue_settings(1))),
             Step::Cart(CartStep::Queue(false)) => set_access_mode("x", AccessMode::Open),
             Step::RefundPart(choice) => refund(choice, Some(30))?,
-            Step::RefundLine { order, line, restock } => {
+            Step::RefundLine { order, line, restock, is_exact } => {
                 let order = choose(self.orders(), order)?;
                 let units = vec![(choose(order.lines(), line)?.product, 1)];
                 let lines = OmittedIfDefault(Some(Box::new(RefundLines { units, amount_step: 1 })));
+                let exact_units = Vec::from_iter(is_exact.then_some(u32::from(restock)));
                 Command::Refund(Refund {
                     id: refund_id(number),
                     order: order.id,
                     lines,
                     amount: None,
                     restock,
+                    extension: RestockOptions { exact_units },
                 })
             }
             Step::ConfirmLate(choice) => {

@@ -236,7 +236,14 @@ fn refund_strategy() -> impl Strategy<Value = Command> {
     let amount = option::of(select(vec![0, 1, 50, 100, 200, u64::MAX]));
     (0..20_u64, order_id_strategy(), amount, any::<bool>()).prop_map(|(refund, order, amount, restock)| {
         let id = refund_id(refund);
-        Command::Refund(Refund { id, order, amount, restock, lines: Default::default() })
+        Command::Refund(Refund {
+            id,
+            order,
+            amount,
+            restock,
+            lines: Default::default(),
+            extension: Default::default(),
+        })
     })
 }
 

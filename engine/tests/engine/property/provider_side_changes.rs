@@ -245,6 +245,7 @@ impl OrderSimulation {
             amount,
             restock,
             lines: Default::default(),
+            extension: Default::default(),
         };
         let is_accepted = self.send(Command::Refund(refund.clone()));
         self.refund_requests.extend(is_accepted.then_some((refund.id, refund)));

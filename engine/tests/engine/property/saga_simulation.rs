@@ -119,6 +119,7 @@ impl SagaSimulation {
                     amount,
                     restock,
                     lines: Default::default(),
+                    extension: Default::default(),
                 }));
             }
             Action::ProviderEvent(number, event) => {

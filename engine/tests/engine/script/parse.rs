@@ -391,11 +391,13 @@ fn parse_refund(words: &mut Tokenizer<'_>) -> Refund {
         amount: None,
         restock: false,
         lines: Default::default(),
+        extension: Default::default(),
     };
     while let Some(word) = words.next_word() {
         match word {
             "amount" => refund.amount = Some(words.parse_amount()),
             "restock" => refund.restock = true,
+            "exactly" => refund.extension.exact_units.push(words.parse("units")),
             "line" | "step" => {
                 let lines =
                     refund.lines.0.get_or_insert(Box::new(RefundLines { units: Vec::new(), amount_step: 1 }));

@@ -376,7 +376,11 @@ fn format_sku_and_metadata(sku: Option<&str>, metadata: &engine::Metadata) -> St
 }
 
 pub(crate) fn format_refund(view: &RefundView) -> String {
-    let restock = if view.restock { ", units back on sale" } else { "" };
+    let restock = match &view.extension.exact_units[..] {
+        [] if view.restock => ", units back on sale".to_owned(),
+        [] => String::new(),
+        units => format!(", {units:?} back on sale"),
+    };
     // Test scripts give ids short names. A refund made directly at the payment provider has no such name,
     // because its id is a hash.
     let id = if *view.is_made_at_provider { "outside refund".into() } else { id_names::refund_name(view.id) };
@@ -522,6 +526,9 @@ fn format_invalid_field(field: &InvalidField) -> String {
         InvalidField::UnknownCode(index) => format!("the code at {index}"),
         InvalidField::Access(field) => variant_to_words(field),
         InvalidField::ReturnQuantity { returnable } => format!("the buyer has {returnable} to return"),
+        InvalidField::RestockQuantity { index, restockable } => {
+            format!("line {index} has {restockable} to restock")
+        }
         other => variant_to_words(other),
     }
 }

@@ -564,6 +564,12 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
             &format!("lines[{index}].quantity"),
             &format!("an integer from 1 to {refundable}, the units of this line that are not refunded yet"),
         ),
+        InvalidField::RestockQuantity { index, restockable } => Problem::invalid_field(
+            &format!("lines[{index}].restock_quantity"),
+            &format!(
+                "at most {restockable}, the refunded units that are neither back on sale nor restocked by a pending refund"
+            ),
+        ),
         InvalidField::TotalTooSmall { total, min } => {
             let detail = format!(
                 "the total is {total}, but the payment provider charges at least {min}; reserve a cart \

@@ -1,7 +1,7 @@
 //! Simulates a merchant's support staff. They refund orders, accept returned units, and ask for an order's
 //! payment to be read again from the payment provider.
 
-use engine::command::{Refund, RefundLines, ReturnUnits};
+use engine::command::{Refund, RefundLines, RestockOptions, ReturnUnits};
 use engine::{Command, CommandResult, OmittedIfDefault, OrderId, Query, RefundId, ReturnId, ShardResponse};
 use node::replica::shard::request::ShardOp;
 
@@ -53,9 +53,18 @@ async fn refund(client: &SimClient, order: OrderId, change_number: u64) {
     let restock = client.rng.percent_chance(if amount.is_some() { 10 } else { 70 });
     let lines =
         OmittedIfDefault(if client.rng.percent_chance(30) { choose_line(client, order).await } else { None });
+    let is_exact = lines.is_some() && change_number.is_multiple_of(2);
+    let extension = RestockOptions { exact_units: Vec::from_iter(is_exact.then_some(u32::from(restock))) };
     submit(client, order, "refunds", change_number, || {
         let id = RefundId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
-        Command::Refund(Refund { id, order, amount, restock, lines: lines.clone() })
+        Command::Refund(Refund {
+            id,
+            order,
+            amount,
+            restock,
+            lines: lines.clone(),
+            extension: extension.clone(),
+        })
     })
     .await;
 }

@@ -9,6 +9,7 @@ use engine::{Event, EventPayload, OrderId, ProductId, RefundId};
 
 #[derive(Debug, Default)]
 pub(super) struct RestockTracker {
+    ordered_units: BTreeMap<(OrderId, ProductId), u32>,
     /// The number of units of each line that are back on sale.
     restocked_units: BTreeMap<(OrderId, ProductId), u32>,
     /// Orders that are restocked once they are fully refunded.
@@ -55,6 +56,7 @@ impl RestockTracker {
         let restocks_all = matches!(event.payload, EventPayload::Order(_)) && self.is_restock_due(order);
         let lines = order.lines().into_iter().map(|line| {
             let key = (order.id, line.product.clone());
+            self.ordered_units.insert(key.clone(), line.quantity);
             let unreported = self.unreported_units.remove(&key).unwrap_or(0);
             let optional = self.optional_units.remove(&key).unwrap_or(0);
             let restocked = self.restocked_units.entry(key).or_default();
@@ -89,8 +91,13 @@ impl RestockTracker {
             };
             let key = (refund.order, product.clone());
             let restocked = self.restocked_units.entry(key.clone()).or_default();
-            let units = refunded(true).saturating_sub(*restocked).min(*quantity);
-            *self.optional_units.entry(key.clone()).or_default() += refunded(false).min(quantity - units);
+            let units = if let Some(exact) = refund.extension.exact_units_of(&refund.lines, product) {
+                exact.min(self.ordered_units[&key] - *restocked)
+            } else {
+                let units = refunded(true).saturating_sub(*restocked).min(*quantity);
+                *self.optional_units.entry(key.clone()).or_default() += refunded(false).min(quantity - units);
+                units
+            };
             *restocked += units;
             *self.unreported_units.entry(key).or_default() += units;
         }

@@ -131,6 +131,7 @@ impl ModelShard {
             error: refund.error.clone(),
             created_at: refund.created_at,
             lines: Default::default(),
+            extension: Default::default(),
         }
     }
 }
