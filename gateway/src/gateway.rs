@@ -83,6 +83,7 @@ impl Gateway {
             authenticator: Authenticator::new(config.buyer_auth, api_tokens, config.email_sign_in),
             mail_interval: config.mail_interval,
             languages: config.languages,
+            api_version: config.api_version,
             metrics,
             metrics_registry,
             scrape_permit: Arc::new(Semaphore::new(1)),

@@ -97,6 +97,7 @@ pub struct ClusterSection {
     pub keep_events: bool,
     /// Whether nodes without data may create a new cluster.
     pub bootstrap: bool,
+    pub api_version: gateway::ApiVersion,
 }
 
 /// Cluster names have the same syntax as product ids.

@@ -8,7 +8,7 @@
 use super::Shard;
 use super::context::ApplyContext;
 use crate::state::StorageSlot;
-use crate::types::command::{Refund, RefundLines};
+use crate::types::command::{Refund, RefundLines, RestockOptions};
 use crate::types::money::nearest_share;
 use crate::types::view::{OrderStatus, OrderView, RefundStatus, RefundView};
 use crate::types::{ConflictingStatus, EventPayload, Feature, InvalidField, ProductId, Refusal};
@@ -67,9 +67,14 @@ pub(super) fn amount_of(
     Ok(Some((amount - amount % step).min(left)))
 }
 
+/// Returns the units of a line whose refunds stand for no return, in the view of a refund with these options.
+fn written_off_units(order: &OrderView, index: usize, options: &RestockOptions) -> u32 {
+    let units = order.extension.written_off_units.get(index).filter(|_| !options.ignores_write_offs);
+    units.copied().unwrap_or(0)
+}
+
 /// Returns the returned units of a line that none of its `refunded` units stands for.
-fn unrefunded_returns(order: &OrderView, index: usize, returned: u32, refunded: u32) -> u32 {
-    let written_off = order.extension.written_off_units.get(index).copied().unwrap_or(0);
+fn unrefunded_returns(returned: u32, refunded: u32, written_off: u32) -> u32 {
     returned.saturating_sub(refunded.saturating_sub(written_off))
 }
 
@@ -155,17 +160,15 @@ pub fn preview(
         let restocked_units = match refund.extension.exact_units_of(&named, &line.product) {
             Some(exact) => exact,
             None if refund.restock => {
-                let uncounted = if Feature::RestockOnce.is_in(rules) {
-                    pending_write_offs(refunds, &line.product)
-                } else {
-                    0
-                };
-                let refunded = order.refunded_units_of(index).saturating_sub(uncounted);
+                let mut written_off = written_off_units(order, index, &refund.extension);
+                if Feature::RestockOnce.is_in(rules) && !refund.extension.ignores_write_offs {
+                    written_off += pending_write_offs(refunds, &line.product);
+                }
+                let returned = line.returned_units + promised;
                 units.saturating_sub(unrefunded_returns(
-                    order,
-                    index,
-                    line.returned_units + promised,
-                    refunded,
+                    returned,
+                    order.refunded_units_of(index),
+                    written_off,
                 ))
             }
             None => 0,
@@ -275,8 +278,9 @@ impl ApplyContext<'_> {
         for (index, (line, (product, _))) in view.lines().into_iter().zip(products).enumerate() {
             let named = units_in(&refund.lines, &line.product);
             let exact = refund.restock_options.exact_units_of(&refund.lines, &line.product);
+            let written_off = written_off_units(&view, index, &refund.restock_options);
             let returned =
-                unrefunded_returns(&view, index, line.returned_units, refunded[index].saturating_sub(named));
+                unrefunded_returns(line.returned_units, refunded[index].saturating_sub(named), written_off);
             if !refund.wants_restock || exact == Some(0) {
                 self.write_off(refund.order, index, named.min(returned));
                 continue;

@@ -440,6 +440,8 @@ crate::extension! {
         /// For each of the refund's lines, how many units go back on sale, beside those that are back already. If it is
         /// empty, that follows from the order's returns.
         1 => pub exact_units: Vec<u32>,
+        /// Whether earlier refunds without restock stand for returned units, as under rules 4.
+        2 => pub ignores_write_offs: bool,
     }
 }
 

@@ -83,6 +83,9 @@ impl Command {
                 .reserve
                 .required_state_machine_version()
                 .max(purchase.params.required_state_machine_version()),
+            Command::Refund(refund) if refund.extension.ignores_write_offs => {
+                Feature::PinnedResults.version()
+            }
             Command::Refund(refund) if !refund.extension.exact_units.is_empty() => {
                 Feature::ExactRestocks.version()
             }
@@ -311,7 +314,8 @@ impl Command {
 
     /// Returns the copy of the command that is hashed to recognize a retry with the same idempotency key. The
     /// copy blanks the fields that may differ between retries, such as generated ids. The payment account is
-    /// such a field: if an operator adds an account, a retry may be assigned to a different one.
+    /// such a field: if an operator adds an account, a retry may be assigned to a different one. So is
+    /// whatever follows from a node's configuration.
     pub(super) fn normalized_for_fingerprint(&self) -> Command {
         // This name is hashed into stored fingerprints, so it must never change.
         let placeholder_account = || AccountName::new("main").expect("valid account name");
@@ -328,13 +332,19 @@ impl Command {
             }
             Command::AdjustStock(adjust) => adjust.id = AdjustmentId::default(),
             Command::ChangeStock(change) => change.id = AdjustmentId::default(),
-            Command::Refund(refund) => refund.id = RefundId::default(),
+            Command::Refund(refund) => {
+                refund.id = RefundId::default();
+                refund.extension.ignores_write_offs = false;
+            }
             Command::CancelFreeOrder(cancel) => cancel.refund = RefundId::default(),
             Command::ReturnUnits(return_units) => return_units.id = ReturnId::default(),
             Command::EditReservation(edit) => edit.provider_limits = None,
             Command::Access(command) => {
                 if let AccessCommand::Join(_, JoinRequest::Draw { ticket, .. }) = &mut **command {
                     *ticket = DrawTicket::default();
+                }
+                if let AccessCommand::Gate(_, GateAction::Put { extension, .. }) = &mut **command {
+                    extension.skips_default_options = false;
                 }
             }
             Command::Pay(pay) => {

@@ -156,6 +156,8 @@ features! {
     6 => {
         /// A refund can say how many units of each line go back on sale.
         ExactRestocks,
+        /// A refund and a new gate can ask for the results that they had under rules 4.
+        PinnedResults,
         /// A payment reference is refused only for a hold that was made in place of another that it has bought.
         SharedPayments,
     }

@@ -53,6 +53,8 @@ pub enum GateAction {
 extension! {
     pub struct GatePutExtension {
         1 => pub options: Vec<GateOption>,
+        /// Whether a new gate has only `options`, as under rules 4. It means nothing to a gate that exists.
+        2 => pub skips_default_options: bool,
     }
 }
 
@@ -69,6 +71,9 @@ impl GateAction {
 
     pub(super) fn required_feature(&self) -> Feature {
         let needs_options = match self {
+            GateAction::Put { extension, .. } if extension.skips_default_options => {
+                return Feature::PinnedResults;
+            }
             GateAction::Put { extension, .. } => !extension.options.is_empty(),
             GateAction::Delete => false,
             GateAction::Join(_, extension, _) => extension.address.is_some(),

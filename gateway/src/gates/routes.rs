@@ -120,7 +120,7 @@ async fn put_gate(
     request.raise_body_limit(BODY_BYTES_MAX);
     let body = request.parse_body::<GateBody>().await?;
     let setting_for_addresses = body.setting_for_addresses();
-    let action = body.validate()?;
+    let mut action = body.validate()?;
     let context = request.authorize()?;
 
     if let Some(setting) = setting_for_addresses.filter(|_| !context.limiter.trusts_any_proxy()) {
@@ -136,6 +136,10 @@ async fn put_gate(
         context.query(shard, Query::Sale(group), request.deadline).await.map_err(|problem| {
             if problem.code() == ErrorCode::NotFound { GateBody::invalid_field("group") } else { problem }
         })?;
+    }
+
+    if let GateAction::Put { extension, .. } = &mut action {
+        context.pin_gate(context.shard_of(&ProductId::from(&name)), extension);
     }
     change(&gates, name, action, request).await
 }

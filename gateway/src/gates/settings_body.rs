@@ -162,7 +162,7 @@ impl GateBody {
         let paths =
             |name, texts: Vec<String>| parse_list(name, &texts, URL_PARTS_MAX, EXPECTED_PATH, parse_path);
 
-        let extension = GatePutExtension { options: self.options()? };
+        let extension = GatePutExtension { options: self.options()?, skips_default_options: false };
         Self::check_field("origins", !self.origins.is_empty())?;
         let settings = Box::new(GateSettings {
             origins: parse_list("origins", &self.origins, URL_PARTS_MAX, EXPECTED_ORIGIN, parse_origin)?,

@@ -81,7 +81,7 @@ impl RefundBody {
             order,
             lines: OmittedIfDefault(lines),
             amount,
-            extension: RestockOptions { exact_units },
+            extension: RestockOptions { exact_units, ignores_write_offs: false },
             restock: restock.unwrap_or(restocks_any),
         })
     }

@@ -107,6 +107,7 @@ async fn create_refund(PathId(order): PathId<OrderId>, mut request: ApiRequest) 
         let order = read_changeable_order(&context, &operator, order, request.deadline).await?;
         set_amount_step(&context, &order, &mut refund);
     }
+    context.pin_refund(shard, &mut refund);
     let command = Command::Refund(refund);
     let output = context.submit_for_order(shard, command, Some(scoped_key), request.deadline).await?;
     let ShardResponse::Refund(refund) = output.response else {

@@ -15,7 +15,7 @@ use engine::{Feature, MAX_STATE_MACHINE_VERSION};
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 
-use self::case::Case;
+use self::case::{Case, PINNED_NODE};
 use super::TIMEOUT;
 use crate::e2e::sign_in::with_sign_in_by_email;
 
@@ -104,6 +104,7 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::Shortfalls => rules_5::shortfalls(case).await,
         Feature::StockTokens => rules_5::stock_tokens(case).await,
         Feature::ExactRestocks => rules_6::exact_restocks(case).await,
+        Feature::PinnedResults => rules_6::pinned_results(case).await,
         Feature::SharedPayments => rules_6::shared_payments(case).await,
     }
 }
@@ -153,6 +154,7 @@ async fn each_feature_starts_with_its_rules_version() {
     configure(&cluster);
     let provider = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.node(OLD_NODE).set_env(RULES_VARIABLE, OLDEST_VERSION);
+    cluster.node(PINNED_NODE).set_env("FLASHSALE__CLUSTER__API_VERSION", "0.4.0");
     cluster.start_all().await;
     await_rules(&cluster, OLDEST_VERSION).await;
 

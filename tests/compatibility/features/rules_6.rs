@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::case::{Case, EMPTY};
+use super::case::{Case, EMPTY, PINNED_NODE};
 
 pub(super) async fn shared_payments(case: &Case<'_>) {
     let confirm = async |hold: &str| {
@@ -46,5 +46,22 @@ pub(super) async fn exact_restocks(case: &Case<'_>) {
     let refund = json!({"lines": [{"product_id": "~.a", "quantity": 1, "restock_quantity": 1}]});
     case.needs_upgrade(&format!("POST {order}/refunds/preview"), refund.clone()).await;
     case.needs_upgrade(&format!("POST {order}/refunds"), refund).await;
+    case.expect(&case.ok(&format!("GET {order}"), EMPTY).await["returned_quantity"], json!([1, 2]));
+}
+
+/// While an older node runs, a pinned one must give the same results, and refuse nothing.
+pub(super) async fn pinned_results(case: &Case<'_>) {
+    let send_pinned = async |line: &str, body| {
+        let response = case.cluster.api.call(PINNED_NODE, &case.request(line, body)).await;
+        assert!(response.is_success(), "{line}: {response:?}");
+        response.body
+    };
+
+    let gate =
+        send_pinned("PUT gates/~", json!({"origins": ["https://shop.example"], "max_active": 1})).await;
+    case.expect(&gate["challenge_percent"], json!([10, null]));
+
+    let order = order_with_refunded_return(case).await;
+    send_pinned(&format!("POST {order}/refunds"), json!({"restock": true})).await;
     case.expect(&case.ok(&format!("GET {order}"), EMPTY).await["returned_quantity"], json!([1, 2]));
 }

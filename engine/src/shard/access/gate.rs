@@ -15,10 +15,10 @@ use crate::types::access::{
 };
 use crate::types::access_code::CodeProblem;
 use crate::types::gate::{
-    EXIT_GRACE, Entrance, GATES_PER_SHARD, GateAction, GateReport, GateSettings, PASSES_MAX,
-    REPORT_DELAY_MAX, URL_PARTS_MAX, VISITS_PER_REPORT, VisitorAddress,
+    EXIT_GRACE, Entrance, GATES_PER_SHARD, GateAction, GatePutExtension, GateReport, GateSettings,
+    PASSES_MAX, REPORT_DELAY_MAX, URL_PARTS_MAX, VISITS_PER_REPORT, VisitorAddress,
 };
-use crate::types::gate_options::{GateOption, GateOptions, NETWORKS_MAX};
+use crate::types::gate_options::{GateOptions, NETWORKS_MAX};
 use crate::types::limits::{HOLD_DURATION_MAX, HOLD_DURATION_MIN};
 use crate::types::{
     BuyerId, CommandSuccess, DurationMillis, Feature, GroupId, InvalidField, Refusal, ShardResponse,
@@ -32,7 +32,7 @@ pub(super) const OUTAGE_MIN: DurationMillis = DurationMillis::from_secs(3);
 pub(super) fn run(ctx: &mut ApplyContext<'_>, name: &GroupId, action: &GateAction) -> HandlerResult {
     let id = match action {
         GateAction::Put { queue, settings, extension, if_revision, force } => {
-            put(ctx.shard, name, (queue, settings, &extension.options), *if_revision, *force)?
+            put(ctx.shard, name, (queue, settings, extension), *if_revision, *force)?
         }
         GateAction::Delete => {
             let (_, queue, gate) = ctx.shard.find_gate(name)?;
@@ -59,7 +59,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, name: &GroupId, action: &GateActio
 fn put(
     shard: &mut Shard,
     name: &GroupId,
-    (queue, settings, changes): (&QueueSettings, &GateSettings, &[GateOption]),
+    (queue, settings, extension): (&QueueSettings, &GateSettings, &GatePutExtension),
     if_revision: Option<u64>,
     force: bool,
 ) -> Result<AccessListId, Refusal> {
@@ -81,10 +81,12 @@ fn put(
 
     let mut options = match old {
         Some((.., gate)) => gate.extension.options.clone(),
-        None if shard.has(Feature::GateOptions) => GateOptions::of_new_gate(),
+        None if shard.has(Feature::GateOptions) && !extension.skips_default_options => {
+            GateOptions::of_new_gate()
+        }
         None => GateOptions::default(),
     };
-    for change in changes {
+    for change in &extension.options {
         options.set(change.clone());
     }
     // An earlier opening takes the start with it. Otherwise the crowd would meet a gate that is still off.

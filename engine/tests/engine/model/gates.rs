@@ -121,7 +121,7 @@ impl Model {
         GateAction::Put {
             queue,
             settings: Box::new(settings),
-            extension: GatePutExtension { options },
+            extension: GatePutExtension { options, skips_default_options: false },
             if_revision: None,
             force: false,
         }

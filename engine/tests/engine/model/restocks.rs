@@ -14,6 +14,8 @@ const QUANTITY: u32 = 6;
 enum Restock {
     No,
     Yes,
+    /// With the result of rules 4.
+    Pinned,
     Exactly(u32),
 }
 
@@ -42,6 +44,7 @@ impl Model {
                 0
             }
             Restock::Yes => units.saturating_sub(unrefunded_returns),
+            Restock::Pinned => units.min((self.refunded + units).saturating_sub(self.on_sale)),
             Restock::Exactly(exact) if exact <= restockable => exact,
             Restock::Exactly(_) => {
                 return Err(Refusal::Invalid(InvalidField::RestockQuantity { index: 0, restockable }));
@@ -56,7 +59,10 @@ impl Model {
 
 #[test]
 fn restocked_units_match_model_and_preview() {
-    let restock = prop_oneof![select(vec![Restock::No, Restock::Yes]), (0..3_u32).prop_map(Restock::Exactly)];
+    let restock = prop_oneof![
+        select(vec![Restock::No, Restock::Yes, Restock::Pinned]),
+        (0..3_u32).prop_map(Restock::Exactly)
+    ];
     let step = prop_oneof![
         1 => Just(Step::Return),
         2 => (1..3_u32, restock).prop_map(|(units, restock)| Step::Refund(units, restock)),
@@ -123,7 +129,7 @@ fn refund(number: u64, units: u32, restock: Restock) -> Refund {
         order: order_id(1),
         lines: OmittedIfDefault(Some(Box::new(lines))),
         amount: None,
-        extension: RestockOptions { exact_units },
+        extension: RestockOptions { exact_units, ignores_write_offs: matches!(restock, Restock::Pinned) },
         restock: !matches!(restock, Restock::No | Restock::Exactly(0)),
     }
 }

@@ -265,7 +265,7 @@ impl Run {
                     lines,
                     amount: None,
                     restock,
-                    extension: RestockOptions { exact_units },
+                    extension: RestockOptions { exact_units, ignores_write_offs: false },
                 })
             }
             Step::ConfirmLate(choice) => {

@@ -146,11 +146,13 @@ fn parse_gate_settings(words: &mut Tokenizer<'_>) -> GateAction {
     });
     let (mut patch, mut opens_at, mut if_revision, mut force) = Default::default();
     let mut options = Vec::new();
+    let mut skips_default_options = false;
     while let Some(word) = words.next_word() {
         match word {
             "force" => force = true,
             "opens" => opens_at = Some(words.parse_time()),
             "if-revision" => if_revision = Some(words.parse("a number")),
+            "pinned" => skips_default_options = true,
             "per-address" => options.push(GateOption::VisitorsPerAddressMax(Some(words.parse("a number")))),
             "keep" => options.push(GateOption::KeepPlaceFor(Some(words.parse_duration()))),
             "follows" => settings.group = Some(words.parse("a group")),
@@ -160,7 +162,7 @@ fn parse_gate_settings(words: &mut Tokenizer<'_>) -> GateAction {
     GateAction::Put {
         queue: queue_settings(patch, opens_at),
         settings,
-        extension: GatePutExtension { options },
+        extension: GatePutExtension { options, skips_default_options },
         if_revision,
         force,
     }

@@ -397,6 +397,7 @@ fn parse_refund(words: &mut Tokenizer<'_>) -> Refund {
         match word {
             "amount" => refund.amount = Some(words.parse_amount()),
             "restock" => refund.restock = true,
+            "pinned" => refund.extension.ignores_write_offs = true,
             "exactly" => refund.extension.exact_units.push(words.parse("units")),
             "line" | "step" => {
                 let lines =

@@ -46,15 +46,17 @@ async fn run_gate(client: &SimClient) -> Option<()> {
         pass_duration_max: DurationMillis::from_secs(20),
         ..GateSettings::default()
     });
+    let skips_default_options = client.rng.percent_chance(20);
     let put = GateAction::Put {
         queue,
         settings,
-        extension: GatePutExtension::default(),
+        extension: GatePutExtension { skips_default_options, ..GatePutExtension::default() },
         if_revision: Some(0),
         force: false,
     };
     let ShardResponse::Gate(view, _) = submit(put).await? else { return None };
     let has_options = view.options().keep_place_for.is_some();
+    assert!(!(skips_default_options && has_options), "{view:?}");
     let address = || has_options.then(|| VisitorAddress::V4([10, 0, 0, *client.rng.choose(&[1, 2, 3, 4])]));
 
     let mut visitors = VecDeque::new();

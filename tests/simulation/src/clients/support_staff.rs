@@ -54,7 +54,10 @@ async fn refund(client: &SimClient, order: OrderId, change_number: u64) {
     let lines =
         OmittedIfDefault(if client.rng.percent_chance(30) { choose_line(client, order).await } else { None });
     let is_exact = lines.is_some() && change_number.is_multiple_of(2);
-    let extension = RestockOptions { exact_units: Vec::from_iter(is_exact.then_some(u32::from(restock))) };
+    let extension = RestockOptions {
+        exact_units: Vec::from_iter(is_exact.then_some(u32::from(restock))),
+        ignores_write_offs: restock && !is_exact && change_number.is_multiple_of(5),
+    };
     submit(client, order, "refunds", change_number, || {
         let id = RefundId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
         Command::Refund(Refund {
