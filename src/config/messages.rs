@@ -1,5 +1,6 @@
 //! Loads the texts of the sale page and of mail. A merchant's file replaces single texts, and any that it lacks
-//! stay in the built-in language or in English.
+//! stay in the built-in language or in English. An upgrade must not put English into a complete translation, so
+//! a text that a release adds has a stand-in.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,11 +19,33 @@ const GERMAN: &str = include_str!("../../web/messages/de.json");
 const TEXT_BYTES_MAX: usize = 4_096;
 /// Longer than any known key. Comparing a huge one with all of them would take seconds.
 const KEY_BYTES_MAX: usize = 200;
+const TIME_FORMAT_KEY: &str = "mail.format.time";
+const NUMERIC_TIME_FORMAT: &str = "%Y-%m-%d %H:%M %Z";
+
+/// For a text that a translation can predate: its key, an older key, and what to use if only that one is translated.
+/// `{older}` is the older text. An empty stand-in leaves out a note that the older release did not show.
+#[rustfmt::skip]
+const STAND_INS: &[(&str, &str, &str)] = &[
+    ("charge.tax_stated", "charge.tax", "({older})"),
+    ("mail.order_cancellation.subject", "order.status.cancelled", "{older}: {product}"),
+    ("mail.order_cancellation.heading", "order.status.cancelled", "{older}"),
+    ("mail.order_cancellation.text", "order.status.cancelled", "{older}: {product}"),
+    ("mail.order_cancellation.button", "mail.refund.button", "{older}"),
+    ("mail.wait_cancellation.subject", "mail.sale_cancellation.subject", "{older}"),
+    ("mail.wait_cancellation.heading", "mail.sale_cancellation.heading", "{older}"),
+    ("mail.wait_cancellation.text", "mail.sale_cancellation.subject", "{older}"),
+    ("mail.wait_cancellation.button", "front.title", "{older}"),
+    ("mail.refund.order", "mail.refund.text", "#{number}"),
+    ("page.to_step", "page.sale", "↓"),
+    ("time.days_and_time", "time.days", "{days} {older} {time}"),
+    ("draw.pay_hours", "draw.due", ""),
+    ("draw.pay_minutes", "draw.due", ""),
+    ("gate.progress", "gate.waiting.title", "{older}"),
+    ("gate.keep_place", "gate.waiting.title", ""),
+];
 
 pub(super) fn read(settings: &RawSettings) -> Result<BTreeMap<Language, Messages>, Error> {
     let english = built_in(ENGLISH);
-    let language = |tag| parse_language(tag).expect("a valid tag");
-    let mut all = BTreeMap::from([(language("en"), english.clone()), (language("de"), built_in(GERMAN))]);
     let mut files = BTreeMap::new();
     for (name, text) in settings.read_dir(KEY)? {
         let invalid = |cause: &str| settings.error_at(KEY, format!("`{KEY}`: {name}: {cause}"));
@@ -33,14 +56,57 @@ pub(super) fn read(settings: &RawSettings) -> Result<BTreeMap<Language, Messages
             return Err(invalid("another file has the same language; merge them"));
         }
     }
+    Ok(complete(files))
+}
+
+/// Returns every text in the built-in languages and in those of the merchant's `files`.
+fn complete(files: BTreeMap<Language, Messages>) -> BTreeMap<Language, Messages> {
+    let english = built_in(ENGLISH);
+    let language = |tag| parse_language(tag).expect("a valid tag");
+    let mut all = BTreeMap::from([(language("en"), english.clone()), (language("de"), built_in(GERMAN))]);
+
     // `de` sorts before `de-ch`, which therefore builds on the merchant's German.
     for (language, texts) in files {
-        let base = language.split('-').next().and_then(|base| all.get(base));
-        let mut messages = base.unwrap_or(&english).clone();
+        let base = language.split('-').next().unwrap_or_default();
+        let mut messages = all.get(base).cloned().unwrap_or_default();
         messages.extend(texts);
+        if base != "en" {
+            avoid_english(&mut messages);
+        }
         all.insert(language, messages);
     }
-    Ok(all)
+
+    // Only now, so that English from a base language does not count as translated.
+    for messages in all.values_mut() {
+        for (key, text) in &english {
+            messages.entry(key.clone()).or_insert_with(|| text.clone());
+        }
+    }
+    all
+}
+
+fn avoid_english(translated: &mut Messages) {
+    for &(key, older_key, stand_in) in STAND_INS {
+        if let Some(text) = translated.get(older_key).map(|older| fill(stand_in, &[("older", older)])) {
+            translated.entry(key.to_owned()).or_insert(text);
+        }
+    }
+
+    // The names of months and days exist only in English.
+    let has_names = |format: &String| {
+        let time = format_epoch(format).unwrap_or_default().to_lowercase();
+        time.contains("jan") || time.contains("thu")
+    };
+    let has_translated_mail = translated.keys().any(|key| key.starts_with("mail."));
+    if has_translated_mail && translated.get(TIME_FORMAT_KEY).is_none_or(has_names) {
+        translated.insert(TIME_FORMAT_KEY.to_owned(), NUMERIC_TIME_FORMAT.to_owned());
+    }
+}
+
+/// Formats Thursday, 1 January 1970. Returns `None` if the format is invalid.
+fn format_epoch(format: &str) -> Option<String> {
+    let epoch = jiff::ZonedDateTime::new(jiff::Timestamp::UNIX_EPOCH, jiff::tz::TimeZone::UTC);
+    jiff::fmt::strtime::format(format, &epoch).ok()
 }
 
 pub(super) fn parse_language(tag: &str) -> Option<Language> {
@@ -115,18 +181,11 @@ impl TextChecker<'_> {
         if let Some(unknown) = placeholders(text).difference(&known).next() {
             return Err(format!("{key:?} has no placeholder {unknown:?}; its English text is {english:?}"));
         }
-        let is_time_format = || {
-            jiff::fmt::strtime::format(
-                text,
-                &jiff::ZonedDateTime::new(jiff::Timestamp::UNIX_EPOCH, jiff::tz::TimeZone::UTC),
-            )
-            .is_ok()
-        };
         match key {
             _ if text.trim().is_empty() || text.len() > TEXT_BYTES_MAX => Err(format!(
                 "{key:?} must have 1 to {TEXT_BYTES_MAX} bytes; remove it to keep the built-in text"
             )),
-            "mail.format.time" if !is_time_format() => {
+            TIME_FORMAT_KEY if format_epoch(text).is_none() => {
                 Err(format!("{key:?} must be a strftime format like {english:?}"))
             }
             _ => Ok(()),
@@ -164,6 +223,57 @@ mod tests {
         for (key, text) in &english {
             assert_eq!(german.get(key).map(|text| placeholders(text)), Some(placeholders(text)), "{key}");
         }
+    }
+
+    fn french(texts: Messages) -> Messages {
+        let language = parse_language("fr").expect("a valid tag");
+        complete(BTreeMap::from([(language.clone(), texts)])).remove(&language).expect("French")
+    }
+
+    /// Marks each text of a release as translated, and returns the keys that are then still in English.
+    fn english_keys_after_translating(released_keys: &str) -> Vec<String> {
+        let english = built_in(ENGLISH);
+        let translated = released_keys.lines().map(|key| (key.to_owned(), format!("fr {}", english[key])));
+        let mut messages = french(translated.collect());
+
+        messages.retain(|key, text| english[key] == *text);
+        messages.into_keys().collect()
+    }
+
+    #[test]
+    fn upgrade_puts_no_english_into_a_complete_translation() {
+        let keys_of_0_5 = include_str!("../../web/messages/released/0.5.0.txt");
+        assert_eq!(english_keys_after_translating(keys_of_0_5), [""; 0], "give each new text a stand-in");
+
+        // Only a shop that turns on a feature of 0.5.0 shows these.
+        assert_eq!(
+            english_keys_after_translating(include_str!("../../web/messages/released/0.4.0.txt")),
+            ["draw.excluded", "draw.mailbox_entered", "gate.blocked.lead", "gate.blocked.title"]
+        );
+
+        // The notice goes to the shop's staff, whose console is in English too.
+        let mut keys = english_keys_after_translating(include_str!("../../web/messages/released/0.3.0.txt"));
+        keys.retain(|key| key.starts_with("mail.") || key.starts_with("charge."));
+        assert!(keys.iter().all(|key| key.starts_with("mail.withdrawal_notice.")), "{keys:?}");
+    }
+
+    #[test]
+    fn stand_in_replaces_neither_a_translation_nor_the_english_of_an_untranslated_mail() {
+        let order_text = |json| french(built_in(json))["mail.refund.order"].clone();
+        assert_eq!(order_text(r#"{"pay.button": "Payer"}"#), "order {number}");
+        assert_eq!(order_text(r#"{"mail.refund.text": "Pour {product}"}"#), "#{number}");
+        assert_eq!(
+            order_text(r#"{"mail.refund.text": "x", "mail.refund.order": "la commande"}"#),
+            "la commande"
+        );
+    }
+
+    #[test]
+    fn translated_mail_has_no_english_month() {
+        let format = |json| french(built_in(json))[TIME_FORMAT_KEY].clone();
+        assert_eq!(format(r#"{"mail.refund.text": "x"}"#), NUMERIC_TIME_FORMAT);
+        assert_eq!(format(r#"{"mail.format.time": "le %-d %B %Y"}"#), NUMERIC_TIME_FORMAT);
+        assert_eq!(format(r#"{"mail.format.time": "le %d/%m/%Y"}"#), "le %d/%m/%Y");
     }
 
     #[test]
