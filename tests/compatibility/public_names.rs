@@ -81,6 +81,9 @@ async fn collect_public_names(release: Release, source: &Path) -> (PublicNames, 
     if release.rules >= 4 {
         names.add_rules_4_output(&cluster).await;
     }
+    if release.rules >= 5 {
+        names.add_rules_5_output(&cluster).await;
+    }
     names.add_exit_codes(&cluster).await;
     for node in NODE_IDS {
         names.add_metrics(&get_text(&cluster, node, "/metrics").await);
@@ -326,6 +329,24 @@ impl PublicNames {
             ("order show", &order),
             ("order resend", &order_with_email),
             ("product pause --cancel-holds", "sale-gig.adult"),
+        ] {
+            self.add_command_output(cluster, command, args).await;
+        }
+    }
+
+    /// Adds the output of the commands that 0.5.0 introduced.
+    async fn add_rules_5_output(&mut self, cluster: &Cluster) {
+        for (command, args) in [
+            ("gate show", "sale-options"),
+            ("gate evict", "sale-options 203.0.113.7"),
+            ("draw clusters", "sale-screened"),
+            ("draw exclude", "sale-screened email:ben@example.org"),
+            ("draw status", "sale-screened"),
+            (
+                "product adjust --on-hand",
+                "0 sale-counted.item --expected-sold 0 --deduct-sales --allow-shortfall --reason count",
+            ),
+            ("token create", "Warehouse --role stock"),
         ] {
             self.add_command_output(cluster, command, args).await;
         }

@@ -21,8 +21,9 @@ pub(crate) const V0_1: Release = Release { commit: "6b473bf", rules: 1 };
 pub(crate) const V0_2: Release = Release { commit: "abec8ad1", rules: 2 };
 pub(crate) const V0_3: Release = Release { commit: "06e13bc5", rules: 3 };
 pub(crate) const V0_4: Release = Release { commit: "0e699cee", rules: 4 };
+pub(crate) const V0_5: Release = Release { commit: "a1abcd26", rules: 5 };
 /// Oldest first.
-pub(crate) const RELEASES: [Release; 4] = [V0_1, V0_2, V0_3, V0_4];
+pub(crate) const RELEASES: [Release; 5] = [V0_1, V0_2, V0_3, V0_4, V0_5];
 
 /// The recorded draws name this beacon's chain, so its arguments must not change.
 pub(crate) fn beacon() -> LocalRandomnessBeacon {

@@ -12,9 +12,9 @@ use futures_util::future::join_all;
 use serde_json::Value;
 
 use super::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
-use super::release::{Release, V0_1, V0_2, V0_3, V0_4};
+use super::release::{Release, V0_1, V0_2, V0_3, V0_4, V0_5};
 use super::sample_sale::rules_4::{self, Credentials};
-use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3};
+use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3, rules_5};
 use super::upgrade::{take_snapshots, wait_for_state_machine_upgrade};
 use super::{TIMEOUT, cli_runner};
 
@@ -52,6 +52,11 @@ async fn data_directories_of_0_4_open_without_loss() {
 }
 
 #[tokio::test]
+async fn data_directories_of_0_5_open_without_loss() {
+    verify_data_directories(V0_5).await;
+}
+
+#[tokio::test]
 async fn backup_of_0_1_restores_without_loss() {
     verify_backup(V0_1).await;
 }
@@ -72,6 +77,11 @@ async fn backup_of_0_4_restores_without_loss() {
 }
 
 #[tokio::test]
+async fn backup_of_0_5_restores_without_loss() {
+    verify_backup(V0_5).await;
+}
+
+#[tokio::test]
 async fn scheduled_backup_of_0_3_restores_without_loss() {
     verify_scheduled_backup(V0_3).await;
 }
@@ -79,6 +89,11 @@ async fn scheduled_backup_of_0_3_restores_without_loss() {
 #[tokio::test]
 async fn scheduled_backup_of_0_4_restores_without_loss() {
     verify_scheduled_backup(V0_4).await;
+}
+
+#[tokio::test]
+async fn scheduled_backup_of_0_5_restores_without_loss() {
+    verify_scheduled_backup(V0_5).await;
 }
 
 async fn verify_scheduled_backup(release: Release) {
@@ -93,7 +108,7 @@ async fn verify_scheduled_backup(release: Release) {
 #[tokio::test]
 #[ignore = "run by .ci/slow-tests"]
 async fn backup_from_data_of_each_release_restores_without_loss() {
-    for (release, node) in [(V0_1, 2), (V0_2, 3), (V0_3, 3), (V0_4, 3)] {
+    for (release, node) in [(V0_1, 2), (V0_2, 3), (V0_3, 3), (V0_4, 3), (V0_5, 3)] {
         let receiver = WebhookReceiver::start().await;
         let mut cluster = prepare_cluster(release, "restored", &receiver);
         release.unpack_directory(&cluster.file_path(""), "nodes");
@@ -215,6 +230,9 @@ async fn verify_recorded_responses(release: Release, cluster: &Cluster, response
 
 async fn verify_sale_continues(release: Release, cluster: &Cluster) {
     verify_buyer_limits(cluster).await;
+    if release.rules >= 5 {
+        rules_5::verify_sale_continues(&cluster.api, "snapshot").await;
+    }
     if release.rules >= 4 {
         rules_4::verify_sale_continues(&cluster.api, "snapshot").await;
     }
@@ -350,6 +368,9 @@ async fn record_all_reads(release: Release, api: &Api, sale_names: &[&str]) -> V
     }
     if release.rules >= 4 {
         reads.extend(rules_4::record_reads(api, sale_names).await);
+    }
+    if release.rules >= 5 {
+        reads.extend(rules_5::record_reads(api, sale_names).await);
     }
     reads
 }

@@ -4,6 +4,7 @@
 pub(crate) mod rules_2;
 pub(crate) mod rules_3;
 pub(crate) mod rules_4;
+pub(crate) mod rules_5;
 
 use std::future::{IntoFuture, ready};
 use std::sync::{Arc, Mutex};
@@ -40,6 +41,9 @@ pub(crate) async fn run(release: Release, api: &Api, node: u64, sale_name: &str)
     }
     if release.rules >= 4 {
         Box::pin(sale.run_rules_4()).await;
+    }
+    if release.rules >= 5 {
+        Box::pin(sale.run_rules_5()).await;
     }
     sale.run_external_payments(&external_group).await;
     sale.run_provider_payments(&provider_group).await;

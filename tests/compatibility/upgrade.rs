@@ -19,7 +19,7 @@ use super::TIMEOUT;
 use super::recorded_call::{RecordedCall, breaking_differences, json_str, record_get, send_as_admin};
 use super::release::Release;
 use super::sample_sale::rules_4::{self, Credentials};
-use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events};
+use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_5};
 use crate::chaos::fair_access::gate::start_moving_line;
 use crate::e2e::sign_in::wait_for_status;
 
@@ -93,6 +93,9 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
     assert!(honours_key_of_join(&api, "upgraded").await);
     if release.rules >= 4 {
         rules_4::verify_sale_continues(&api, "released").await;
+    }
+    if release.rules >= 5 {
+        rules_5::verify_sale_continues(&api, "released").await;
     }
 
     cluster.stop(3).await;

@@ -345,8 +345,12 @@ pub(crate) async fn record_reads(api: &Api, sale_names: &[&str]) -> Vec<Recorded
 
     let mut gates = record_get(api, 1, "/v1/gates").await;
     for gate in gates.response["data"].as_array_mut().expect("a list") {
-        // This is not stored, and depends on the time of the request.
-        gate["status"].as_object_mut().expect("an object").remove("estimated_wait_seconds");
+        // These depend on the time of the request. From rules 5, visitors who do not poll become absent.
+        let status = gate["status"].as_object_mut().expect("an object");
+        status.remove("estimated_wait_seconds");
+        if status.remove("absent").is_some() {
+            status.remove("waiting");
+        }
     }
 
     let mut reads = vec![gates];
