@@ -3,6 +3,7 @@
 mod cli_runner;
 mod declared_names;
 mod features;
+mod new_objects;
 mod openapi;
 mod public_names;
 mod recorded_call;
