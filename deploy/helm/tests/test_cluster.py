@@ -18,7 +18,8 @@ from processes import CommandError, run
 DEPLOY = Path(__file__).parents[2]
 CHART = DEPLOY / "helm/flashsale"
 RELEASE_BEFORE_CHART = "06e13bc5"
-LATEST_RELEASE = "0e699cee"
+FIRST_CHART_RELEASE = "0e699cee"
+LATEST_RELEASE = "a1abcd26"
 STORAGE = ["flashsale-1", "flashsale-2", "flashsale-3"]
 GATEWAY = "flashsale-gateway-1"
 
@@ -134,9 +135,16 @@ class ClusterTest(unittest.TestCase):
         self.kubernetes.kubectl("apply", "--kustomize", DEPLOY / "kubernetes")
         self.finish_upgrade(before)
 
+    def test_upgrade_first_chart(self) -> None:
+        self.kubernetes.enter_namespace("first-chart")
+        self.upgrade_chart(FIRST_CHART_RELEASE)
+
     def test_upgrade_latest_chart(self) -> None:
         self.kubernetes.enter_namespace("latest-chart")
-        chart = self.extract(f"{LATEST_RELEASE}:deploy") / "helm/flashsale"
+        self.upgrade_chart(LATEST_RELEASE)
+
+    def upgrade_chart(self, release: str) -> None:
+        chart = self.extract(f"{release}:deploy") / "helm/flashsale"
         self.follow(self.kubernetes.helm("install", "flashsale", chart))
         before = self.sell_before_upgrade()
         self.helm("upgrade", "--reuse-values")
