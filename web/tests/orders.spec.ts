@@ -156,13 +156,37 @@ test("units are refunded with their share, and the buyer sees that and the tax",
     await submit(page, "Refund €6.66");
     await expect(figure(page, "Net")).toHaveText("€0.00");
     await expect(unitsOf(page, "Cup")).toHaveText(["3", "3", "1", "0"]);
-    const lines = [{ product_id: "mug", quantity: 1 }];
+    const lines = (restock_quantity: number) => [{ product_id: "mug", quantity: 1, restock_quantity }];
     expect(bodies).toEqual([
-        { lines, restock: true },
-        { lines, restock: false, amount: 1000 },
-        { lines, restock: false },
+        { lines: lines(1) },
+        { lines: lines(0), amount: 1000 },
+        { lines: lines(0) },
         { restock: false },
     ]);
+});
+
+test("the operator says how many units go back on sale after a return", async ({ page, cluster }) => {
+    await cluster.product("jug", { name: "Jug", price: { amount: 2000, currency: "eur" }, max_per_buyer: 2 });
+    const order = await buy(cluster, "jug", "jo", { quantity: 2 });
+    await cluster.call("POST", `/v1/orders/${order.id}/returns`, { quantity: 1 });
+    await cluster.call("POST", `/v1/orders/${order.id}/refunds`, {
+        lines: [{ product_id: "jug", quantity: 1 }],
+        amount: 1500,
+    });
+    await signIn(page, cluster, `#/orders/${order.id}`);
+    await expect(figure(page, "Refunded")).toHaveText("-€15.00");
+
+    const dialog = await open(page, "Refund");
+    await dialog.getByLabel("Put units back on sale").check();
+    await expect(dialog).toContainText("Do not count the 1 unit already back on sale.");
+    await fill(page, { "Restock Jug": "2" });
+    await page.keyboard.press("Enter");
+    await expect(dialog.getByLabel("Restock Jug")).toHaveAttribute("aria-invalid", "true");
+    await fill(page, { "Restock Jug": "1" });
+    await inspect(page, "order-refund-restock");
+    await submit(page, "Refund €19.95");
+    await expect(figure(page, "Net")).toHaveText("€0.00");
+    await expect(unitsOf(page, "Jug")).toHaveText(["2", "2", "2", "0"]);
 });
 
 test("an order that the shop collected shows its stated tax and its refund", async ({ page, cluster }) => {

@@ -3941,6 +3941,11 @@ export interface components {
             product_id: string;
             /** Format: int32 */
             quantity: number;
+            /**
+             * Format: int32
+             * @description Present if the request said how many of these units go back on sale.
+             */
+            restock_quantity?: number;
         };
         /** @description A product of an order, and the units to refund. */
         RefundLineRequest: {
@@ -3948,6 +3953,12 @@ export interface components {
             product_id: string;
             /** Format: int32 */
             quantity: number;
+            /**
+             * Format: int32
+             * @description Exactly how many of these units go back on sale, beside any that were returned earlier. Set it in every line or
+             *     in none. It replaces `restock`.
+             */
+            restock_quantity?: number | null;
         };
         /**
          * @description A page of `Refund` objects.
@@ -3982,11 +3993,27 @@ export interface components {
             amount: number;
             /** @example usd */
             currency: string;
+            /** @description The refunded lines, in the order's sequence. Absent until the cluster accepts `restock_quantity`. */
+            lines?: components["schemas"]["RefundPreviewLine"][];
             /**
              * Format: int64
              * @description What is left to refund before this refund.
              */
             refundable_amount: number;
+            /**
+             * Format: int32
+             * @description The units that would go back on sale.
+             */
+            restocked_quantity: number;
+        };
+        /** @description What a refund would do to the stock of one product. */
+        RefundPreviewLine: {
+            product_id: string;
+            /**
+             * Format: int32
+             * @description The highest `restock_quantity` for this line.
+             */
+            restockable_quantity: number;
             /**
              * Format: int32
              * @description The units that would go back on sale.
@@ -4008,7 +4035,7 @@ export interface components {
             amount?: number | null;
             /** @description The units to refund. They are no longer to be shipped. */
             lines?: components["schemas"]["RefundLineRequest"][] | null;
-            /** @description Must be true or false. */
+            /** @description Whether the units go back on sale. Units that were returned earlier can count as some of them. */
             restock?: boolean;
         };
         /** @description Parameters for replacing a node. */
@@ -4659,6 +4686,8 @@ export interface components {
         };
         /** @description A browser's session. */
         Session: {
+            /** @description The release whose defaults new objects get, from `cluster.api_version`. */
+            api_version: string;
             /** @description The name of the cluster. */
             cluster: string;
             /** Format: date-time */

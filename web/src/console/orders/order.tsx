@@ -3,7 +3,7 @@
 import type { JSX } from "preact";
 import type { Activity, Dispute, Order, OrderLine, Refund } from "@flashsale/client";
 import { Badge, Notice } from "../../shared/controls";
-import { count, dateTime, label, money } from "../../shared/format";
+import { count, dateTime, label, money, plural } from "../../shared/format";
 import { isUnpaid, refundedUnits, shownStatus, unlistedTax } from "../../shared/order";
 import { ACTIVITY_COLUMNS } from "../activity";
 import {
@@ -100,7 +100,7 @@ const REFUND_COLUMNS: Column<Refund>[] = [
         header: "Units",
         cell: ({ lines }) => lines.length > 0 && <ProductLines items={lines} />,
     },
-    { header: "Back on sale", cell: (refund) => (refund.restock ? "Yes" : "No") },
+    { header: "Back on sale", cell: describeRestock },
     {
         header: "Refunded through",
         cell: (refund) => (refund.source === "provider" ? "The provider's dashboard" : "flashsale"),
@@ -288,4 +288,10 @@ function DisputeDetails({ dispute }: { dispute: Dispute }): JSX.Element {
             />
         </Section>
     );
+}
+
+function describeRestock({ restock, lines }: Refund): string {
+    if (!restock) return "No";
+    const units = lines.reduce((sum, line) => sum + (line.restock_quantity ?? 0), 0);
+    return units > 0 ? plural(units, "unit") : "Yes";
 }

@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { Order, RefundRequest } from "@flashsale/client";
+import type { Order, RefundPreview, RefundRequest } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, money, plural } from "../../shared/format";
 import { isUnpaid } from "../../shared/order";
@@ -20,7 +20,11 @@ type Values = {
     /** Null until the operator types an amount. */
     amount: string | null;
     restock: boolean;
+    /** By product id. A line without an entry has the server's suggestion. */
+    restockQuantities: Map<string, string>;
 };
+
+type PreviewLine = NonNullable<RefundPreview["lines"]>[number];
 
 type Props = { order: Order; refundable: number; onChange: () => void; onClose: () => void };
 
@@ -34,6 +38,7 @@ export function RefundDialog(props: Props): JSX.Element {
         quantities: left.map(() => ""),
         amount: null,
         restock: false,
+        restockQuantities: new Map(),
     });
     const { values, inputs } = form;
     const { scope } = values;
@@ -59,9 +64,35 @@ export function RefundDialog(props: Props): JSX.Element {
         );
     }
     const amount = tryParse(() => parseRefund(values.amount));
-    const restockable = preview.data?.restocked_quantity ?? 0;
+    // A cluster that is being upgraded sends no lines, and accepts only `restock`.
+    const previewLines = preview.data?.lines;
+    const restockable = previewLines?.filter((line) => line.restockable_quantity > 0) ?? [];
+    const parseRestock = (texts: Values["restockQuantities"]) =>
+        new Map(
+            values.restock ? restockable.map((line) => [line.product_id, parseRestocked(line, texts)]) : [],
+        );
+    const restockCount = previewLines
+        ? restockable.reduce(
+              (sum, line) => sum + (tryParse(() => parseRestocked(line, values.restockQuantities)) ?? 0),
+              0,
+          )
+        : (preview.data?.restocked_quantity ?? 0);
     const isCancellation = refundable === 0 || amount === 0;
     const unitsText = units.length > 0 ? plural(totalQuantity(units), "unit") : "units";
+
+    function describeUnits(restocked: Map<string, number>): RefundRequest {
+        const restock = values.restock && restockCount > 0;
+        if (!previewLines) return scope === "units" ? { lines, restock } : { restock };
+
+        // For a whole order, `restock` is exact too, and the refund stays one that names no lines.
+        const restocksAll =
+            order.lines.every((line) => line.refunded_quantity === 0) &&
+            restockable.every((line) => restocked.get(line.product_id) === line.restockable_quantity);
+        if (scope !== "units" && (!restock || restocksAll)) return { restock };
+        return {
+            lines: lines.map((line) => ({ ...line, restock_quantity: restocked.get(line.product_id) ?? 0 })),
+        };
+    }
 
     async function submit(): Promise<void> {
         form.parse({ quantities: parseUnits });
@@ -70,10 +101,12 @@ export function RefundDialog(props: Props): JSX.Element {
             throw new Error("The refund is not calculated yet. Check it, and submit again.");
         }
 
-        const { amount } = form.parse({ amount: parseRefund });
-        const body: RefundRequest = { restock: values.restock && restockable > 0 };
-        if (scope === "units") body.lines = lines;
-        if (amount !== share) body.amount = amount;
+        const { amount, restockQuantities } = form.parse({
+            amount: parseRefund,
+            restockQuantities: parseRestock,
+        });
+        const body = describeUnits(restockQuantities);
+        if (amount !== (body.lines ? preview.data?.amount : share)) body.amount = amount;
         const outcome = order.capture === "external" ? "recorded" : "started";
         const success = isCancellation
             ? `Cancelled ${unitsText}`
@@ -84,11 +117,12 @@ export function RefundDialog(props: Props): JSX.Element {
         props.onChange();
     }
 
-    /** An amount that was typed for another selection must not be refunded for this one. */
-    function resettingAmount<T>(input: Binding<T>): Binding<T> {
+    /** Numbers that were typed for another selection must not apply to this one. */
+    function resettingNumbers<T>(input: Binding<T>): Binding<T> {
         function onChange(value: T): void {
             input.onChange(value);
             inputs.amount.onChange(null);
+            inputs.restockQuantities.onChange(new Map());
         }
         return { ...input, onChange };
     }
@@ -107,13 +141,13 @@ export function RefundDialog(props: Props): JSX.Element {
             onClose={props.onClose}
         >
             {Object.keys(scopes).length > 1 && (
-                <ChoiceField label="Scope" options={scopes} {...resettingAmount(inputs.scope)} />
+                <ChoiceField label="Scope" options={scopes} {...resettingNumbers(inputs.scope)} />
             )}
             {scope === "all" && left.length > 0 && (
                 <ProductLines items={left.map(({ line, quantity }) => ({ ...line, quantity }))} />
             )}
             {scope === "units" && (
-                <QuantityFields left={left} currency={currency} {...resettingAmount(inputs.quantities)} />
+                <QuantityFields left={left} currency={currency} {...resettingNumbers(inputs.quantities)} />
             )}
             {scope !== "all" && refundable > 0 && (
                 <TextField
@@ -129,8 +163,14 @@ export function RefundDialog(props: Props): JSX.Element {
                 />
             )}
             {!!preview.error && <Notice tone="danger">{errorMessage(preview.error)}</Notice>}
-            {restockable > 0 && (
-                <Checkbox label={`Put ${plural(restockable, "unit")} back on sale`} {...inputs.restock} />
+            {(restockable.length > 0 || restockCount > 0) && (
+                <Checkbox
+                    label={`Put ${restockCount > 0 ? plural(restockCount, "unit") : "units"} back on sale`}
+                    {...inputs.restock}
+                />
+            )}
+            {values.restock && restockable.length > 0 && (
+                <RestockFields order={order} lines={restockable} {...inputs.restockQuantities} />
             )}
             <Notice tone="warning">
                 {scope !== "amount" && "The units leave the packing list. "}
@@ -179,6 +219,46 @@ function QuantityFields({ left, currency, value, error, onChange }: QuantityProp
                     value={value[index] ?? ""}
                     error={index === Math.max(firstInvalid, 0) ? error : undefined}
                     onChange={(text) => onChange(value.with(index, text))}
+                />
+            ))}
+        </div>
+    );
+}
+
+function restockText(line: PreviewLine, texts: Values["restockQuantities"]): string {
+    return texts.get(line.product_id) ?? String(Math.min(line.restocked_quantity, line.restockable_quantity));
+}
+
+function parseRestocked(line: PreviewLine, texts: Values["restockQuantities"]): number {
+    return parseQuantity(restockText(line, texts), line.restockable_quantity);
+}
+
+type RestockProps = Binding<Values["restockQuantities"]> & { order: Order; lines: PreviewLine[] };
+
+function RestockFields({ order, lines, value, error, onChange }: RestockProps): JSX.Element {
+    const nameOf = useProductNames(order.lines);
+    const firstInvalid = lines.find((line) => tryParse(() => parseRestocked(line, value)) === undefined);
+
+    function hint({ product_id, restockable_quantity }: PreviewLine): string {
+        const returned = order.lines.find((line) => line.product_id === product_id)?.returned_quantity ?? 0;
+        const limit = `Up to ${count(restockable_quantity)}`;
+        return returned > 0
+            ? `${limit}. Do not count the ${plural(returned, "unit")} already back on sale.`
+            : limit;
+    }
+
+    return (
+        <div class="columns refund-units">
+            {lines.map((line) => (
+                <TextField
+                    key={line.product_id}
+                    label={`Restock ${nameOf(line.product_id)}`}
+                    inputMode="numeric"
+                    placeholder="0"
+                    hint={hint(line)}
+                    value={restockText(line, value)}
+                    error={line === firstInvalid ? error : undefined}
+                    onChange={(text) => onChange(new Map(value).set(line.product_id, text))}
                 />
             ))}
         </div>
