@@ -54,7 +54,7 @@ export class Cluster {
     }
 
     /** Starts one node with an admin listener. `config` adds sections such as `[auth]`, `[shop]` and `[payment]`. */
-    static async single(config: string) {
+    static async single(config: string, clusterSettings = "") {
         const cluster = new Cluster();
         const [http, admin, peer] = await freeAddresses(3);
         const roles = ["viewer", "service", "admin"];
@@ -65,6 +65,7 @@ export class Cluster {
             `${config}
       [cluster]
       name = "test"
+      ${clusterSettings}
       [storage]
       data = "."
       [auth.tokens]

@@ -4,7 +4,7 @@ import type { Gate, GateDescription } from "@flashsale/client";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Notice } from "../../shared/controls";
-import { client, FormDialog, href, navigate, statusOf, toast } from "../kit";
+import { client, FormDialog, href, navigate, statusOf, toast, useSession } from "../kit";
 import { Checkbox, type Form, MoreOptions, TextField, TimeField, useForm } from "../kit/form";
 import {
     formatDuration,
@@ -70,8 +70,8 @@ function parsePassDuration(text: string): number {
     throw new InputError("Enter a duration from 10 seconds to 1 day.");
 }
 
-function toValues(gate: Gate | undefined) {
-    const options = gate ?? NEW_GATE_OPTIONS;
+function toValues(gate: Gate | undefined, apiVersion: string | undefined) {
+    const options: Partial<Gate> = gate ?? (apiVersion === "0.4.0" ? {} : NEW_GATE_OPTIONS);
     return {
         name: gate?.name ?? "",
         origins: gate?.origins.join("\n") ?? "",
@@ -117,7 +117,8 @@ type Props = { gate?: Gate; onChange: () => void; onClose: () => void };
 
 export function GateEditor({ gate, onChange, onClose }: Props): JSX.Element {
     const [base] = useState(gate);
-    const form = useForm(toValues(base));
+    const { api_version } = useSession();
+    const form = useForm(toValues(base, api_version));
     const [refused, setRefused] = useState<GateDescription>();
 
     async function save(name: string, body: GateDescription, idempotencyKey: string): Promise<void> {
@@ -151,7 +152,7 @@ export function GateEditor({ gate, onChange, onClose }: Props): JSX.Element {
         });
 
         // A cluster that is being upgraded refuses every option.
-        const before: Record<string, unknown> = toValues(base);
+        const before: Record<string, unknown> = toValues(base, api_version);
         const now: Record<string, unknown> = form.values;
         const options = Object.entries(form.parse(OPTION_PARSERS)).filter(
             ([key]) => now[key] !== before[key],
