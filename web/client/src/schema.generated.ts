@@ -517,6 +517,11 @@ export interface paths {
 export type webhooks = Record<string, never>;
 export interface components {
     schemas: {
+        /** @description The result of accepting the loss of writes that only absent voters may have. */
+        AcceptedLoss: {
+            /** @description The shards that were waiting for a voter. */
+            shards: components["schemas"]["ShardLoss"][];
+        };
         /**
          * @description The way in which buyers get the units of a product group.
          * @example {
@@ -4124,6 +4129,11 @@ export interface components {
              */
             applied_index: number;
             /**
+             * @description Whether the replica dropped a damaged last write after a crash, and has not yet made sure that it lacks
+             *     nothing that it acknowledged.
+             */
+            in_doubt: boolean;
+            /**
              * Format: int64
              * @description The number of entries by which this replica trails the most advanced one.
              */
@@ -4720,6 +4730,18 @@ export interface components {
              */
             shard: number;
         };
+        /** @description A shard that was waiting for a voter. */
+        ShardLoss: {
+            /** @description The IDs of the nodes that it was waiting for. */
+            absent_voters: number[];
+            /** @description Whether the shard goes on without them. If not, too few of its voters are reachable. */
+            accepted: boolean;
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            id: number;
+        };
         /** @description The move of one shard's replicas. */
         ShardMove: {
             /**
@@ -4743,6 +4765,11 @@ export interface components {
         };
         /** @description The status of a shard. */
         ShardStatus: {
+            /**
+             * @description The absent voters that the shard must wait for, because they may have the only copy of a write that a
+             *     replica in doubt has dropped. Empty while the shard has a leader.
+             */
+            awaited_voters: number[];
             /**
              * Format: int32
              * @description The shard number.
