@@ -65,21 +65,16 @@ impl Doubts {
         log: &RecoveredLog,
         was_closed: bool,
     ) -> Result<Doubts, Error> {
-        let file = AtomicFile { magic: MAGIC, path: dir.join(FILE_NAME) };
+        let file = doubt_file(dir);
         let stored: Option<SettledShards> = file.read(&*disk).map_err(file_error)?;
 
-        let mut unmarked = Vec::new();
-        for (segment, offset) in log.next_frame_positions() {
-            if !end_mark::is_at(segment, offset)? {
-                unmarked.push((segment, offset));
-            }
-        }
+        let unmarked = without_end_mark(log.next_frame_positions())?;
 
         let mut settled = stored.clone().flatten();
         if !was_closed && let Some((segment, offset)) = find_dropped_frame(&unmarked, stored.is_some())? {
             tracing::warn!(
                 "discarding torn final frame at byte {offset} of {}; it may also be a damaged frame that was \
-                 acknowledged, so each replica checks its log with the other voters before it votes",
+                 acknowledged, so each replica first asks its shard's other voters, if there are any",
                 segment.path.display()
             );
             settled = Some(BTreeSet::new());
@@ -107,6 +102,37 @@ impl Doubts {
         }
         Ok(())
     }
+}
+
+fn doubt_file(dir: &Path) -> AtomicFile {
+    AtomicFile { magic: MAGIC, path: dir.join(FILE_NAME) }
+}
+
+/// Fails if a stopped log may have lost a frame at one of `next_frame_positions`. Changes nothing.
+pub(super) fn check_no_dropped_frame<'a>(
+    disk: &dyn Disk,
+    dir: &Path,
+    next_frame_positions: impl Iterator<Item = (&'a Segment, u32)>,
+) -> Result<(), Error> {
+    let has_end_marks = doubt_file(dir).read::<SettledShards>(disk).map_err(file_error)?.is_some();
+    let unmarked = without_end_mark(next_frame_positions)?;
+
+    match find_dropped_frame(&unmarked, has_end_marks)? {
+        Some((segment, offset)) => Err(segment.corruption_error(offset, "the last write is torn or damaged")),
+        None => Ok(()),
+    }
+}
+
+fn without_end_mark<'a>(
+    positions: impl Iterator<Item = (&'a Segment, u32)>,
+) -> Result<Vec<(&'a Segment, u32)>, Error> {
+    let mut unmarked = Vec::new();
+    for (segment, offset) in positions {
+        if !end_mark::is_at(segment, offset)? {
+            unmarked.push((segment, offset));
+        }
+    }
+    Ok(unmarked)
 }
 
 /// Returns the first of the `unmarked` positions at which a frame may have been synced.
@@ -171,7 +197,10 @@ impl ShardLog {
     /// Changes a doubt to [`Doubt::Entries`]. The shard's vote must be durable, and at least as high as every
     /// forgotten vote that can elect a leader.
     pub fn narrow_doubt(&self, up_to: Option<LogId>) {
-        lock(&self.writer_driver.doubts.state).awaited_entries.insert(self.shard.id, up_to);
+        // Each bound is sufficient by itself. One that rose with a busy leader's log might never be reached.
+        let mut state = lock(&self.writer_driver.doubts.state);
+        let bound = state.awaited_entries.entry(self.shard.id).or_insert(up_to);
+        *bound = up_to.min(*bound);
     }
 
     /// Ends the doubt if the log has the entries that it awaits. Returns whether the shard is now free of doubt.

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::error::Error;
-use super::frame;
 use super::replay::ReplayState;
 use super::segment::{self, PAGE_BYTES, Segment};
 use super::segment_reader::SegmentReader;
 use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
+use super::{doubt, frame};
 use crate::disk::Disk;
 
 /// The result of reading a log to its end.
@@ -33,13 +33,20 @@ pub(super) struct RecoveredLog {
 }
 
 impl RecoveredLog {
-    /// Returns each position at which a frame after `end` can start. The writer leaves the rest of a segment unused
-    /// if a record does not fit, so that includes the start of the preallocated segments.
     pub(super) fn next_frame_positions(&self) -> impl Iterator<Item = (&Segment, u32)> {
         let current = self.segments.back().map(|segment| (&**segment, self.next_frame_offset));
-        let current = current.filter(|(segment, offset)| *offset < segment.size_bytes);
-        current.into_iter().chain(self.preallocated_segments.iter().map(|segment| (segment, PAGE_BYTES)))
+        next_frame_positions(current, self.preallocated_segments.iter())
     }
+}
+
+/// Returns each position at which the frame after `end` can start. The writer leaves the rest of a segment unused if a
+/// record does not fit, so that includes the start of the `later` segments.
+fn next_frame_positions<'a>(
+    end: Option<(&'a Segment, u32)>,
+    later: impl Iterator<Item = &'a Segment>,
+) -> impl Iterator<Item = (&'a Segment, u32)> {
+    let end = end.filter(|(segment, offset)| *offset < segment.size_bytes);
+    end.into_iter().chain(later.map(|segment| (segment, PAGE_BYTES)))
 }
 
 /// Reads and replays the segments in `dir`.
@@ -69,14 +76,23 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<RecoveredLog, Error
     })
 }
 
-/// Like [`recover`], but also returns what was replayed before an error.
+/// Like [`recover`], but also returns what was replayed before an error. A damaged last frame is an error too.
 pub(super) fn replay_until_damage(
+    disk: &dyn Disk,
+    dir: &Path,
     segments: &[Arc<Segment>],
     marker: &CleanShutdownMarker,
 ) -> (ReplayState, Result<(), Error>) {
     let mut scanner = SegmentScanner::new(segments);
-    let result =
-        scanner.read_all().and_then(|()| marker.check_log_end(scanner.end, scanner.torn_frame_position));
+    let result = scanner.read_all().and_then(|()| {
+        if marker.exists()? {
+            return marker.check_log_end(scanner.end, scanner.torn_frame_position);
+        }
+
+        let mut rest = segments.iter().skip(scanner.segment_index).map(|segment| &**segment);
+        let end = rest.next().map(|segment| (segment, scanner.next_frame_offset));
+        doubt::check_no_dropped_frame(disk, dir, next_frame_positions(end, rest))
+    });
     (scanner.replay_state, result)
 }
 

@@ -30,7 +30,7 @@ impl StoppedLog {
             })
         });
         let marker = CleanShutdownMarker::new(Arc::new(ReadOnlyDisk), dir);
-        let (state, scanned) = recovery::replay_until_damage(&segments, &marker);
+        let (state, scanned) = recovery::replay_until_damage(&ReadOnlyDisk, dir, &segments, &marker);
         let newest_segment = segments.last().map_or(0, |segment| segment.number);
         let missing_segment = SegmentHighWaterMark::open(&ReadOnlyDisk, dir, newest_segment)
             .err()

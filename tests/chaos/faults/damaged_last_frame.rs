@@ -175,6 +175,9 @@ async fn leader_refills_a_follower_that_dropped_an_acknowledged_frame() {
 
     cluster.kill(&[2]);
     damage_log(&cluster, 2, Some("first-buyer"), Damage::FlippedBit);
+    let salvage = cluster.run_cli(&[], "backup --from-data nodes/node-2 --out salvaged").await;
+    assert!(salvage.stderr.contains("the last write is torn or damaged"), "{salvage:?}");
+
     cluster.start_and_wait(&[2]).await;
     cluster.node(2).wait_for_log("no longer in doubt").await;
 

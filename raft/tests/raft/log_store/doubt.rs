@@ -120,11 +120,13 @@ async fn each_shard_stays_in_doubt_until_it_has_the_awaited_entries() {
     let log = reopen(&disk);
     let mut shard1 = shard_log(&log, 1);
     assert!(!shard1.settle_doubt().await.unwrap(), "a clean shutdown settles nothing");
-    shard1.narrow_doubt(Some(log_id(1, 2)));
-    assert!(!shard1.settle_doubt().await.unwrap());
+    for bound in [5, 2, 9] {
+        shard1.narrow_doubt(Some(log_id(1, bound)));
+        assert!(!shard1.settle_doubt().await.unwrap());
+    }
 
     append_and_sync(&mut shard1, entries(1, 2..3, 10)).await.unwrap();
-    assert!(shard1.settle_doubt().await.unwrap());
+    assert!(shard1.settle_doubt().await.unwrap(), "the lowest bound counts");
 
     let log = reopen(&disk);
     assert_eq!(shard_log(&log, 1).doubt(), None);
