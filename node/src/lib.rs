@@ -22,7 +22,7 @@ pub use base::config::{
 pub use base::error::Error;
 pub use cluster::audit::replica_report::{AuditResult, ReplicaReport};
 pub use cluster::failover::fast_failover::IsLeaderSilentCall;
-pub use cluster::log_doubt::{AbsentVoters, ReplicaInDoubt};
+pub use cluster::log_doubt::{AbsentVoters, ClusterDoubts, ReplicaInDoubt};
 pub use cluster::membership::change_requests::{ChangeError, ChangeProgress, ShardMove};
 pub use cluster::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
 pub use cluster::membership::replace::{NodeReplacement, ReplaceError, ReplaceProgress};

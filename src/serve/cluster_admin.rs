@@ -80,7 +80,8 @@ impl ClusterAdmin for NodeClusterAdmin {
     }
 
     async fn accept_loss(&self) -> AcceptedLoss {
-        let mut doubts = self.node.cluster_view.replicas_in_doubt(AbsentVoters::AcceptLoss).await;
+        let node::ClusterDoubts { replicas: mut doubts, silent_nodes } =
+            self.node.cluster_view.replicas_in_doubt(AbsentVoters::AcceptLoss).await;
         doubts.retain(|doubt| !doubt.awaited_voters.is_empty());
         doubts.sort_by_key(|doubt| doubt.shard);
 
@@ -89,7 +90,7 @@ impl ClusterAdmin for NodeClusterAdmin {
             absent_voters: cluster_status::awaited_voters(doubts),
             accepted: doubts.iter().all(|doubt| doubt.is_loss_accepted),
         });
-        AcceptedLoss { shards: shards.collect() }
+        AcceptedLoss { shards: shards.collect(), not_answered: silent_nodes }
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {

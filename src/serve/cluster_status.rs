@@ -90,7 +90,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         }
     });
     let shards = reports.iter().filter_map(|(shard, reports)| {
-        Some(shard_status(*shard, topology.members.get(shard)?, reports, &doubts))
+        Some(shard_status(*shard, topology.members.get(shard)?, reports, &doubts.replicas))
     });
     let voter_count = || {
         let members = topology.members.values().next()?;

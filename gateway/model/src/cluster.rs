@@ -218,6 +218,8 @@ pub struct NodeCompaction {
 pub struct AcceptedLoss {
     /// The shards that were waiting for a voter.
     pub shards: Vec<ShardLoss>,
+    /// The IDs of the connected nodes that did not answer in time. Shards may still wait because of them.
+    pub not_answered: Vec<u64>,
 }
 
 /// A shard that was waiting for a voter.

@@ -19,7 +19,7 @@ use raft::log::Doubt;
 use raft::members::Members;
 use raft::peer::{Error, PeerRefusal};
 use raft::types::{LeaderId, LogId, NodeId, Vote};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
 use crate::base::peer_call::{ANY_SHARD, Call, call};
@@ -33,6 +33,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Allows for a survey with a hung voter and a failed leadership check, and keeps the cluster's status prompt.
 const DOUBTS_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Also allows for the sync of a vote, and stays below a client's timeout.
+const ACCEPT_LOSS_TIMEOUT: Duration = Duration::from_secs(4);
 /// After a power loss, the nodes start at different times. A shorter wait is not worth a warning.
 const WARN_AFTER: Duration = Duration::from_secs(3);
 
@@ -91,6 +93,14 @@ pub struct ReplicaInDoubt {
     pub is_loss_accepted: bool,
 }
 
+/// The replicas in doubt on the connected nodes.
+#[derive(Debug, Default)]
+pub struct ClusterDoubts {
+    pub replicas: Vec<ReplicaInDoubt>,
+    /// The nodes that did not answer in time, and may have further ones.
+    pub silent_nodes: Vec<NodeId>,
+}
+
 /// The reports of a shard's replicas, including this node's. All were made after this node started.
 struct Survey {
     reports: BTreeMap<NodeId, LogReport>,
@@ -109,6 +119,19 @@ impl Survey {
     /// Returns `None` before the first election.
     fn highest_vote(&self) -> Option<LeaderTerm> {
         self.reports.values().map(|report| report.vote).filter(|vote| vote.term > 0).max()
+    }
+
+    /// Returns the vote that the replica on `own_id` must adopt.
+    ///
+    /// A leader of a release up to 0.5.0 never sends again what a follower has acknowledged in its term. A replica
+    /// that may need that therefore ends the term.
+    fn vote_to_adopt(&self, own_id: NodeId) -> Option<LeaderTerm> {
+        let vote = self.highest_vote()?;
+        let is_older_release = |report: &LogReport| report.members.is_none() && report.last_entry.is_some();
+        let is_behind = self.reports[&own_id].last_entry.map(LogId::from) < self.last_entry();
+
+        let must_end_term = is_behind && self.reports.get(&vote.node).is_some_and(is_older_release);
+        Some(if must_end_term { LeaderTerm { term: vote.term + 1, node: own_id } } else { vote })
     }
 
     fn last_entry(&self) -> Option<LogId> {
@@ -171,7 +194,11 @@ impl ClusterView {
         }
 
         replica.doubt_settled.notify_one();
-        info!(%shard, "the replica's log is no longer in doubt");
+        if replica.membership.get().all_voters() == BTreeSet::from([self.config.node]) {
+            warn!(%shard, "the shard has no other voter, so the discarded frame is lost even if it was acknowledged");
+        } else {
+            info!(%shard, "the replica's log is no longer in doubt");
+        }
     }
 
     /// Tries once to get the two bounds. Returns `None` if the replica's Raft group has stopped.
@@ -187,7 +214,7 @@ impl ClusterView {
         };
 
         if absent_voters.is_empty() {
-            adopt_bounds(replica, survey.highest_vote(), survey.last_entry()).await?;
+            adopt_bounds(replica, survey.vote_to_adopt(doubt.node), survey.last_entry()).await?;
             return Some(doubt);
         }
         if matches!(replica.log.doubt(), Some(Doubt::Entries { up_to }) if up_to <= survey.last_entry()) {
@@ -201,7 +228,7 @@ impl ClusterView {
         // Without a quorum the shard would stay down, and the loss would be for nothing.
         if policy == AbsentVoters::AcceptLoss && survey.has_quorum() {
             warn!(%shard, ?absent_voters, "an operator accepted the loss of writes that only absent voters have");
-            adopt_bounds(replica, survey.highest_vote(), survey.last_entry()).await?;
+            adopt_bounds(replica, survey.vote_to_adopt(doubt.node), survey.last_entry()).await?;
             doubt.is_loss_accepted = true;
         }
         doubt.awaited_voters = absent_voters;
@@ -263,17 +290,45 @@ impl ClusterView {
         LogReportCall::respond(&local_report(replica).await.ok_or(PeerRefusal::Stopping)?)
     }
 
-    /// Returns the replicas in doubt on every node that responds, after each has applied `policy`.
-    pub fn replicas_in_doubt(&self, policy: AbsentVoters) -> BoxFuture<'_, Vec<ReplicaInDoubt>> {
-        Box::pin(async move {
-            let deadline = Instant::now() + DOUBTS_TIMEOUT;
-            let ask = |node| DoubtsCall::send(&self.peers, node, ANY_SHARD, &policy, deadline);
-            let remote = join_all(self.peers.connected_nodes().into_iter().map(ask));
-            let local = tokio::time::timeout_at(deadline, self.local_doubts(policy));
+    /// Returns the replicas in doubt, after each has applied `policy`.
+    pub fn replicas_in_doubt(&self, policy: AbsentVoters) -> BoxFuture<'_, ClusterDoubts> {
+        let deadline = Instant::now()
+            + match policy {
+                AbsentVoters::Wait => DOUBTS_TIMEOUT,
+                AbsentVoters::AcceptLoss => ACCEPT_LOSS_TIMEOUT,
+            };
+        let nodes = self.peers.connected_nodes().into_iter().chain([self.config.node]);
+        let answers = join_all(
+            nodes.map(|node| async move { (node, self.fetch_doubts(node, policy, deadline).await) }),
+        );
 
-            let (local, remote) = tokio::join!(local, remote);
-            local.into_iter().chain(remote.into_iter().flatten()).flatten().collect()
+        Box::pin(async move {
+            let mut doubts = ClusterDoubts::default();
+            for (node, answer) in answers.await {
+                match answer {
+                    Some(replicas) => doubts.replicas.extend(replicas),
+                    None => doubts.silent_nodes.push(node),
+                }
+            }
+            doubts
         })
+    }
+
+    async fn fetch_doubts(
+        &self,
+        node: NodeId,
+        policy: AbsentVoters,
+        deadline: Instant,
+    ) -> Option<Vec<ReplicaInDoubt>> {
+        if node == self.config.node {
+            return timeout_at(deadline, self.local_doubts(policy)).await.ok();
+        }
+
+        match DoubtsCall::send(&self.peers, node, ANY_SHARD, &policy, deadline).await {
+            // Releases up to 0.5.0 know no doubt.
+            Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => Some(Vec::new()),
+            result => result.ok(),
+        }
     }
 
     pub(crate) async fn local_doubts(&self, policy: AbsentVoters) -> Vec<ReplicaInDoubt> {
@@ -361,6 +416,20 @@ mod tests {
     #[test]
     fn newest_log_decides_who_must_report() {
         assert_eq!(absent_voters([(2, report(3, 8, &[1, 2, 3])), (3, report(3, 9, &[2, 3, 4]))]), [4]);
+    }
+
+    #[test]
+    fn replica_that_is_behind_ends_the_term_of_an_older_releases_leader() {
+        let adopted_term = |own_index, leader_report| {
+            let reports = [(1, leader_report), (2, report(1, own_index, &[1, 2, 3]))].into();
+            Survey { reports, known_members: members(&[1, 2, 3]) }.vote_to_adopt(2).map(|vote| vote.term)
+        };
+        let current = report(1, 9, &[1, 2, 3]);
+        let older = LogReport { members: None, ..current };
+
+        assert_eq!(adopted_term(8, current), Some(4));
+        assert_eq!(adopted_term(9, older.clone()), Some(4));
+        assert_eq!(adopted_term(8, older), Some(5));
     }
 
     #[test]

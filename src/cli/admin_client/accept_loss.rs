@@ -29,7 +29,15 @@ pub(super) async fn run(Args { yes, connection }: Args) -> Result<(), Error> {
 
     let response = connection.api_client()?.call(ApiRequest::post("/v1/cluster/accept-loss", None)).await?;
     let json = response.raw_body.clone();
-    let AcceptedLoss { shards } = response.json()?;
+    let AcceptedLoss { shards, not_answered } = response.json()?;
+    if shards.is_empty() && !not_answered.is_empty() {
+        let reason = format!(
+            "{} did not answer, so the outcome is unknown; check `flashsale cluster status`, and repeat the command if \
+             a shard still waits",
+            list("node", &not_answered)
+        );
+        return Err(Error::AwaitsVoter { reason });
+    }
     output::print_line(if connection.json { json } else { format_result(&shards) });
 
     let waiting = Vec::from_iter(shards.iter().filter(|shard| !shard.accepted).map(|shard| shard.id.into()));

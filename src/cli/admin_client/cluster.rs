@@ -344,7 +344,8 @@ fn unreachable_warning(
         }
         None => {
             "it is still a member, so start it; if it has moved, run `flashsale cluster set-address`; if it is \
-             permanently lost, give its place to a spare with `flashsale cluster replace`"
+             permanently lost, or `cluster accept-loss` went on without it, do not start it, but give its place to a \
+             spare with `flashsale cluster replace`"
                 .to_owned()
         }
     };

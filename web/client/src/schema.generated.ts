@@ -519,6 +519,8 @@ export interface components {
     schemas: {
         /** @description The result of accepting the loss of writes that only absent voters may have. */
         AcceptedLoss: {
+            /** @description The IDs of the connected nodes that did not answer in time. Shards may still wait because of them. */
+            not_answered: number[];
             /** @description The shards that were waiting for a voter. */
             shards: components["schemas"]["ShardLoss"][];
         };

@@ -178,7 +178,10 @@ impl ClusterAdmin for FakeBackend {
     }
 
     async fn accept_loss(&self) -> AcceptedLoss {
-        AcceptedLoss { shards: vec![ShardLoss { id: 0, absent_voters: vec![3], accepted: true }] }
+        AcceptedLoss {
+            shards: vec![ShardLoss { id: 0, absent_voters: vec![3], accepted: true }],
+            not_answered: Vec::new(),
+        }
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {
