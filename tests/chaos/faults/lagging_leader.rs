@@ -12,11 +12,11 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Several heartbeats, each of which tells the followers how far they may apply.
 const OBSERVATION_TIME: Duration = Duration::from_secs(1);
 
-/// Returns a batch of 25 attempts whose events take 600 KB.
+/// Returns a batch of 50 attempts with 600 KB of metadata.
 fn bulky_batch(number: u64) -> ApiRequest {
-    let attempts = (0..25).map(|index| {
+    let attempts = (0..50).map(|index| {
         let buyer = format!("filler-{number}-{index}");
-        let metadata: Value = (0..48).map(|key| (key.to_string(), format!("{buyer:x<500}"))).collect();
+        let metadata: Value = (0..24).map(|key| (key.to_string(), format!("{buyer:x<500}"))).collect();
         json!({ "product_id": "hat", "buyer_id": buyer, "idempotency_key": "key", "quantity": 1, "metadata": metadata })
     });
     let body = json!({ "attempts": attempts.collect::<Value>() });
@@ -29,7 +29,7 @@ async fn sell_until_the_leader_stalls(cluster: &Cluster) {
         let response = cluster.api.client.send(1, &bulky_batch(number)).await;
         let results = response.as_ref().ok().and_then(|response| response.body["results"].as_array());
         if !results.is_some_and(|results| results.iter().all(|result| result["status"] == 201)) {
-            assert!(number >= 40, "batch {number} failed before the queue was full: {response:?}");
+            assert!(number >= 20, "batch {number} failed before the queue was full: {response:?}");
             return;
         }
     }
