@@ -96,6 +96,7 @@ export type RefundPreview = Schemas["RefundPreview"];
 export type RefundRequest = Schemas["RefundRequest"];
 export type Replacement = Schemas["Replacement"];
 export type Compaction = Schemas["Compaction"];
+export type AcceptedLoss = Schemas["AcceptedLoss"];
 export type ReplacementStatus = Schemas["ReplacementStatus"];
 export type Replay = Schemas["Replay"];
 export type ReplayRequest = Schemas["ReplayRequest"];
