@@ -98,7 +98,7 @@ test("the page names the site, and keeps its progress through a reload", async (
         await page.route("**/place", (route) => route.fulfill({ json }));
         await page.reload();
         await expect(page.getByRole("progressbar")).toHaveJSProperty("position", (99 - ahead) / 100);
-        await page.waitForFunction("history.state === 98");
+        await expect.poll(() => page.evaluate("history.state")).toBe(98);
     }
     await inspect(page, "gate-progress");
 });
