@@ -23,7 +23,7 @@ call!(pub(crate) ConfirmedMembersCall = 20: () => Option<Members>);
 
 impl ClusterView {
     /// Asks the leader of `shard` for the current membership. The leader first confirms with a quorum that it
-    /// still leads. Returns `None` if no leader confirms that, or if a membership change is uncommitted.
+    /// still leads. Returns `None` if no leader confirms that, or if the leader has not applied the last change.
     pub(crate) async fn fetch_confirmed_members(&self, shard: ShardId) -> Option<Members> {
         self.replicas.slot(shard)?;
         // Use the leader that other nodes report, because the local `ReplicaSlot::leader` may be stale: a
@@ -44,12 +44,15 @@ impl ClusterView {
         if !replica.leadership_check.confirm(leader_term).await {
             return None;
         }
+
         let members = replica.raft.with_raft_state(|state| {
             let committed = state.membership_state.committed();
             let effective = state.membership_state.effective();
             Members::from_log(effective).filter(|_| committed.log_id() == effective.log_id())
         });
-        members.await.ok()?
+        // Like every read from a leader, this one shows only applied state. A slow leader could otherwise let a node
+        // delete its replica while the state machine of every replica still lists it as a voter.
+        members.await.ok()?.filter(|members| members.log_index <= Some(replica.stats.applied_index()))
     }
 
     /// Calls a voter of `shard` on another node, and tries the other voters if that fails. The call must be
