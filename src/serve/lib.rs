@@ -46,7 +46,7 @@ use jwt_keys::JwtKeyWatcher;
 use list_endpoints::ListCache;
 use memory_monitor::MemoryMonitor;
 use node::jobs::payments::{PaymentWorker, ProviderHandle};
-use node::replica::shard::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
+use node::replica::shard::leader::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
 use node::{Node, NodeEnvironment};
 use prometheus_client::registry::Registry;
 use scheduled_backups::ScheduledBackups;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::{DurationMillis, Money, PaymentMode, SaleTerms, UnixMillis};
-use node::replica::shard::payment_admission::AdmitAllPayments;
+use node::replica::shard::leader::payment_admission::AdmitAllPayments;
 use node::{Config, Node, RaftTiming};
 use tokio::net::TcpListener;
 

@@ -21,9 +21,9 @@ use crate::reads::remote_cache::poller::ChangesPollRequest;
 use crate::replica::audit_pages::AuditPageRequest;
 use crate::replica::lane_requests::UnitsRequest;
 use crate::replica::product_cache::ChangesPage;
-use crate::replica::shard::refusal_round::RefusalRound;
-use crate::replica::shard::short_path::Refusals;
-use crate::route::refuser::RoundResponse;
+use crate::replica::shard::refusals::candidates::Refusals;
+use crate::replica::shard::refusals::round::RefusalRound;
+use crate::route::refusals::refuser::RoundResponse;
 use crate::route::{ForwardRequest, ForwardResponse};
 
 /// Splits `bytes` into peer frames and tries every decoder on each. Returns the number of successful decodes.

@@ -52,15 +52,15 @@ use crate::reads::remote_cache::queries::LocalQueriesCall;
 use crate::replica::Replica;
 use crate::replica::lane_requests::{LanesHandle, RequestLaneStockCall};
 use crate::replica::replicas::Replicas;
+use crate::replica::shard::clock::poller::NodeTimeCall;
 use crate::replica::shard::clock::{ClockReading, NodeClockReport};
-use crate::replica::shard::clock_poller::NodeTimeCall;
 use crate::replica::shard::inbox::Origin;
-use crate::replica::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
+use crate::replica::shard::leader::info::{LeaderInfo, LeaderInfoResponse};
 use crate::replica::shard::reply::ReplyTo;
 use crate::replica::shard::request::LeaderReply;
 use crate::replica::shard::state_machine::{Raft, ShardStateMachine};
-use crate::route::refuser::{RefusalRoundCall, RefuseCall};
-use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall, ShardRouter, refuser};
+use crate::route::refusals::refuser::{self, RefusalRoundCall, RefuseCall};
+use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall, ShardRouter};
 use crate::storage::order_archive::Archive;
 
 pub(crate) struct NodePeerRequestHandler {

@@ -47,7 +47,7 @@ use crate::replica::lane_requests::{LanesHandle, PendingUnitsRequest};
 use crate::replica::payment_tasks::PaymentTaskQueue;
 use crate::replica::product_cache::ProductCache;
 use crate::replica::replicas::Replicas;
-use crate::replica::shard::payment_admission::SharedPaymentAdmission;
+use crate::replica::shard::leader::payment_admission::SharedPaymentAdmission;
 use crate::replica::store::ReplicaStore;
 use crate::replica::{ReplicaDeps, SavedShardState, access_views};
 use crate::route::ShardRouter;

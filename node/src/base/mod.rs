@@ -6,6 +6,7 @@ pub mod handover;
 pub mod log_entry;
 pub mod peer_call;
 pub(crate) mod placement;
+pub(crate) mod prehashed_map;
 #[cfg(test)]
 #[path = "../../../raft/tests/raft/peer/support/random.rs"]
 #[allow(dead_code, unreachable_pub, reason = "the peer tests use the remaining items")]

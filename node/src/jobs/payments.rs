@@ -24,7 +24,7 @@ use crate::jobs::provider_events::EventPoller;
 use crate::reads::orders::Orders;
 use crate::replica::actors::payment_saga::{SagaDeps, SagaHandle};
 use crate::replica::payment_tasks::PaymentTaskQueue;
-use crate::replica::shard::payment_admission::{PaymentAdmission, SharedPaymentAdmission};
+use crate::replica::shard::leader::payment_admission::{PaymentAdmission, SharedPaymentAdmission};
 use crate::replica::shard::request::ShardOp;
 
 /// Timeout for committing a payment task's result to the Raft log. After a timeout, the saga retries if the

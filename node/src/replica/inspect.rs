@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use crate::replica::replicas::{ReplicaSlot, Replicas};
 use crate::replica::shard::clock::ClockReading;
-use crate::replica::shard::leader_info::LeaderInfo;
+use crate::replica::shard::leader::info::LeaderInfo;
 use crate::replica::shard::state_machine::Raft;
 use crate::replica::shard::stats::ShardStats;
 use crate::storage::event_journal::JournalStats;

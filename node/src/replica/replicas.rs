@@ -16,7 +16,7 @@ use tokio::sync::{Notify, watch};
 use crate::base::config::Config;
 use crate::replica::Replica;
 use crate::replica::shard::inbox::ShardInbox;
-use crate::replica::shard::leader_info::LeaderInfo;
+use crate::replica::shard::leader::info::LeaderInfo;
 use crate::replica::shard::stats::ShardStats;
 
 /// The handles of one shard that exist whether or not this node has a replica of the shard. An open replica

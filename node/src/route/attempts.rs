@@ -10,8 +10,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::router::ShardRouter;
 use crate::replica::shard::clock::ClockReading;
+use crate::replica::shard::refusals::candidates::HashedAttempts;
 use crate::replica::shard::request::{ShardOp, ShardSecret};
-use crate::replica::shard::short_path::HashedAttempts;
 
 type AttemptResult = Result<CommandResult, SubmitError>;
 

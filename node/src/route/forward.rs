@@ -18,12 +18,12 @@ use tokio::time::Instant;
 
 use super::leader_cache::LeaderCache;
 use super::parkable::{ParkableCalls, QueueKey};
-use super::refuser::Refuser;
+use super::refusals::refuser::Refuser;
 use crate::base::handover::Destination;
 use crate::base::log_entry;
 use crate::base::peer_call::{Call, call};
 use crate::replica::replicas::ReplicaSlot;
-use crate::replica::shard::leader_info::LeaderInfoResponse;
+use crate::replica::shard::leader::info::LeaderInfoResponse;
 use crate::replica::shard::reply::ReplyTo;
 use crate::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
 use crate::replica::shard::stats::ShardStats;

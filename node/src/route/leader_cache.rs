@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::base::peer_call::{Call, call};
 use crate::replica::shard::clock::ClockReading;
-use crate::replica::shard::leader_info::{LeaderInfo, LeaderInfoResponse};
+use crate::replica::shard::leader::info::{LeaderInfo, LeaderInfoResponse};
 use crate::replica::shard::request::{LeaderTerm, ShardSecret};
 
 const FETCH_TIMEOUT: Duration = Duration::from_millis(250);
@@ -24,7 +24,7 @@ const FETCH_BACKOFF: Duration = Duration::from_millis(10);
 /// Lifetime of a cached entry. It limits how far request timestamps lag the leader's clock: the estimate
 /// [`CachedLeader::log_time_at`] loses 100 ms in this time. With more lag, a client's retry could appear to
 /// have been sent before the first try was refused. The leader would then reject the retry as a delayed
-/// duplicate (see [`crate::replica::shard::idempotency_key_fence`]).
+/// duplicate (see [`crate::replica::shard::duplicates::key_fence`]).
 const CACHED_LEADER_TTL_MS: u64 = 50_000;
 
 // Fetches a leader's term, its shard's current time and the secret for hashing idempotency keys.

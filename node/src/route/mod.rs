@@ -5,11 +5,9 @@ mod forward;
 mod leader_cache;
 mod parkable;
 mod pause_detector;
-mod refusal_counts;
-pub mod refuser;
+pub mod refusals;
 mod router;
 mod send;
-mod short_path;
 mod stock_lane_redirect;
 
 pub use attempts::AttemptOptions;

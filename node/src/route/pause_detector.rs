@@ -2,7 +2,7 @@
 //!
 //! A client may retry a delayed request and be refused. The delayed original must then not take effect, so
 //! the leader rejects older requests with the same idempotency key (see
-//! [`crate::replica::shard::idempotency_key_fence`]). That check fails if the original gets a timestamp later
+//! [`crate::replica::shard::duplicates::key_fence`]). That check fails if the original gets a timestamp later
 //! than its real arrival.
 //!
 //! While the process or its machine is paused, requests sit in kernel buffers with unknown arrival times.

@@ -12,7 +12,7 @@ use super::forward::{Forwarder, QueuedRequest, RESPONSE_GRACE};
 use super::leader_cache::{CachedLeader, LeaderCache};
 use crate::base::handover;
 use crate::replica::shard::clock::ClockReading;
-use crate::replica::shard::idempotency_key_fence::request_ttl;
+use crate::replica::shard::duplicates::key_fence::request_ttl;
 use crate::replica::shard::inbox::ShardInbox;
 use crate::replica::shard::reply::ReplyTo;
 use crate::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
@@ -196,7 +196,7 @@ mod tests {
     use engine::Query;
 
     use super::*;
-    use crate::replica::shard::leader_info::LeaderInfoResponse;
+    use crate::replica::shard::leader::info::LeaderInfoResponse;
     use crate::replica::shard::request::{LeaderTerm, ShardSecret};
 
     #[tokio::test]

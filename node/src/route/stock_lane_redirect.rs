@@ -4,7 +4,7 @@
 //!
 //! The router resends the request, instead of asking the client to retry, so that the request keeps its
 //! original arrival time. A shard needs that time to recognize and reject a delayed request whose retry was
-//! already refused (see [`crate::replica::shard::idempotency_key_fence`]).
+//! already refused (see [`crate::replica::shard::duplicates::key_fence`]).
 
 use engine::lanes::{home_lane, lane_shard};
 use engine::{Command, CommandResult, OrderId, Refusal, ReservationId, ShardId, SubmitError};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use engine::command::PutProduct;
 use engine::{Command, CommandResult, DurationMillis, Money, PaymentMode, SaleTerms, ShardId, UnixMillis};
 use futures_util::StreamExt;
-use node::replica::shard::payment_admission::AdmitAllPayments;
+use node::replica::shard::leader::payment_admission::AdmitAllPayments;
 use node::replica::shard::request::ShardOp;
 use node::replica::shard::stats::ShardStats;
 use node::{Config, Node, NodeEnvironment, RaftTiming};

@@ -6,10 +6,10 @@ use engine::command::AdjustStock;
 use engine::{AdjustmentId, Command, CommandResult, Query, Refusal, ScopedIdempotencyKey, SubmitError};
 use node::base::peer_call::Call;
 use node::replica::shard::clock::ClockReading;
-use node::replica::shard::refusal_round::{DraftRefusal, RefusalRound};
+use node::replica::shard::refusals::round::{DraftRefusal, RefusalRound};
 use node::replica::shard::request::ShardOp;
 use node::route::LeaderInfoCall;
-use node::route::refuser::RefusalRoundCall;
+use node::route::refusals::refuser::RefusalRoundCall;
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, SHARD, TEST_TIMEOUT, put_product_command, put_products, wait_until};

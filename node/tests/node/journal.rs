@@ -9,7 +9,7 @@ use engine::command::{AcknowledgeEvents, Cancel, Reserve};
 use engine::{
     Command, CommandResult, Event, EventPayload, OrderId, ReservationId, ScopedIdempotencyKey, UnixMillis,
 };
-use node::replica::shard::payment_admission::AdmitAllPayments;
+use node::replica::shard::leader::payment_admission::AdmitAllPayments;
 use node::replica::shard::request::ShardOp;
 use node::storage::event_journal::{EVENT_FEED_CONSUMER, JournalReadError, JournalStats};
 use node::{

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use engine::command::{PutProduct, Reserve};
 use engine::{Command, CommandResult, OrderId, ReservationId, SaleTerms, ScopedIdempotencyKey};
-use node::replica::shard::payment_admission::AdmitAllPayments;
+use node::replica::shard::leader::payment_admission::AdmitAllPayments;
 use node::replica::shard::request::ShardOp;
 use node::{Error, Node};
 use tempfile::TempDir;

@@ -29,16 +29,16 @@ use crate::cluster::membership::status::{NodeStatusCall, PeerShardStatus, PeerSt
 use crate::cluster::reservation_attempt_counts::{AttemptCounts, AttemptCountsCall};
 use crate::jobs::file_repair::{CheckFilesCall, DamagedFile, FileCheck};
 use crate::replica::audit_pages::{AuditContinuation, AuditPageRequest};
+use crate::replica::shard::clock::poller::NodeTimeCall;
 use crate::replica::shard::clock::{LogTimeEstimate, NodeClockReport};
-use crate::replica::shard::clock_poller::NodeTimeCall;
-use crate::replica::shard::leader_info::LeaderInfoResponse;
-use crate::replica::shard::refusal_round::{
+use crate::replica::shard::leader::info::LeaderInfoResponse;
+use crate::replica::shard::refusals::round::{
     DraftExtension, DraftRefusal, RefusalRound, Verdict, VerdictExtension,
 };
 use crate::replica::shard::request::{
     LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp, ShardSecret,
 };
-use crate::route::refuser::{RefusalRoundCall, RefuseCall, RoundResponse};
+use crate::route::refusals::refuser::{RefusalRoundCall, RefuseCall, RoundResponse};
 use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall};
 
 const NOW: UnixMillis = UnixMillis(1_795_737_600_000);

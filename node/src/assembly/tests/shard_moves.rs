@@ -29,7 +29,7 @@ use crate::cluster::membership::layout::ClusterChange;
 use crate::cluster::membership::replace::NodeReplacement;
 use crate::replica::Replica;
 use crate::replica::replicas::ReplicaSlot;
-use crate::replica::shard::payment_admission::AdmitAllPayments;
+use crate::replica::shard::leader::payment_admission::AdmitAllPayments;
 
 const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 

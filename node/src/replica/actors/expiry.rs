@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::ActorTimer;
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::inbox::{InternalWork, ShardInbox};
-use crate::replica::shard::leader_info::LeaderInfo;
+use crate::replica::shard::leader::info::LeaderInfo;
 use crate::replica::shard::message::{ShardMessage, TimerDeadlines};
 
 /// Maximum time without a batch while a deadline is pending. This limits how far a failover or restart can

@@ -27,7 +27,7 @@ use self::entry::{CachedProduct, ShardProductPart};
 use self::obstacles::Obstacles;
 pub(crate) use self::obstacles::{AccessUpdate, RefusalKinds};
 use crate::replica::change_notifications::ChangeTracker;
-use crate::replica::shard::refusal_round::Obstacle;
+use crate::replica::shard::refusals::round::Obstacle;
 
 const PRODUCTS_PER_LOCK: usize = 128;
 

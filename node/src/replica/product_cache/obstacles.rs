@@ -9,8 +9,8 @@ use engine::view::ProductView;
 use engine::{AdmittedFilter, Command, ProductId, ProductStatus, Shard, ShardId, unkeyed_hash};
 
 use super::{CacheState, ProductCache};
-use crate::replica::shard::prehashed_map::PrehashedMap;
-use crate::replica::shard::refusal_round::Obstacle;
+use crate::base::prehashed_map::PrehashedMap;
+use crate::replica::shard::refusals::round::Obstacle;
 
 /// Kept apart from the products' views, so that a lookup in a large catalog stays within the CPU's cache.
 #[derive(Default)]

@@ -10,21 +10,21 @@ use engine::{DurationMillis, Proposal, Shard, ShardResponse, UnixMillis};
 use raft::types::LogId;
 use tracing::warn;
 
+use super::clock::follower_estimate::LeaderClockEstimate;
 use super::clock::{ClockReading, LogTimeEstimate, NodeClockReport};
-use super::inflight_batches::ProposalMeta;
-use super::inflight_keys::Waiter;
-use super::leader_clock::LeaderClockEstimate;
-use super::leader_info::LeaderInfo;
-use super::leader_state::LeaderState;
+use super::duplicates::inflight_keys::Waiter;
+use super::leader::LeaderState;
+use super::leader::inflight_batches::ProposalMeta;
+use super::leader::info::LeaderInfo;
+use super::leader::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
 use super::message::{CommittedEntry, CoreContext, ShardAction, ShardMessage, TimerDeadlines};
-use super::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
-use super::refusal_round::{Obstacle, RefusalRound, Verdict};
+use super::refusals::candidates::{Refusable, Refusals};
+use super::refusals::round::{Obstacle, RefusalRound, Verdict};
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason, ShardSecret};
-use super::short_path::{Refusable, Refusals};
 use super::state_hash_history::StateHashHistory;
 use super::stats::RequestStage;
 use crate::base::log_entry;
-use crate::replica::shard::admission::MemoryAllowance;
+use crate::replica::shard::leader::admission::MemoryAllowance;
 
 /// Interval between clock polls. A leader polls the nodes' clocks, and a follower polls the leader's clock.
 const CLOCK_POLL_INTERVAL_MS: u64 = 5_000;

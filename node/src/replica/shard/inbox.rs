@@ -12,10 +12,10 @@ use tokio::sync::oneshot;
 use super::clock::micros_since_boot;
 use super::core::ShardCore;
 use super::message::{CommittedEntry, ShardMessage};
-use super::refusal_round::{RefusalRound, Verdict};
+use super::refusals::candidates::Candidates;
+use super::refusals::round::{RefusalRound, Verdict};
 use super::reply::ReplyTo;
 use super::request::{LeaderReply, LeaderRequest, NotExecutedReason};
-use super::short_path::Candidates;
 use crate::base::handover::{self, Destination};
 
 /// Queue length beyond which requests are shed. Draining a full queue takes tens of milliseconds.

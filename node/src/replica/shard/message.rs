@@ -6,8 +6,8 @@ use engine::lanes::{LaneDemand, StockBound};
 use engine::{DurationMillis, Event, ProductId, UnixMillis};
 use raft::types::{LogId, Payload};
 
-pub use super::admission::MemoryAllowance;
 use super::clock::{ClockReading, NodeClockReport};
+pub use super::leader::admission::MemoryAllowance;
 use super::request::{LeaderReply, LeaderRequest, LeaderTerm};
 use super::stats::RequestStage;
 use crate::base::log_entry::BatchWithNonce;

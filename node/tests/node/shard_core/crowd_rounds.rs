@@ -9,9 +9,9 @@ use engine::{
     AdjustmentId, Command, DurationMillis, Feature, LineRefusal, OmittedIfDefault, ProductDetails, Refusal,
     UnixMillis,
 };
-use node::replica::shard::refusal_round::{DraftPosition, RefusalRound, draft_refusals};
+use node::replica::shard::refusals::candidates::Refusals;
+use node::replica::shard::refusals::round::{DraftPosition, RefusalRound, draft_refusals};
 use node::replica::shard::request::{LeaderRequest, NotExecutedReason, ShardOp};
-use node::replica::shard::short_path::Refusals;
 
 use super::harness::ShardHarness;
 use super::{is_done, is_not_executed};

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use engine::limits::PROVIDER_PAYMENT_GRACE;
 use engine::{AccountName, DurationMillis, PaymentMode};
+use node::replica::shard::leader::payment_admission::PaymentAdmission;
 use node::replica::shard::message::ShardMessage;
-use node::replica::shard::payment_admission::PaymentAdmission;
 use node::replica::shard::request::{LeaderReply, NotExecutedReason};
 
 use crate::shard_core::harness::ShardHarness;

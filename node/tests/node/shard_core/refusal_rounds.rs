@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engine::command::Cancel;
 use engine::{Command, PaymentMode, Refusal, ReservationId};
-use node::replica::shard::refusal_round::{Obstacle, RefusalRound, draft_refusals};
+use node::replica::shard::refusals::round::{Obstacle, RefusalRound, draft_refusals};
 use node::replica::shard::request::{LeaderRequest, NotExecutedReason, ShardOp};
 
 use super::harness::ShardHarness;

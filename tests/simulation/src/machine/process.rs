@@ -12,7 +12,7 @@ use engine::record_lists::ListPage;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join3;
 use node::jobs::payments::PaymentWorker;
-use node::replica::shard::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
+use node::replica::shard::leader::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
 use node::{Config, LocalReservationsAndOrders, Node, NodeEnvironment, PageQuery};
 use payment::Provider;
 use raft::log::FatalErrorHook;

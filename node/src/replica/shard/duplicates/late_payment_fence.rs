@@ -5,13 +5,13 @@
 use engine::command::Confirm;
 use engine::{Command, Proposal, Shard, UnixMillis, unkeyed_hash};
 
-use super::leader_state::LeaderState;
+use crate::replica::shard::leader::LeaderState;
 
 /// A node does not count a shorter wait in the date of a request.
 const UNDATED_WAIT_MS: u64 = 100;
 
 #[inline]
-pub(super) fn late_payment(command: &Command) -> Option<&Confirm> {
+pub(crate) fn late_payment(command: &Command) -> Option<&Confirm> {
     let Command::Confirm(confirm) = command.unrecorded() else { return None };
     confirm.options.as_ref()?.replacement.and(Some(confirm))
 }
@@ -22,7 +22,7 @@ fn fence_key(confirm: &Confirm) -> [u8; 16] {
 }
 
 impl<R> LeaderState<R> {
-    pub(super) fn is_payment_fenced(&self, engine: &Shard, confirm: &Confirm, sent_at: UnixMillis) -> bool {
+    pub(crate) fn is_payment_fenced(&self, engine: &Shard, confirm: &Confirm, sent_at: UnixMillis) -> bool {
         engine.awaits_late_payment(confirm.reservation)
             && self
                 .refused_key_fence
@@ -30,7 +30,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Records a committed refusal. Returns whether it is final, which it is not while a copy is already past the fence.
-    pub(super) fn fence_payment(
+    pub(crate) fn fence_payment(
         &mut self,
         confirm: &Confirm,
         rest_of_batch: &[Proposal],

@@ -14,15 +14,15 @@ use engine::{
 };
 use smallvec::smallvec;
 
+use super::LeaderState;
 use super::inflight_batches::{PendingProposal, ProposalMeta};
-use super::inflight_keys::{JoinResult, Waiter};
-use super::late_payment_fence::late_payment;
-use super::leader_state::LeaderState;
-use super::message::CoreContext;
-use super::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
-use super::stats::RequestStage;
 use super::stock_lane_shortage::{is_lane_short, outgoing_claim};
 use crate::base::log_entry;
+use crate::replica::shard::duplicates::inflight_keys::{JoinResult, Waiter};
+use crate::replica::shard::duplicates::late_payment_fence::late_payment;
+use crate::replica::shard::message::CoreContext;
+use crate::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
+use crate::replica::shard::stats::RequestStage;
 
 /// Maximum number of commands waiting to be proposed.
 const QUEUED_COMMANDS_MAX: usize = 100_000;
@@ -33,7 +33,7 @@ impl<R> LeaderState<R> {
     /// `is_leadership_confirmed` means that a quorum confirmed this node as leader after the requests were
     /// made. The state then includes every write that was acknowledged before the requests, so refusals and
     /// query results can be sent at once.
-    pub(super) fn admit_all(
+    pub(crate) fn admit_all(
         &mut self,
         engine: &Shard,
         ctx: &mut CoreContext<'_, R>,

@@ -20,8 +20,8 @@ use raft::peer::PeerPool;
 use raft::types::{LogId, NodeId, StoredMembership, Vote};
 use tokio::time::{Instant, timeout_at};
 
-use super::request::LeaderTerm;
-use super::state_machine::Raft;
+use crate::replica::shard::request::LeaderTerm;
+use crate::replica::shard::state_machine::Raft;
 
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time to wait for the voters that were fastest last time, before querying all other voters too.

@@ -1,5 +1,5 @@
 //! Polls other nodes for their wall clocks and their estimates of log time. Log time is the shard's clock,
-//! with which the leader timestamps log entries (see [`super::clock`]).
+//! with which the leader timestamps log entries (see [`super`]).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,9 +12,9 @@ use raft::peer::PeerPool;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
-use super::clock::{ClockReading, NodeClockReport};
-use super::request::LeaderTerm;
+use super::{ClockReading, NodeClockReport};
 use crate::base::peer_call::{Call, call};
+use crate::replica::shard::request::LeaderTerm;
 
 const QUORUM_TIMEOUT: Duration = Duration::from_millis(300);
 /// Extra wait for the remaining nodes once a quorum has responded. The leader steers log time toward the

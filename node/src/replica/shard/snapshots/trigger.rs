@@ -63,11 +63,11 @@ impl SnapshotTrigger {
         threshold.saturating_add(threshold / 32 * self.stagger_steps)
     }
 
-    pub(super) fn watch_log_bytes(&self) -> watch::Receiver<u64> {
+    pub(crate) fn watch_log_bytes(&self) -> watch::Receiver<u64> {
         self.log_bytes_since_snapshot.subscribe()
     }
 
-    pub(super) fn last_snapshot_bytes(&self) -> u64 {
+    pub(crate) fn last_snapshot_bytes(&self) -> u64 {
         self.last_snapshot_bytes
     }
 

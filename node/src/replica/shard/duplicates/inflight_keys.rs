@@ -6,23 +6,23 @@ use std::collections::hash_map::Entry;
 use engine::{IdempotencyFingerprint, UnixMillis};
 use smallvec::{SmallVec, smallvec};
 
-use super::prehashed_map::PrehashedMap;
+use crate::base::prehashed_map::PrehashedMap;
 
 /// Maximum number of waiters per key, to bound memory. A well-behaved client retries only a few times.
-pub(super) const WAITERS_PER_KEY_MAX: usize = 16;
+pub(crate) const WAITERS_PER_KEY_MAX: usize = 16;
 
 /// A reply handle and the deadline of its request.
 #[derive(Debug)]
-pub(super) struct Waiter<R> {
-    pub(super) reply_to: R,
-    pub(super) deadline: UnixMillis,
-    pub(super) is_minimal: bool,
+pub(crate) struct Waiter<R> {
+    pub(crate) reply_to: R,
+    pub(crate) deadline: UnixMillis,
+    pub(crate) is_minimal: bool,
 }
 
 /// Waiters for one result. There is usually exactly one.
-pub(super) type Waiters<R> = SmallVec<[Waiter<R>; 1]>;
+pub(crate) type Waiters<R> = SmallVec<[Waiter<R>; 1]>;
 
-pub(super) enum JoinResult<R> {
+pub(crate) enum JoinResult<R> {
     /// The key was not in flight, and this is its first waiter.
     First,
     /// The waiter will share the result of an earlier request.
@@ -35,7 +35,7 @@ pub(super) enum JoinResult<R> {
 
 /// Idempotency keys of the commands that this shard leader has accepted but not yet applied.
 #[derive(Debug)]
-pub(super) struct InflightKeys<R> {
+pub(crate) struct InflightKeys<R> {
     by_key_hash: PrehashedMap<[u8; 16], KeyEntry<R>>,
     /// Lower bound on the waiters' deadlines, used to skip expiry scans.
     earliest_deadline: UnixMillis,
@@ -54,11 +54,11 @@ impl<R> Default for InflightKeys<R> {
 }
 
 impl<R> InflightKeys<R> {
-    pub(super) fn contains(&self, scope_hash: &[u8; 16]) -> bool {
+    pub(crate) fn contains(&self, scope_hash: &[u8; 16]) -> bool {
         self.by_key_hash.contains_key(scope_hash)
     }
 
-    pub(super) fn join(&mut self, key: &IdempotencyFingerprint, waiter: Waiter<R>) -> JoinResult<R> {
+    pub(crate) fn join(&mut self, key: &IdempotencyFingerprint, waiter: Waiter<R>) -> JoinResult<R> {
         self.earliest_deadline = self.earliest_deadline.min(waiter.deadline);
         match self.by_key_hash.entry(key.scope_hash) {
             Entry::Vacant(vacant) => {
@@ -79,12 +79,12 @@ impl<R> InflightKeys<R> {
     }
 
     /// Removes `key` and returns its waiters in arrival order.
-    pub(super) fn remove(&mut self, key: &IdempotencyFingerprint) -> Waiters<R> {
+    pub(crate) fn remove(&mut self, key: &IdempotencyFingerprint) -> Waiters<R> {
         self.by_key_hash.remove(&key.scope_hash).map(|entry| entry.waiters).unwrap_or_default()
     }
 
     /// Removes the waiters whose deadline has passed. Their keys stay in flight.
-    pub(super) fn take_expired(&mut self, now: UnixMillis) -> Vec<Waiter<R>> {
+    pub(crate) fn take_expired(&mut self, now: UnixMillis) -> Vec<Waiter<R>> {
         let mut expired = Vec::new();
         if now <= self.earliest_deadline {
             return expired;
@@ -100,7 +100,7 @@ impl<R> InflightKeys<R> {
         expired
     }
 
-    pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
+    pub(crate) fn drain(&mut self) -> Vec<Waiter<R>> {
         self.by_key_hash.drain().flat_map(|(_, entry)| entry.waiters).collect()
     }
 }

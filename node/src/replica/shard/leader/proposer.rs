@@ -9,11 +9,11 @@ use openraft::impls::ProgressResponder;
 use raft::types::{LeaderId, Payload};
 use tokio::sync::mpsc;
 
-use super::inbox::{InternalWork, ShardInbox};
 use super::inflight_batches::INFLIGHT_BATCHES_MAX;
-use super::message::ShardMessage;
-use super::request::LeaderTerm;
-use super::state_machine::Raft;
+use crate::replica::shard::inbox::{InternalWork, ShardInbox};
+use crate::replica::shard::message::ShardMessage;
+use crate::replica::shard::request::LeaderTerm;
+use crate::replica::shard::state_machine::Raft;
 
 pub(crate) struct ProposeRequest {
     /// Identifies the batch if it has to be reported as lost.

@@ -3,8 +3,8 @@
 use bincode::{Decode, Encode};
 use engine::UnixMillis;
 
-use super::clock::{ClockReading, LogClock};
-use super::request::{LeaderTerm, ShardSecret};
+use crate::replica::shard::clock::{ClockReading, LogClock};
+use crate::replica::shard::request::{LeaderTerm, ShardSecret};
 
 /// Published state of a leader that is ready to serve requests.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use raft::blocking;
 use raft::disk::Disk;
 use raft::members::SharedMembership;
 
-use super::snapshot_trigger::SnapshotTrigger;
+use super::trigger::SnapshotTrigger;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_COUNT_MAX: u32 = 60;

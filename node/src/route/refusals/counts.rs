@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use thread_local::ThreadLocal;
 use tokio::time::Instant;
 
-use crate::replica::shard::prehashed_map::PrehashedMap;
+use crate::base::prehashed_map::PrehashedMap;
 use crate::replica::shard::request::ShardOp;
 use crate::route::ShardRouter;
 
@@ -22,12 +22,12 @@ type Counts = PrehashedMap<u64, (ProductId, u64)>;
 
 /// Each thread counts by itself, because a crowd wants the same product. Only `take` locks another thread's counts.
 #[derive(Default)]
-pub(super) struct RefusalCounts(ThreadLocal<CachePadded<Mutex<Counts>>>);
+pub(crate) struct RefusalCounts(ThreadLocal<CachePadded<Mutex<Counts>>>);
 
 impl RefusalCounts {
     /// Counts the commands that were refused as sold out. It locks once for each run of one product.
     #[inline]
-    pub(super) fn count<'a>(&self, refusals: impl IntoIterator<Item = (&'a Command, &'a Refusal)>) {
+    pub(crate) fn count<'a>(&self, refusals: impl IntoIterator<Item = (&'a Command, &'a Refusal)>) {
         let mut products = refusals
             .into_iter()
             .filter_map(|(command, refusal)| sold_out_product(command, refusal))
@@ -62,7 +62,7 @@ fn lock(counts: &Mutex<Counts>) -> MutexGuard<'_, Counts> {
 }
 
 /// Returns the command of `op` and its refusal, if it was refused.
-pub(super) fn refused_command<'a, K>(
+pub(crate) fn refused_command<'a, K>(
     (op, result): (&'a ShardOp<K>, &'a Result<CommandResult, SubmitError>),
 ) -> Option<(&'a Command, &'a Refusal)> {
     match (op, result) {

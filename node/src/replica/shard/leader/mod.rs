@@ -1,22 +1,33 @@
 //! Volatile state of a shard's leader, dropped when its term ends.
 
+pub(crate) mod admission;
+mod batch_completion;
+pub(super) mod inflight_batches;
+pub mod info;
+mod parked_request_retry;
+mod parked_requests;
+pub mod payment_admission;
+pub(crate) mod proposer;
+mod stock_claims;
+pub(super) mod stock_lane_shortage;
+
 use std::sync::Arc;
 
 use engine::{Batch, DurationMillis, IdempotencyFingerprint, Proposal, Refusal, Shard, UnixMillis, limits};
 
+use self::inflight_batches::{CommandQueue, InflightBatches, PendingProposal, ProposalMeta};
+use self::parked_requests::ParkedRequests;
+use self::payment_admission::SharedPaymentAdmission;
+use self::stock_claims::PendingClaims;
 use super::clock::{ClockReading, LogClock, NodeClockReport};
-use super::idempotency_key_fence::IdempotencyKeyFence;
-use super::inflight_batches::{CommandQueue, InflightBatches, PendingProposal, ProposalMeta};
-use super::inflight_keys::{InflightKeys, Waiter, Waiters};
-use super::leadership_confirm_queue::{PendingReply, UnconfirmedReplies};
+use super::duplicates::inflight_keys::{InflightKeys, Waiter, Waiters};
+use super::duplicates::key_fence::IdempotencyKeyFence;
 use super::message::{CoreContext, ShardAction};
-use super::parked_requests::ParkedRequests;
-use super::payment_admission::SharedPaymentAdmission;
-use super::refusal_round::LastRounds;
+use super::refusals::round::LastRounds;
+use super::refusals::unconfirmed_replies::{PendingReply, UnconfirmedReplies};
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason};
-use super::stock_claims::PendingClaims;
 use crate::base::log_entry::{self, BatchWithNonce};
-use crate::replica::shard::admission::MemoryAllowance;
+use crate::replica::shard::leader::admission::MemoryAllowance;
 
 /// State of one leader term.
 pub(super) struct LeaderState<R> {

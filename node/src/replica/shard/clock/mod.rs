@@ -4,6 +4,9 @@
 //! The leader corrects its clock by slewing (running slightly fast or slow) toward the lower median of a
 //! quorum's wall clocks. One wrong wall clock therefore cannot shift the expiry of reservations.
 
+pub(super) mod follower_estimate;
+pub mod poller;
+
 use bincode::{Decode, Encode};
 use engine::{DurationMillis, UnixMillis};
 

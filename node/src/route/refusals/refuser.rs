@@ -18,18 +18,18 @@ use raft::types::NodeId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 
-use super::leader_cache::LeaderCache;
 use crate::base::peer_call::{Call, call};
 use crate::replica::Replica;
 use crate::replica::product_cache::{ProductCache, RefusalKinds};
 use crate::replica::replicas::ReplicaSlot;
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::inbox::ShardInbox;
-use crate::replica::shard::leader_info::LeaderInfoResponse;
-use crate::replica::shard::refusal_round::{RefusalRound, Verdict, draft_refusals};
+use crate::replica::shard::leader::info::LeaderInfoResponse;
+use crate::replica::shard::refusals::candidates::{Refusable, Refusals};
+use crate::replica::shard::refusals::round::{RefusalRound, Verdict, draft_refusals};
 use crate::replica::shard::request::{LeaderRequest, LeaderTerm, ShardOp};
-use crate::replica::shard::short_path::{Refusable, Refusals};
 use crate::replica::shard::stats::ShardStats;
+use crate::route::leader_cache::LeaderCache;
 
 /// Fewer requests are forwarded, which costs no more than a round and is faster.
 const ROUND_REQUESTS_MIN: usize = 4;
@@ -53,7 +53,7 @@ call!(pub(crate) RefuseCall = 41: Vec<LeaderRequest> => Refusals);
 
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
 pub struct RoundResponse {
-    /// As in [`ForwardResponse`](super::ForwardResponse).
+    /// As in [`ForwardResponse`](crate::route::ForwardResponse).
     pub(crate) leader_info: Option<LeaderInfoResponse>,
     pub(crate) verdict: Verdict,
 }
@@ -82,7 +82,7 @@ struct State {
 }
 
 impl Refuser {
-    pub(super) fn new(
+    pub(crate) fn new(
         slot: &ReplicaSlot,
         peers: PeerPool,
         leader_cache: Arc<LeaderCache>,
@@ -104,7 +104,7 @@ impl Refuser {
     }
 
     /// Removes and returns the attempts whose product this node last saw as unavailable.
-    pub(super) fn take_candidates<T: AsRef<LeaderRequest>>(&self, requests: &mut Vec<T>) -> Vec<T> {
+    pub(crate) fn take_candidates<T: AsRef<LeaderRequest>>(&self, requests: &mut Vec<T>) -> Vec<T> {
         if !is_worth_a_round(requests.len()) {
             return Vec::new();
         }
@@ -125,13 +125,13 @@ impl Refuser {
         requests.extract_if(.., |request| is_candidate(request)).collect()
     }
 
-    pub(super) fn has_replica(&self) -> bool {
+    pub(crate) fn has_replica(&self) -> bool {
         *self.is_serving.borrow()
     }
 
     /// Returns `requests`, which must all be addressed to `leader`, with their refusals. Drops them if the replica
     /// closes meanwhile.
-    pub(super) async fn refuse<T: AsRef<LeaderRequest> + Send + 'static>(
+    pub(crate) async fn refuse<T: AsRef<LeaderRequest> + Send + 'static>(
         &self,
         leader: LeaderTerm,
         requests: Vec<T>,
@@ -151,7 +151,7 @@ impl Refuser {
     }
 
     /// `short_path_wait` is how long the requests have been on the short path, if they are on it.
-    pub(super) async fn run_round<T: Refusable + Send + 'static>(
+    pub(crate) async fn run_round<T: Refusable + Send + 'static>(
         &self,
         leader: LeaderTerm,
         requests: Vec<T>,
@@ -247,7 +247,7 @@ impl Refuser {
     }
 }
 
-pub(super) fn is_worth_a_round(request_count: usize) -> bool {
+pub(crate) fn is_worth_a_round(request_count: usize) -> bool {
     request_count >= ROUND_REQUESTS_MIN || ignores_load()
 }
 

@@ -9,11 +9,11 @@ use smallvec::SmallVec;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::clock::ClockReading;
-use super::leader_state::LeaderState;
-use super::reply::ReplyTo;
-use super::request::{LeaderReply, LeaderRequest, ShardOp};
-use super::stock_lane_shortage::is_lane_short;
+use crate::replica::shard::clock::ClockReading;
+use crate::replica::shard::leader::LeaderState;
+use crate::replica::shard::leader::stock_lane_shortage::is_lane_short;
+use crate::replica::shard::reply::ReplyTo;
+use crate::replica::shard::request::{LeaderReply, LeaderRequest, ShardOp};
 
 /// The refusal of each attempt, if it has one. Missing entries at the end are `None`.
 pub type Refusals = Vec<Option<Refusal>>;
@@ -56,7 +56,7 @@ impl<T: AsRef<LeaderRequest>> Refusable for T {
 
 /// Returns the result of `decide` for each request, and prefetches the state that it needs. Its last argument is
 /// the buyer's hash from [`Shard::prefetch`].
-pub(super) fn decide_each<'a, T>(
+pub(crate) fn decide_each<'a, T>(
     engine: &Shard,
     requests: &'a [impl Refusable],
     mut decide: impl FnMut(&'a Command, &[u8; 16], Option<u64>) -> Option<T>,
@@ -77,7 +77,7 @@ pub(super) fn decide_each<'a, T>(
 impl<R> LeaderState<R> {
     /// Refuses the attempts that admission would refuse from the applied state, and fences their keys. The caller
     /// must confirm the leadership before it sends the refusals.
-    pub(super) fn refuse_attempts(
+    pub(crate) fn refuse_attempts(
         &mut self,
         engine: &Shard,
         reading: ClockReading,

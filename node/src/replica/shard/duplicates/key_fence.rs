@@ -1,5 +1,5 @@
 //! Fences (rejects) delayed duplicates of refused requests. All times are read from the shard's clock; see
-//! [`super::clock`].
+//! [`crate::replica::shard::clock`].
 //!
 //! A client that gets no response retries, possibly through another node, and the retry may be refused. The
 //! first request may still arrive later, and would reserve units that the client does not know about. The
@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use engine::{DurationMillis, UnixMillis};
 
-use super::prehashed_map::PrehashedMap;
+use crate::base::prehashed_map::PrehashedMap;
 
 /// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
 pub const SENT_REQUEST_TTL: DurationMillis = DurationMillis(10_000);
@@ -29,7 +29,7 @@ const KEYS_PER_GENERATION_MAX: usize = 200_000;
 /// rejects all requests that were sent before that generation ended. Eviction can therefore reject a harmless
 /// old request, but never admits a delayed duplicate.
 #[derive(Debug, Default)]
-pub(super) struct IdempotencyKeyFence {
+pub(crate) struct IdempotencyKeyFence {
     current_generation: PrehashedMap<u64, UnixMillis>,
     previous_generation: PrehashedMap<u64, UnixMillis>,
     /// Start of the current generation.
@@ -40,7 +40,7 @@ pub(super) struct IdempotencyKeyFence {
 
 impl IdempotencyKeyFence {
     /// Records that an idempotency key was refused at `now`, which must never decrease.
-    pub(super) fn record_refusal(&mut self, key_hash: [u8; 16], now: UnixMillis) {
+    pub(crate) fn record_refusal(&mut self, key_hash: [u8; 16], now: UnixMillis) {
         if self.current_generation.len() >= KEYS_PER_GENERATION_MAX
             || now.since(self.rotated_at) > SENT_REQUEST_TTL
         {
@@ -60,13 +60,13 @@ impl IdempotencyKeyFence {
     }
 
     /// Fences all requests sent before `now`, the start of the leader term.
-    pub(super) fn start_term(&mut self, now: UnixMillis) {
+    pub(crate) fn start_term(&mut self, now: UnixMillis) {
         self.rotated_at = now;
         self.reject_all_before = now;
     }
 
     /// Returns whether the key was, or may have been, refused at or after `sent_at`.
-    pub(super) fn is_fenced(&self, key_hash: &[u8; 16], sent_at: UnixMillis) -> bool {
+    pub(crate) fn is_fenced(&self, key_hash: &[u8; 16], sent_at: UnixMillis) -> bool {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::DelayedDuplicate) {
             return false;

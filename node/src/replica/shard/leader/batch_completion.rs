@@ -8,12 +8,12 @@ use std::hint::black_box;
 
 use engine::{ApplyOutcome, PREFETCH_LOOKUP_COUNT, Refusal, Shard};
 
+use super::LeaderState;
 use super::inflight_batches::{InflightBatch, PendingProposal};
-use super::late_payment_fence::late_payment;
-use super::leader_state::LeaderState;
-use super::message::CoreContext;
-use super::request::{LeaderReply, NotExecutedReason};
 use super::stock_lane_shortage::product_with_short_lane;
+use crate::replica::shard::duplicates::late_payment_fence::late_payment;
+use crate::replica::shard::message::CoreContext;
+use crate::replica::shard::request::{LeaderReply, NotExecutedReason};
 
 /// Minimum batch size at which the data for the replies is prefetched. Applying a batch this large evicts
 /// that data from the CPU caches.
@@ -21,7 +21,7 @@ const PREFETCH_BATCH_MIN: usize = 1_000;
 
 impl<R> LeaderState<R> {
     /// Replies to the waiters of an applied batch, given one outcome per command.
-    pub(super) fn on_batch_applied(
+    pub(crate) fn on_batch_applied(
         &mut self,
         engine: &Shard,
         ctx: &mut CoreContext<'_, R>,
@@ -108,7 +108,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Replies to the waiters of a lost batch. If `is_loss_certain` is false, the batch may still commit.
-    pub(super) fn on_batch_lost(&mut self, ctx: &mut CoreContext<'_, R>, nonce: u64, is_loss_certain: bool) {
+    pub(crate) fn on_batch_lost(&mut self, ctx: &mut CoreContext<'_, R>, nonce: u64, is_loss_certain: bool) {
         let Some(inflight) = self.inflight_batches.remove(nonce) else { return };
         self.is_backing_off = true;
         self.has_untracked_batch |= !is_loss_certain;

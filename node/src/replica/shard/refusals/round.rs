@@ -8,11 +8,11 @@ use bincode::{Decode, Encode};
 use engine::injected_bugs::{Bug, is_active};
 use engine::{AttemptCheck, Feature, ProductId, Refusal, Shard, extension, unkeyed_hash};
 
-use super::clock::ClockReading;
-use super::leader_state::LeaderState;
-use super::prehashed_map::PrehashedMap;
-use super::request::LeaderTerm;
-use super::short_path::{Refusable, Refusals, decide_each};
+use super::candidates::{Refusable, Refusals, decide_each};
+use crate::base::prehashed_map::PrehashedMap;
+use crate::replica::shard::clock::ClockReading;
+use crate::replica::shard::leader::LeaderState;
+use crate::replica::shard::request::LeaderTerm;
 
 /// If an obstacle is removed this soon after a round, followers are still drafting refusals for it.
 const RECENT_ROUND_US: u64 = 1_000_000;
@@ -213,7 +213,7 @@ impl DraftRefusal {
 
 /// The last round about each obstacle. Only products that exist have drafts, which bounds the entries.
 #[derive(Default)]
-pub(super) struct LastRounds(PrehashedMap<Obstacle, LastRound>);
+pub(crate) struct LastRounds(PrehashedMap<Obstacle, LastRound>);
 
 #[derive(Clone, Copy)]
 struct LastRound {
@@ -222,7 +222,7 @@ struct LastRound {
 }
 
 impl LastRounds {
-    pub(super) fn take_own_delay(&mut self, reading: ClockReading, removed: &[Obstacle]) -> Option<Duration> {
+    pub(crate) fn take_own_delay(&mut self, reading: ClockReading, removed: &[Obstacle]) -> Option<Duration> {
         let rounds = removed.iter().filter_map(|obstacle| self.0.remove(obstacle));
         let recent =
             rounds.filter(|round| reading.since_boot_us.saturating_sub(round.asked_at_us) < RECENT_ROUND_US);
@@ -233,7 +233,7 @@ impl LastRounds {
 impl<R> LeaderState<R> {
     /// Decides which refusals the follower may send, and fences their keys. The caller must have confirmed the
     /// leadership after the round was sent.
-    pub(super) fn confirm_refusals(
+    pub(crate) fn confirm_refusals(
         &mut self,
         (engine, applied_index): (&Shard, u64),
         reading: ClockReading,
@@ -279,7 +279,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Returns whether every attempt that may yet be granted is among those in flight.
-    pub(super) fn tracks_all_attempts(&self) -> bool {
+    pub(crate) fn tracks_all_attempts(&self) -> bool {
         !self.is_backing_off && !self.has_untracked_batch
     }
 }

@@ -5,20 +5,20 @@ use std::collections::hash_map::Entry;
 
 use engine::{Availability, UncommittedStockClaim};
 
-use super::prehashed_map::PrehashedMap;
+use crate::base::prehashed_map::PrehashedMap;
 
 /// Claimed units, keyed by a hash of the limit that they count against. That limit is a product's stock, a
 /// quota, the uses of an access code, or a buyer's purchase limit for a product or product group. A hash
 /// collision only makes a request wait unnecessarily.
 #[derive(Debug, Default)]
-pub(super) struct PendingClaims {
+pub(crate) struct PendingClaims {
     claimed_units: PrehashedMap<u64, u64>,
 }
 
 impl PendingClaims {
     /// Returns whether `availability.claim` still fits within every limit once all pending claims are
     /// counted.
-    pub(super) fn allows(&self, availability: &Availability) -> bool {
+    pub(crate) fn allows(&self, availability: &Availability) -> bool {
         let claim = &availability.claim;
         let fits_units = |key: u64, units: u32, free_units: u64| {
             let claimed = self.claimed_units.get(&key).copied().unwrap_or(0);
@@ -34,11 +34,11 @@ impl PendingClaims {
                 .is_none_or(|(group_buyer_hash, free_units)| fits(group_buyer_hash, free_units))
     }
 
-    pub(super) fn acquire(&mut self, claim: &UncommittedStockClaim) {
+    pub(crate) fn acquire(&mut self, claim: &UncommittedStockClaim) {
         for_each_limit(claim, |key, units| *self.claimed_units.entry(key).or_default() += u64::from(units));
     }
 
-    pub(super) fn release(&mut self, claim: &UncommittedStockClaim) {
+    pub(crate) fn release(&mut self, claim: &UncommittedStockClaim) {
         for_each_limit(claim, |key, units| {
             let Entry::Occupied(mut entry) = self.claimed_units.entry(key) else {
                 panic!("claim released without being acquired");

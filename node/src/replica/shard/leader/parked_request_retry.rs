@@ -3,13 +3,13 @@
 
 use engine::{Availability, ProductId, Proposal, Refusal, Shard, UncommittedStockClaim};
 
-use super::clock::ClockReading;
+use super::LeaderState;
 use super::inflight_batches::PendingProposal;
-use super::leader_state::LeaderState;
-use super::message::CoreContext;
 use super::parked_requests::{ParkedQueue, ParkedRequests};
-use super::request::{LeaderReply, NotExecutedReason};
 use super::stock_lane_shortage::requested_units;
+use crate::replica::shard::clock::ClockReading;
+use crate::replica::shard::message::CoreContext;
+use crate::replica::shard::request::{LeaderReply, NotExecutedReason};
 
 enum UnparkDecision {
     /// Queues the request for the next batch. The claim, if any, sets its units aside until it commits.
@@ -22,7 +22,7 @@ enum UnparkDecision {
 impl<R> LeaderState<R> {
     /// Queues or refuses each product's parked requests in order, stopping at the first request that must
     /// still wait.
-    pub(super) fn unpark(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>) {
+    pub(crate) fn unpark(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>) {
         if self.parked_requests.len() == 0 {
             return;
         }
@@ -146,7 +146,7 @@ impl<R> LeaderState<R> {
 
     /// Drops a request that is neither queued nor in flight. Tells each client that waits for it why it was
     /// not executed.
-    pub(super) fn reject(
+    pub(crate) fn reject(
         &mut self,
         ctx: &mut CoreContext<'_, R>,
         PendingProposal { proposal, meta }: PendingProposal<R>,

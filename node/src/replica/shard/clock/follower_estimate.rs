@@ -10,8 +10,8 @@
 
 use engine::{DurationMillis, UnixMillis};
 
-use super::clock::{ClockReading, LogTimeEstimate};
-use super::request::LeaderTerm;
+use super::{ClockReading, LogTimeEstimate};
+use crate::replica::shard::request::LeaderTerm;
 
 /// Samples are grouped into windows of this length, and the estimate uses the current and the previous
 /// window. The estimate expires after one window without samples. The leader's clock runs at most 0.1% fast
@@ -20,7 +20,7 @@ const SAMPLE_WINDOW: DurationMillis = DurationMillis(10_000);
 
 /// An estimate of the clock of the most recent known leader.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct LeaderClockEstimate {
+pub(crate) struct LeaderClockEstimate {
     leader_term: Option<LeaderTerm>,
     last_sample_ms: u64,
     /// The sample of the current window that extrapolates to the latest time.
@@ -43,7 +43,7 @@ impl ClockSample {
 
 impl LeaderClockEstimate {
     /// Records a log time reported by the leader of `leader_term`, or by this node as it steps down.
-    pub(super) fn record(&mut self, reading: ClockReading, leader_term: LeaderTerm, log_time: UnixMillis) {
+    pub(crate) fn record(&mut self, reading: ClockReading, leader_term: LeaderTerm, log_time: UnixMillis) {
         if self.leader_term.is_some_and(|current| leader_term < current) {
             return;
         }
@@ -70,7 +70,7 @@ impl LeaderClockEstimate {
     }
 
     /// Returns whether the last sample is from `leader_term` and younger than `max_age`.
-    pub(super) fn is_fresh(
+    pub(crate) fn is_fresh(
         &self,
         leader_term: LeaderTerm,
         reading: ClockReading,
@@ -81,7 +81,7 @@ impl LeaderClockEstimate {
     }
 
     /// Returns the estimated log time at `reading`, or `None` without a recent sample.
-    pub(super) fn now(&self, reading: ClockReading) -> Option<LogTimeEstimate> {
+    pub(crate) fn now(&self, reading: ClockReading) -> Option<LogTimeEstimate> {
         let term = self.leader_term?.term;
         let age_ms = reading.since_boot_ms.saturating_sub(self.last_sample_ms);
         let candidates = self

@@ -12,18 +12,22 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::forward::{CONCURRENT_CALLS_MAX, QUEUE_CAPACITY, REQUESTS_PER_CALL_MAX, wait_for_new_leader};
 use super::refuser::is_worth_a_round;
-use super::send::{SendTarget, ShardRoute};
 use crate::base::handover::{self, Destination};
 use crate::replica::product_cache::{ProductCache, RefusalKinds};
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::inbox::InternalWork;
+use crate::replica::shard::refusals::candidates::{
+    Candidates, HashedAttempts, RequestRefusals, UnsentRefusals,
+};
 use crate::replica::shard::request::{LeaderTerm, ShardSecret};
-use crate::replica::shard::short_path::{Candidates, HashedAttempts, RequestRefusals, UnsentRefusals};
+use crate::route::forward::{
+    CONCURRENT_CALLS_MAX, QUEUE_CAPACITY, REQUESTS_PER_CALL_MAX, wait_for_new_leader,
+};
+use crate::route::send::{SendTarget, ShardRoute};
 
 /// The short path to one shard.
-pub(super) struct ShortPath {
+pub(crate) struct ShortPath {
     route: ShardRoute,
     product_cache: Arc<ProductCache>,
     queue: Arc<Queue>,
@@ -58,7 +62,7 @@ impl Destination<Candidates> for Queue {
 
 impl ShortPath {
     /// Also returns a task, which the caller must run. It ends when the path is dropped.
-    pub(super) fn new(
+    pub(crate) fn new(
         route: ShardRoute,
         product_cache: Arc<ProductCache>,
     ) -> (ShortPath, impl Future<Output = ()>) {
@@ -69,7 +73,7 @@ impl ShortPath {
     }
 
     /// Returns the secret for hashing keys, if this node's replica will probably refuse `attempt`.
-    pub(super) fn secret_if_refused(&self, attempt: &KeyedAttempt, now: ClockReading) -> Option<ShardSecret> {
+    pub(crate) fn secret_if_refused(&self, attempt: &KeyedAttempt, now: ClockReading) -> Option<ShardSecret> {
         let expects = |kinds| self.product_cache.refusal_forecast().expects(kinds, &attempt.command);
         if !expects(RefusalKinds::All) {
             return None;
@@ -79,7 +83,7 @@ impl ShortPath {
     }
 
     /// Like [`ShortPath::secret_if_refused`] for any of `attempts`. Also returns which they are.
-    pub(super) fn find_candidates(
+    pub(crate) fn find_candidates(
         &self,
         attempts: &[KeyedAttempt],
         now: ClockReading,
@@ -102,7 +106,7 @@ impl ShortPath {
     }
 
     /// Queues `attempts`, and waits for their confirmed refusals. Fails if there are none.
-    pub(super) fn refuse(
+    pub(crate) fn refuse(
         &self,
         attempts: HashedAttempts,
         now: ClockReading,

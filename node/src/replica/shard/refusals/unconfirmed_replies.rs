@@ -12,21 +12,21 @@
 
 use engine::UnixMillis;
 
-use super::inflight_keys::Waiter;
-use super::request::LeaderReply;
+use crate::replica::shard::duplicates::inflight_keys::Waiter;
+use crate::replica::shard::request::LeaderReply;
 
-pub(super) const UNCONFIRMED_REPLIES_MAX: usize = 200_000;
+pub(crate) const UNCONFIRMED_REPLIES_MAX: usize = 200_000;
 
 /// A computed reply that is waiting for a leadership check.
 #[derive(Debug)]
-pub(super) struct PendingReply<R> {
-    pub(super) waiter: Waiter<R>,
-    pub(super) reply: LeaderReply,
+pub(crate) struct PendingReply<R> {
+    pub(crate) waiter: Waiter<R>,
+    pub(crate) reply: LeaderReply,
 }
 
 /// Replies waiting for the current or the next round.
 #[derive(Debug)]
-pub(super) struct UnconfirmedReplies<R> {
+pub(crate) struct UnconfirmedReplies<R> {
     round_number: u64,
     is_round_running: bool,
     current_round_replies: Vec<PendingReply<R>>,
@@ -45,22 +45,22 @@ impl<R> Default for UnconfirmedReplies<R> {
 }
 
 impl<R> UnconfirmedReplies<R> {
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.current_round_replies.len() + self.next_round_replies.len() >= UNCONFIRMED_REPLIES_MAX
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.current_round_replies.is_empty() && self.next_round_replies.is_empty()
     }
 
     /// Queues a reply for the next round.
-    pub(super) fn push(&mut self, pending: PendingReply<R>) {
+    pub(crate) fn push(&mut self, pending: PendingReply<R>) {
         self.next_round_replies.push(pending);
     }
 
     /// Starts a round for all waiting replies and returns its number. Returns `None` if a round is running or
     /// nothing is waiting.
-    pub(super) fn start_round(&mut self) -> Option<u64> {
+    pub(crate) fn start_round(&mut self) -> Option<u64> {
         if self.is_round_running || self.next_round_replies.is_empty() {
             return None;
         }
@@ -72,7 +72,7 @@ impl<R> UnconfirmedReplies<R> {
 
     /// Finishes `round` and returns its replies. If `is_leader` is false, the replies wait for the next round
     /// instead.
-    pub(super) fn finish_round(&mut self, round: u64, is_leader: bool) -> Vec<PendingReply<R>> {
+    pub(crate) fn finish_round(&mut self, round: u64, is_leader: bool) -> Vec<PendingReply<R>> {
         if round != self.round_number {
             return Vec::new();
         }
@@ -86,7 +86,7 @@ impl<R> UnconfirmedReplies<R> {
     }
 
     /// Removes the replies whose deadline has passed.
-    pub(super) fn take_expired(&mut self, now: UnixMillis) -> Vec<PendingReply<R>> {
+    pub(crate) fn take_expired(&mut self, now: UnixMillis) -> Vec<PendingReply<R>> {
         let is_expired = |pending: &mut PendingReply<R>| pending.waiter.deadline < now;
         self.current_round_replies
             .extract_if(.., is_expired)
@@ -94,7 +94,7 @@ impl<R> UnconfirmedReplies<R> {
             .collect()
     }
 
-    pub(super) fn drain(&mut self) -> Vec<PendingReply<R>> {
+    pub(crate) fn drain(&mut self) -> Vec<PendingReply<R>> {
         self.current_round_replies.drain(..).chain(self.next_round_replies.drain(..)).collect()
     }
 }

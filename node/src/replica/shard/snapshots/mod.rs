@@ -1,0 +1,4 @@
+//! Decides when a replica takes a snapshot.
+
+pub(crate) mod postponement;
+pub mod trigger;
