@@ -15,7 +15,7 @@ use engine::{
 use node::replica::shard::clock::{ClockReading, NodeClockReport};
 use node::replica::shard::core::{RandomSeeds, ShardCore};
 use node::replica::shard::message::{CommittedEntry, ShardAction, ShardMessage};
-use node::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp, ShardSecret};
+use node::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, SentAt, ShardOp, ShardSecret};
 use raft::types::{LeaderId, LogId};
 use rustix::time::{ClockId, clock_gettime};
 
@@ -118,8 +118,8 @@ impl LeaderBench {
     /// Submits `ops`, commits the resulting proposals and returns the replies.
     fn execute(&mut self, ops: Vec<ShardOp>) -> Vec<LeaderReply> {
         let (reading, mut actions) = (self.clock_reading, Vec::new());
-        let sent_at = self.core.log_time(reading);
-        let not_after = sent_at.after(DurationMillis::from_secs(5));
+        let sent_at = SentAt(self.core.log_time(reading));
+        let not_after = sent_at.0.after(DurationMillis::from_secs(5));
         let build_request = |op: &ShardOp| {
             let op = op.with_fingerprinted_key(SHARD_SECRET);
             LeaderRequest { op, leader_term: LEADER_TERM, is_minimal: Default::default(), sent_at, not_after }

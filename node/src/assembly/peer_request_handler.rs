@@ -59,7 +59,8 @@ use crate::replica::shard::leader::info::{LeaderInfo, LeaderInfoResponse};
 use crate::replica::shard::reply::ReplyTo;
 use crate::replica::shard::request::LeaderReply;
 use crate::replica::shard::state_machine::{Raft, ShardStateMachine};
-use crate::route::refusals::refuser::{self, RefusalRoundCall, RefuseCall};
+use crate::route::refusals::delegated_round::DelegatedRoundCall;
+use crate::route::refusals::refuser::{self, RefusalRoundCall};
 use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall, ShardRouter};
 use crate::storage::order_archive::Archive;
 
@@ -278,7 +279,7 @@ impl PeerRequestHandler for NodePeerRequestHandler {
         body: Bytes,
     ) -> Result<Bytes, PeerRefusal> {
         // Tests simulate a release without rounds by its state machine version.
-        if !matches!(kind, RefusalRoundCall::KIND | RefuseCall::KIND)
+        if !matches!(kind, RefusalRoundCall::KIND | DelegatedRoundCall::KIND)
             || !Feature::RefusalRounds.is_in(self.config.max_state_machine_version)
         {
             // Boxed so that it does not enlarge the task of every refusal round, which is copied several times.
@@ -289,7 +290,7 @@ impl PeerRequestHandler for NodePeerRequestHandler {
             replica.while_open(refuser::handle_round_call(&replica, from, &body)).await
         } else {
             let refuser = self.router.refuser(replica.shard);
-            replica.while_open(Box::pin(refuser.handle_refuse_call(self.config.node, &body))).await
+            replica.while_open(Box::pin(refuser.handle_delegated_round(self.config.node, &body))).await
         };
         response.unwrap_or(Err(PeerRefusal::Abandoned))
     }

@@ -23,7 +23,7 @@ use tracing::{info, warn};
 use crate::base::peer_call::{Call, call};
 use crate::replica::replicas::Replicas;
 use crate::replica::shard::inbox::InternalWork;
-use crate::replica::shard::leader::admission::MemoryAllowance;
+use crate::replica::shard::leader::memory_allowance::MemoryAllowance;
 use crate::replica::shard::message::ShardMessage;
 
 /// Interval between polls of the peers, unless the room is being used up quickly.

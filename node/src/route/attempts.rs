@@ -9,8 +9,9 @@ use smallvec::SmallVec;
 use tokio::time::{Instant, timeout_at};
 
 use super::router::ShardRouter;
+use super::send::{EarlierSends, SendTimes};
 use crate::replica::shard::clock::ClockReading;
-use crate::replica::shard::refusals::candidates::HashedAttempts;
+use crate::replica::shard::refusals::candidates::{HashedAttempt, HashedAttempts};
 use crate::replica::shard::request::{ShardOp, ShardSecret};
 
 type AttemptResult = Result<CommandResult, SubmitError>;
@@ -35,15 +36,17 @@ impl ShardRouter {
         let arrived_at = self.earliest_arrival(now, options.date_us);
         let short_path = self.short_path(options.shard);
         let Some(secret) = short_path.secret_if_refused(&attempt, now) else {
-            return self.send_attempt(attempt, options, (arrived_at, now));
+            return self.send_attempt(attempt, options, SendTimes { arrived_at, now });
         };
-        let scope_hash = attempt.key.scope_hash(&secret.0, &attempt.command);
-        let attempts: HashedAttempts = Arc::new([(attempt, scope_hash)]);
+
+        let attempts: HashedAttempts = Arc::new([with_hash(attempt, secret)]);
         let refusals = short_path.refuse(Arc::clone(&attempts), now, options.deadline);
         Box::pin(async move {
-            let (attempt, _) = &attempts[0];
+            let attempt = &attempts[0].attempt;
             let Ok(Ok([Some(refusal)])) = refusals.await.map(SmallVec::into_inner) else {
-                return self.send_attempt(attempt.clone(), options, (arrived_at, ClockReading::now())).await;
+                // The attempt keeps its time of arrival. Its retry may have been refused while it was on the short path.
+                let times = SendTimes { arrived_at, now: ClockReading::now() };
+                return self.send_attempt(attempt.clone(), options, times).await;
             };
             self.refusal_counts.count([(&attempt.command, &refusal)]);
             Ok(CommandResult::Refused(refusal))
@@ -63,12 +66,14 @@ impl ShardRouter {
             return Box::pin(self.send_attempts(attempts, options, arrived_at));
         };
         if !is_candidate.contains(&false) {
-            return Box::pin(self.refuse_or_send(attempts, secret, options, arrived_at));
+            return Box::pin(self.send_attempts_by_short_path(attempts, secret, options, arrived_at));
         }
+
+        // Both paths run at once, so that a buyer who can win does not wait for the crowd's round.
         let mut flags = is_candidate.iter();
         let (candidates, others) = attempts.into_iter().partition(|_| flags.next() == Some(&true));
         Box::pin(async move {
-            let short = self.refuse_or_send(candidates, secret, options, arrived_at);
+            let short = self.send_attempts_by_short_path(candidates, secret, options, arrived_at);
             let (short, full) = join(short, self.send_attempts(others, options, arrived_at)).await;
             let mut short = short.into_iter();
             let mut full = full.into_iter();
@@ -79,7 +84,8 @@ impl ShardRouter {
         })
     }
 
-    async fn refuse_or_send(
+    /// Tries the short path, and sends the attempts that it does not refuse on the full path.
+    async fn send_attempts_by_short_path(
         &self,
         attempts: Vec<KeyedAttempt>,
         secret: ShardSecret,
@@ -96,11 +102,12 @@ impl ShardRouter {
         };
         refusals.resize(attempts.len(), None);
 
-        let decided = || attempts.iter().zip(&refusals);
+        let decided = || attempts.iter().map(|hashed| &hashed.attempt).zip(&refusals);
         self.refusal_counts
-            .count(decided().filter_map(|((it, _), refusal)| Some((&it.command, refusal.as_ref()?))));
+            .count(decided().filter_map(|(attempt, refusal)| Some((&attempt.command, refusal.as_ref()?))));
+
         let rest =
-            decided().filter(|(_, refusal)| refusal.is_none()).map(|((it, _), _)| it.clone()).collect();
+            decided().filter(|(_, refusal)| refusal.is_none()).map(|(attempt, _)| attempt.clone()).collect();
         let mut sent = self.send_attempts(rest, options, arrived_at).await.into_iter();
         let result = |refusal| match refusal {
             Some(refusal) => Ok(CommandResult::Refused(refusal)),
@@ -113,10 +120,16 @@ impl ShardRouter {
         &self,
         mut attempt: KeyedAttempt,
         options: AttemptOptions,
-        times: (ClockReading, ClockReading),
+        times: SendTimes,
     ) -> BoxFuture<'_, AttemptResult> {
         (options.assign_ids)(options.shard, std::slice::from_mut(&mut attempt));
-        Box::pin(self.send_with_retries(options.shard, into_op(attempt), times, false, options.deadline))
+        Box::pin(self.send_with_retries(
+            options.shard,
+            into_op(attempt),
+            times,
+            EarlierSends::NoEffect,
+            options.deadline,
+        ))
     }
 
     async fn send_attempts(
@@ -135,9 +148,9 @@ impl ShardRouter {
 }
 
 #[inline(always)]
-fn with_hash(attempt: KeyedAttempt, secret: ShardSecret) -> (KeyedAttempt, [u8; 16]) {
+fn with_hash(attempt: KeyedAttempt, secret: ShardSecret) -> HashedAttempt {
     let scope_hash = attempt.key.scope_hash(&secret.0, &attempt.command);
-    (attempt, scope_hash)
+    HashedAttempt { attempt, scope_hash }
 }
 
 fn into_op(KeyedAttempt { command, key }: KeyedAttempt) -> ShardOp<AttemptKey> {

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::leader_cache::LeaderCache;
 use super::parkable::{ParkableCalls, QueueKey};
+use super::refusals::forwarder_round::run_forwarder_round;
 use super::refusals::refuser::Refuser;
 use crate::base::handover::Destination;
 use crate::base::log_entry;
@@ -25,7 +26,7 @@ use crate::base::peer_call::{Call, call};
 use crate::replica::replicas::ReplicaSlot;
 use crate::replica::shard::leader::info::LeaderInfoResponse;
 use crate::replica::shard::reply::ReplyTo;
-use crate::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
+use crate::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 use crate::replica::shard::stats::ShardStats;
 
 /// Capacity of each shard's forwarding queue. By default, a node handles up to 40,000 reservation or purchase
@@ -87,10 +88,10 @@ impl ForwardResponse {
 
 #[derive(Debug)]
 pub(super) struct QueuedRequest {
-    request: LeaderRequest,
+    pub(super) request: LeaderRequest,
     trace_parent: Option<TraceParent>,
     deadline: Instant,
-    reply_to: ReplyTo,
+    pub(super) reply_to: ReplyTo,
 }
 
 impl AsRef<LeaderRequest> for QueuedRequest {
@@ -229,11 +230,8 @@ async fn forward_queued(
                 calls.spawn(client.clone().send(batch, Arc::clone(&permit)));
             }
             if !candidates.is_empty() {
-                calls.spawn(client.clone().refuse_or_send(
-                    Arc::clone(refuser),
-                    candidates,
-                    Arc::clone(&permit),
-                ));
+                let refuser = Arc::clone(refuser);
+                calls.spawn(run_forwarder_round(refuser, client.clone(), candidates, Arc::clone(&permit)));
             }
         }
     }
@@ -287,6 +285,27 @@ fn encoded_bytes_max(request: &LeaderRequest) -> usize {
     }
 }
 
+/// Why a forwarded batch has no replies.
+#[derive(Clone, Copy)]
+enum ForwardFailure {
+    /// The leader executed none of the requests.
+    NotExecuted,
+    OutcomeUnknown,
+}
+
+impl ForwardFailure {
+    fn of(error: &raft::peer::Error) -> ForwardFailure {
+        if error.is_outcome_unknown() { ForwardFailure::OutcomeUnknown } else { ForwardFailure::NotExecuted }
+    }
+
+    fn reply(self) -> LeaderReply {
+        match self {
+            ForwardFailure::NotExecuted => LeaderReply::NotExecuted(NotExecutedReason::NotLeader),
+            ForwardFailure::OutcomeUnknown => LeaderReply::Unknown,
+        }
+    }
+}
+
 /// Sends batches to a shard's leader. Each call uses its own clone.
 #[derive(Clone)]
 pub(super) struct LeaderClient {
@@ -295,39 +314,11 @@ pub(super) struct LeaderClient {
     leader_cache: Arc<LeaderCache>,
     /// The shard's Raft log, from which this node's current vote is read.
     raft_log: ShardLog,
-    leader_rx: watch::Receiver<Option<NodeId>>,
+    pub(super) leader_rx: watch::Receiver<Option<NodeId>>,
     stats: Arc<ShardStats>,
 }
 
 impl LeaderClient {
-    async fn refuse_or_send(
-        mut self,
-        refuser: Arc<Refuser>,
-        batch: Vec<QueuedRequest>,
-        permit: Arc<OwnedSemaphorePermit>,
-    ) {
-        let leader_term = batch[0].request.leader_term;
-        let started_at = Instant::now();
-        let (batch, refusals) = tokio::select! {
-            biased;
-            refused = refuser.refuse(leader_term, batch) => refused,
-            () = wait_for_new_leader(&mut self.leader_rx, leader_term.node) => return,
-        };
-        let request_count = batch.len();
-        let mut refusals = refusals.into_iter();
-        let mut rest = Vec::new();
-        for queued in batch {
-            match refusals.next().flatten() {
-                Some(refusal) => queued.reply_to.send(LeaderReply::Refused(refusal)),
-                None => rest.push(queued),
-            }
-        }
-        if rest.len() < request_count {
-            self.stats.record_forward(started_at.elapsed(), request_count - rest.len());
-        }
-        self.send(rest, permit).await;
-    }
-
     pub(super) async fn send(mut self, batch: Vec<QueuedRequest>, _permit: Arc<OwnedSemaphorePermit>) {
         let mut traces: Vec<[u8; 24]> =
             batch.iter().filter_map(|queued| Some(queued.trace_parent?.0)).collect();
@@ -341,8 +332,9 @@ impl LeaderClient {
         let latest_deadline =
             waiters.iter().map(|(deadline, _)| *deadline).max().unwrap_or_else(Instant::now);
         let request_count = requests.len();
-        let sender_votes_for_leader =
-            self.raft_log.certain_vote().is_some_and(|vote| LeaderTerm::from(vote.leader_id) == leader_term);
+
+        // The vote is read after the requests arrived, so it counts toward the quorum that their refusals need.
+        let sender_votes_for_leader = leader_term.has_vote(self.raft_log.certain_vote());
         let body = ForwardRequest { requests, traces, sender_votes_for_leader }.to_bytes();
 
         let started_at = Instant::now();
@@ -354,8 +346,9 @@ impl LeaderClient {
             latest_deadline + RESPONSE_GRACE,
         );
         let response = tokio::select! {
-            response = call => ForwardCall::response(leader_term.node, response).map_err(|error| error.is_outcome_unknown()),
-            () = wait_for_new_leader(&mut self.leader_rx, leader_term.node) => Err(true),
+            response = call => ForwardCall::response(leader_term.node, response).map_err(|error| ForwardFailure::of(&error)),
+            // The old leader may never answer, but it may have replicated the batch to the new one.
+            () = wait_for_new_leader(&mut self.leader_rx, leader_term.node) => Err(ForwardFailure::OutcomeUnknown),
         };
         let replies = response.and_then(|response| self.take_replies(response, request_count));
 
@@ -374,26 +367,27 @@ impl LeaderClient {
             self.leader_cache.invalidate(leader_term);
         }
 
-        let not_sent = LeaderReply::NotExecuted(NotExecutedReason::NotLeader);
-        let replies = replies.unwrap_or_else(|may_have_arrived| {
-            vec![if may_have_arrived { LeaderReply::Unknown } else { not_sent }; request_count]
-        });
+        let replies = replies.unwrap_or_else(|failure| vec![failure.reply(); request_count]);
         for ((_, reply_to), reply) in waiters.into_iter().zip(replies) {
             reply_to.send(reply);
         }
     }
 
-    /// Returns the replies. On failure it returns `Err(true)`, which means that the requests may have taken
-    /// effect.
     fn take_replies(
         &self,
         response: ForwardResponse,
         request_count: usize,
-    ) -> Result<Vec<LeaderReply>, bool> {
+    ) -> Result<Vec<LeaderReply>, ForwardFailure> {
         if let Some(leader_info) = response.leader_info {
             self.leader_cache.update(leader_info);
         }
-        if response.replies.len() == request_count { Ok(response.replies) } else { Err(true) }
+
+        // Replies are matched to requests by position, so with a wrong number none can be trusted.
+        if response.replies.len() == request_count {
+            Ok(response.replies)
+        } else {
+            Err(ForwardFailure::OutcomeUnknown)
+        }
     }
 }
 
@@ -413,6 +407,7 @@ mod tests {
     use engine::{Query, UnixMillis};
 
     use super::*;
+    use crate::replica::shard::request::{LeaderTerm, SentAt};
 
     #[test]
     fn requests_with_large_replies_are_split_in_order() {
@@ -423,7 +418,7 @@ mod tests {
                 op,
                 leader_term,
                 is_minimal: Default::default(),
-                sent_at: UnixMillis(number),
+                sent_at: SentAt(UnixMillis(number)),
                 not_after: UnixMillis::NEVER,
             };
             QueuedRequest {
@@ -435,6 +430,6 @@ mod tests {
         };
         let calls: Vec<_> = split_by_size((0..120).map(queued_request).collect()).collect();
         assert_eq!(calls.iter().map(Vec::len).collect::<Vec<_>>(), [56, 56, 8]);
-        assert!(calls.iter().flatten().map(|queued| queued.request.sent_at.0).eq(0..120));
+        assert!(calls.iter().flatten().map(|queued| queued.request.sent_at.0.0).eq(0..120));
     }
 }

@@ -22,7 +22,7 @@ use super::pause_detector::PauseDetector;
 use super::refusals::counts::{RefusalCounts, refused_command};
 use super::refusals::refuser::Refuser;
 use super::refusals::short_path::ShortPath;
-use super::send::{SendOutcome, ShardRoute, classify_reply, time_left};
+use super::send::{EarlierSends, SendOutcome, SendTimes, ShardRoute, TimeLeft, classify_reply};
 use super::stock_lane_redirect::{self, NextStep};
 use crate::replica::product_cache::ProductCache;
 use crate::replica::replicas::{ReplicaSlot, Replicas};
@@ -186,7 +186,8 @@ impl ShardRouter {
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
         let now = ClockReading::now();
-        self.send_with_retries(shard, op, (self.earliest_arrival(now, date_us), now), false, deadline)
+        let times = SendTimes { arrived_at: self.earliest_arrival(now, date_us), now };
+        self.send_with_retries(shard, op, times, EarlierSends::NoEffect, deadline)
     }
 
     pub(super) fn earliest_arrival(&self, now: ClockReading, date_us: Option<u64>) -> ClockReading {
@@ -206,26 +207,23 @@ impl ShardRouter {
         AttemptOptions { shard, deadline, is_minimal, .. }: AttemptOptions,
         arrived_at: ClockReading,
     ) -> Vec<Result<CommandResult, SubmitError>> {
-        let send_time = ClockReading::now();
+        let times = SendTimes { arrived_at, now: ClockReading::now() };
         let route = self.routes.get(usize::from(shard.0));
-        let target =
-            route.and_then(|route| Some((route, route.cached_target(send_time)?, time_left(deadline)?)));
+        let target = route
+            .and_then(|route| Some((route, route.cached_target(times.now)?, TimeLeft::until(deadline)?)));
         let mut replies = Vec::new().into_iter();
-        if let Some((route, target, timeout)) = target
+        if let Some((route, target, time_left)) = target
             && ops.iter().all(|op| route.state_machine_supports(op))
         {
-            replies = route
-                .send_all(&ops, is_minimal, target, (arrived_at, send_time), (deadline, timeout))
-                .await
-                .into_iter();
+            replies = route.send_all(&ops, is_minimal, target, times, time_left).await.into_iter();
         }
 
         let mut results = Vec::with_capacity(ops.len());
         let mut pending_retries = FuturesUnordered::new();
         for op in &mut ops {
             let outcome = replies.next().map_or(SendOutcome::NotExecuted, classify_reply);
-            let mut may_have_executed = false;
-            let shard = match self.after_send(shard, op, outcome, &mut may_have_executed) {
+            let mut earlier = EarlierSends::NoEffect;
+            let shard = match self.after_send(shard, op, outcome, &mut earlier) {
                 NextStep::Reply(result) => {
                     results.push(result);
                     continue;
@@ -237,8 +235,8 @@ impl ShardRouter {
             let op = op.clone();
             results.push(Err(SubmitError::OutcomeUnknown));
             pending_retries.push(async move {
-                let times = (arrived_at, ClockReading::now());
-                (index, self.send_with_retries(shard, op, times, may_have_executed, deadline).await)
+                let times = SendTimes { arrived_at, now: ClockReading::now() };
+                (index, self.send_with_retries(shard, op, times, earlier, deadline).await)
             });
         }
 
@@ -260,16 +258,15 @@ impl ShardRouter {
         shard: ShardId,
         op: &mut ShardOp<AttemptKey>,
         outcome: SendOutcome,
-        may_have_executed: &mut bool,
+        earlier: &mut EarlierSends,
     ) -> NextStep {
-        match outcome.into_final_result(op, may_have_executed) {
+        match outcome.into_final_result(op, earlier) {
             Some(result) => stock_lane_redirect::redirect_or_reply(op, result, self.routes.len()),
             None => NextStep::Resend(shard),
         }
     }
 
-    /// Sends `op` until it has a result or `deadline` passes. `may_have_executed` says whether an earlier
-    /// send of `op` had an unknown outcome.
+    /// Sends `op` until it has a result or `deadline` passes.
     #[expect(
         clippy::manual_async_fn,
         reason = "an `async fn` would store `op` twice in every request's future"
@@ -278,21 +275,22 @@ impl ShardRouter {
         &self,
         shard: ShardId,
         mut op: ShardOp<impl KeyScope>,
-        (arrived_at, mut send_time): (ClockReading, ClockReading),
-        mut may_have_executed: bool,
+        mut times: SendTimes,
+        mut earlier: EarlierSends,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
         async move {
             let mut route = self.routes.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
-            // Count the wait from `send_time`. `arrived_at` may be backdated after a process pause, so
+
+            // Count the wait from `times.now`. `arrived_at` may be backdated after a process pause, so
             // counting from it would shorten the wait.
-            let wait_until_ms = send_time.since_boot_ms + STATE_MACHINE_UPGRADE_WAIT_MS;
+            let wait_until_ms = times.now.since_boot_ms + STATE_MACHINE_UPGRADE_WAIT_MS;
             while !route.state_machine_supports(&op) {
-                if send_time.since_boot_ms >= wait_until_ms || Instant::now() >= deadline {
+                if times.now.since_boot_ms >= wait_until_ms || Instant::now() >= deadline {
                     return Ok(CommandResult::Refused(Refusal::NotReady));
                 }
                 sleep(BACKOFF_MAX).await;
-                send_time = ClockReading::now();
+                times.now = ClockReading::now();
             }
 
             if let ShardOp::Command(command, key) = &mut op {
@@ -308,9 +306,9 @@ impl ShardRouter {
             }
 
             let mut backoff = BACKOFF_MIN;
-            while let Some(timeout) = time_left(deadline) {
-                let outcome = route.send(&op, (arrived_at, send_time), (deadline, timeout)).await;
-                if let Some(result) = outcome.into_final_result(&op, &mut may_have_executed) {
+            while let Some(time_left) = TimeLeft::until(deadline) {
+                let outcome = route.send(&op, times, time_left).await;
+                if let Some(result) = outcome.into_final_result(&op, &mut earlier) {
                     match stock_lane_redirect::redirect_or_reply(&mut op, result, self.routes.len()) {
                         NextStep::Reply(result) => {
                             self.refusal_counts.count(refused_command((&op, &result)));
@@ -322,9 +320,13 @@ impl ShardRouter {
 
                 sleep(backoff.min(deadline.saturating_duration_since(Instant::now()))).await;
                 backoff = (backoff * 2).min(BACKOFF_MAX);
-                send_time = ClockReading::now();
+                times.now = ClockReading::now();
             }
-            Err(if may_have_executed { SubmitError::OutcomeUnknown } else { SubmitError::Unavailable })
+
+            Err(match earlier {
+                EarlierSends::NoEffect => SubmitError::Unavailable,
+                EarlierSends::MayHaveExecuted => SubmitError::OutcomeUnknown,
+            })
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::duplicates::key_fence::request_ttl;
 use crate::replica::shard::inbox::ShardInbox;
 use crate::replica::shard::reply::ReplyTo;
-use crate::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
+use crate::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, SentAt, ShardOp};
 use crate::replica::shard::stats::ShardStats;
 
 /// Handles needed to reach one shard.
@@ -38,6 +38,37 @@ pub struct ShardRoute {
 pub(super) struct SendTarget {
     pub(super) leader: CachedLeader,
     pub(super) is_local: bool,
+}
+
+/// The two moments from which a request's times are derived.
+#[derive(Clone, Copy)]
+pub(super) struct SendTimes {
+    /// When the request may first have reached this machine. It becomes the [`SentAt`], and no retry changes it.
+    pub(super) arrived_at: ClockReading,
+    /// When this copy is sent.
+    pub(super) now: ClockReading,
+}
+
+/// A deadline that had not passed at [`SendTimes::now`].
+#[derive(Clone, Copy)]
+pub(super) struct TimeLeft {
+    deadline: Instant,
+    duration: Duration,
+}
+
+impl TimeLeft {
+    pub(super) fn until(deadline: Instant) -> Option<TimeLeft> {
+        let duration = deadline.checked_duration_since(Instant::now()).filter(|left| !left.is_zero())?;
+        Some(TimeLeft { deadline, duration })
+    }
+}
+
+/// What the earlier sends of a request may have done.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum EarlierSends {
+    NoEffect,
+    /// One had an unknown outcome. The caller can no longer be told that nothing happened, unless a leader says so.
+    MayHaveExecuted,
 }
 
 pub(super) enum SendOutcome {
@@ -72,23 +103,24 @@ impl ShardRoute {
     pub(super) async fn send(
         &self,
         op: &ShardOp<impl KeyScope>,
-        (arrived_at, mut send_time): (ClockReading, ClockReading),
-        (deadline, mut timeout): (Instant, Duration),
+        mut times: SendTimes,
+        TimeLeft { deadline, duration: mut timeout }: TimeLeft,
     ) -> SendOutcome {
-        let target = match self.cached_target(send_time) {
+        let target = match self.cached_target(times.now) {
             Some(target) => target,
             None => {
                 let Some(node) = *self.leader.borrow() else { return SendOutcome::NotExecuted };
                 // Boxed so that this rare path does not enlarge every request's future.
                 let fetched = Box::pin(timeout_at(deadline, self.leader_cache.get_or_fetch(node))).await;
                 let Ok(Some(leader)) = fetched else { return SendOutcome::NotExecuted };
-                send_time = ClockReading::now();
-                timeout = time_left(deadline).unwrap_or_default();
+                times.now = ClockReading::now();
+                timeout = deadline.saturating_duration_since(Instant::now());
                 SendTarget { leader, is_local: false }
             }
         };
+
         let (reply_to, reply) = ReplyTo::local();
-        let build_request = request_builder(target.leader, (arrived_at, send_time), timeout, false);
+        let build_request = request_builder(target.leader, times, timeout, false);
         if target.is_local {
             handover::send(&self.inbox, (build_request(op), reply_to));
         } else {
@@ -104,8 +136,8 @@ impl ShardRoute {
         ops: &[ShardOp<impl KeyScope>],
         is_minimal: bool,
         target: SendTarget,
-        times: (ClockReading, ClockReading),
-        (deadline, timeout): (Instant, Duration),
+        times: SendTimes,
+        TimeLeft { deadline, duration: timeout }: TimeLeft,
     ) -> Vec<LeaderReply> {
         let is_minimal = is_minimal && self.stats.has(Feature::MinimalReplies);
         let build_request = request_builder(target.leader, times, timeout, is_minimal);
@@ -121,27 +153,24 @@ impl ShardRoute {
 }
 
 impl SendOutcome {
-    /// Returns the result of `op`, or `None` if it should be sent again. The caller keeps `may_have_executed`
-    /// across retries. It becomes `true` once an outcome is unknown.
+    /// Returns the result of `op`, or `None` if it should be sent again. The caller keeps `earlier` across retries.
     pub(super) fn into_final_result(
         self,
         op: &ShardOp<impl KeyScope>,
-        may_have_executed: &mut bool,
+        earlier: &mut EarlierSends,
     ) -> Option<Result<CommandResult, SubmitError>> {
         match self {
             SendOutcome::Answered(result) => return Some(Ok(result)),
-            SendOutcome::Overloaded if !*may_have_executed => return Some(Err(SubmitError::Overloaded)),
+            SendOutcome::Overloaded if *earlier == EarlierSends::NoEffect => {
+                return Some(Err(SubmitError::Overloaded));
+            }
             SendOutcome::Unknown if !op.is_idempotent() => return Some(Err(SubmitError::OutcomeUnknown)),
-            SendOutcome::Unknown => *may_have_executed = true,
+            SendOutcome::Unknown => *earlier = EarlierSends::MayHaveExecuted,
             SendOutcome::KeyFenced => return Some(Err(SubmitError::Unavailable)),
             SendOutcome::NotExecuted | SendOutcome::Overloaded => {}
         }
         None
     }
-}
-
-pub(super) fn time_left(deadline: Instant) -> Option<Duration> {
-    deadline.checked_duration_since(Instant::now()).filter(|left| !left.is_zero())
 }
 
 /// Returns a function that builds the request to the leader for an operation.
@@ -152,19 +181,20 @@ pub(super) fn time_left(deadline: Instant) -> Option<Duration> {
 #[inline]
 fn request_builder<K: KeyScope>(
     cached_leader: CachedLeader,
-    (arrived_at, send_time): (ClockReading, ClockReading),
+    SendTimes { arrived_at, now }: SendTimes,
     timeout: Duration,
     is_minimal: bool,
 ) -> impl Fn(&ShardOp<K>) -> LeaderRequest {
-    let leader_now = cached_leader.log_time_at(send_time);
-    // Measure the request's age up to the moment that `now` describes. That moment is normally `send_time`.
-    // If the leader's clock reading was received after `send_time`, it is the time of receipt.
-    let age_ms =
-        send_time.since_boot_ms.max(cached_leader.received_at_ms).saturating_sub(arrived_at.since_boot_ms);
+    let leader_now = cached_leader.log_time_at(now);
+
+    // Measure the request's age up to the moment that `leader_now` describes. That moment is normally `now`.
+    // If the leader's clock reading was received after `now`, it is the time of receipt.
+    let age_ms = now.since_boot_ms.max(cached_leader.received_at_ms).saturating_sub(arrived_at.since_boot_ms);
     // The request must never look newer than it is. The leader's clock may run 0.1% fast, so add 0.2% to the
     // age.
-    let sent_at = UnixMillis(leader_now.0.saturating_sub(age_ms + age_ms / 500));
+    let sent_at = SentAt(UnixMillis(leader_now.0.saturating_sub(age_ms + age_ms / 500)));
     let not_after = leader_now.after(request_ttl(timeout));
+
     move |op| LeaderRequest {
         op: op.with_fingerprinted_key(cached_leader.idempotency_hash_secret),
         leader_term: cached_leader.leader_term,
@@ -212,15 +242,24 @@ mod tests {
         let op: ShardOp = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
         let timeout = Duration::from_secs(5);
         let build = |arrived_at| {
-            request_builder(cached, (reading_at(arrived_at), reading_at(50_000)), timeout, false)(&op)
+            request_builder(
+                cached,
+                SendTimes { arrived_at: reading_at(arrived_at), now: reading_at(50_000) },
+                timeout,
+                false,
+            )(&op)
         };
-        assert_eq!(build(50_000).sent_at, UnixMillis(1_000_000));
-        assert_eq!(build(49_000).sent_at, UnixMillis(1_000_000 - 1_002));
+        assert_eq!(build(50_000).sent_at.0, UnixMillis(1_000_000));
+        assert_eq!(build(49_000).sent_at.0, UnixMillis(1_000_000 - 1_002));
         assert!(build(49_000).not_after >= UnixMillis(1_004_000), "backdating does not shorten the deadline");
-        let sent_before_clock_reading =
-            request_builder(cached, (reading_at(49_000), reading_at(49_100)), timeout, false)(&op);
+        let sent_before_clock_reading = request_builder(
+            cached,
+            SendTimes { arrived_at: reading_at(49_000), now: reading_at(49_100) },
+            timeout,
+            false,
+        )(&op);
         assert_eq!(
-            sent_before_clock_reading.sent_at,
+            sent_before_clock_reading.sent_at.0,
             UnixMillis(1_000_000 - 1_002),
             "a later report does not postdate it"
         );

@@ -33,12 +33,13 @@ use crate::replica::shard::clock::poller::NodeTimeCall;
 use crate::replica::shard::clock::{LogTimeEstimate, NodeClockReport};
 use crate::replica::shard::leader::info::LeaderInfoResponse;
 use crate::replica::shard::refusals::round::{
-    DraftExtension, DraftRefusal, RefusalRound, Verdict, VerdictExtension,
+    DraftExtension, DraftPosition, DraftRefusal, RefusalRound, Verdict, VerdictExtension,
 };
 use crate::replica::shard::request::{
-    LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp, ShardSecret,
+    LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, SentAt, ShardOp, ShardSecret,
 };
-use crate::route::refusals::refuser::{RefusalRoundCall, RefuseCall, RoundResponse};
+use crate::route::refusals::delegated_round::DelegatedRoundCall;
+use crate::route::refusals::refuser::{RefusalRoundCall, RoundResponse};
 use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall};
 
 const NOW: UnixMillis = UnixMillis(1_795_737_600_000);
@@ -105,14 +106,14 @@ pub(super) fn samples() -> Vec<FrameSample> {
             RoundResponse {
                 leader_info,
                 verdict: Verdict {
-                    extension: VerdictExtension { exceptions: vec![(0, 2)] },
+                    extension: VerdictExtension { exceptions: vec![DraftPosition { draft: 0, attempt: 2 }] },
                     confirmed: vec![true],
                 },
             },
         ),
-        call::<RefuseCall>("call: refuse", forwarded_requests()),
+        call::<DelegatedRoundCall>("call: refuse", forwarded_requests()),
         FrameSample::response("answer with refusals", vec![None, Some(SOLD_OUT)]),
-        call::<RefuseCall>(
+        call::<DelegatedRoundCall>(
             "call: refuse a minimal request",
             vec![LeaderRequest {
                 is_minimal: engine::OmittedIfDefault(true),
@@ -253,7 +254,7 @@ fn forwarded_requests() -> Vec<LeaderRequest> {
         op: operation.with_fingerprinted_key(SHARD_SECRET),
         leader_term: LEADER_TERM,
         is_minimal: Default::default(),
-        sent_at: NOW,
+        sent_at: SentAt(NOW),
         not_after: UnixMillis(NOW.0 + 5_000),
     };
     operations.map(request).into()

@@ -21,7 +21,7 @@ use crate::replica::replicas::Replicas;
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::inbox::Origin;
 use crate::replica::shard::reply::ReplyTo;
-use crate::replica::shard::request::{LeaderReply, LeaderRequest, ShardOp};
+use crate::replica::shard::request::{LeaderReply, LeaderRequest, SentAt, ShardOp};
 
 /// The initial delay between upgrade attempts. It is short so that a new cluster, whose shards start at
 /// version 1, upgrades at once.
@@ -103,7 +103,7 @@ async fn activate_version(replica: &Replica, version: u16) {
         op: ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version }), None),
         leader_term: leader_info.leader_term,
         is_minimal: Default::default(),
-        sent_at: leader_info.clock.now(ClockReading::now()),
+        sent_at: SentAt(leader_info.clock.now(ClockReading::now())),
         // Set no deadline, so that the activation always takes effect once it is in the log. A node with an
         // older release exits when it reaches this log entry, even if the entry has expired. With a deadline,
         // such a node could exit although the version was never activated.

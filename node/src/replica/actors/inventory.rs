@@ -131,8 +131,10 @@ impl InventoryActor {
 
     fn drain_inbox(&mut self, ctx: &mut Context<InventoryActor>) {
         self.deps.inbox.rearm_waker();
+        let queued_work = self.deps.inbox.take_work();
+        // Read the clock second. The key fence needs times that are after the arrival of all this work.
         let clock_reading = ClockReading::now();
-        for work in self.deps.inbox.take_work() {
+        for work in queued_work {
             self.on_work(ctx, clock_reading, work);
         }
 
@@ -227,11 +229,11 @@ impl InventoryActor {
             InternalWork::SnapshotSaved(bytes) => self.deps.snapshot_trigger.set_snapshot_bytes(bytes),
             InternalWork::Inspect(inspect) => inspect(&self.core),
             InternalWork::RefusalRound(round, sender) => {
-                // `clock_reading` can be older than the round, and so than the attempts that it must fence.
-                drop(sender.send(self.core.confirm_refusals(ClockReading::now(), &round)));
+                // Read the clock again, because the preceding work may have been slow.
+                drop(sender.send(self.core.confirm_round(ClockReading::now(), &round)));
             }
-            InternalWork::RefuseAttempts(requests, done_sender) => {
-                self.refuse_attempts(requests);
+            InternalWork::RefuseCandidates(requests, done_sender) => {
+                self.refuse_candidates(requests);
                 signal_done(done_sender);
             }
             InternalWork::Stop(done) => {
@@ -248,16 +250,18 @@ impl InventoryActor {
         }
     }
 
-    fn refuse_attempts(&mut self, requests: Vec<Candidates>) {
+    fn refuse_candidates(&mut self, requests: Vec<Candidates>) {
         // The fence needs a time after the attempts' arrival.
         let reading = ClockReading::now();
-        let refusals = self.core.refuse_attempts(reading, &requests);
+        let refusals = self.core.refuse_candidates(reading, &requests);
         let refusal_count = refusals.iter().flatten().count();
         if refusal_count == 0 {
             return;
         }
+
         let waited_us = reading.since_boot_us.saturating_sub(requests[0].queued_at_us);
         self.deps.stats.record_stage(RequestStage::Queue, waited_us, refusal_count);
+
         let deadline = requests.iter().map(|request| request.deadline).min().expect("one was refused");
         let timeout = request_ttl(deadline.saturating_duration_since(Instant::now()));
         let unsent = UnsentRefusals::new(requests, refusals);
@@ -265,6 +269,8 @@ impl InventoryActor {
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::UnconfirmedShortPath) {
             return unsent.send();
         }
+
+        // One check covers all of them. If it fails or the term ends, they are dropped and take the full path.
         let message = ShardMessage::ConfirmLeadership { reply_to: unsent.send_when_done(), timeout };
         self.core.on_message(reading, message, &mut self.actions);
     }
@@ -356,8 +362,8 @@ impl InventoryActor {
                 self.deps.stats.record_batch(command_count);
                 self.proposer.propose(ProposeRequest { nonce, leader_term, payload });
             }
-            ShardAction::CheckLeadership { round, leader_term } => {
-                self.check_leadership(ctx, round, leader_term)
+            ShardAction::CheckLeadership { check_number, leader_term } => {
+                self.check_leadership(ctx, check_number, leader_term)
             }
             ShardAction::RequestUnits { product, request_number, demand } => {
                 self.request_units(ctx, product, request_number, demand)
@@ -468,7 +474,12 @@ impl InventoryActor {
         }
     }
 
-    fn check_leadership(&self, ctx: &mut Context<InventoryActor>, round: u64, leader_term: LeaderTerm) {
+    fn check_leadership(
+        &self,
+        ctx: &mut Context<InventoryActor>,
+        check_number: u64,
+        leader_term: LeaderTerm,
+    ) {
         let leadership_check = Arc::clone(&self.deps.leadership_check);
         let stats = Arc::clone(&self.deps.stats);
         let check = async move {
@@ -481,8 +492,10 @@ impl InventoryActor {
             is_leader
         };
         ctx.spawn(wrap_future(check).map(move |is_leader, actor: &mut InventoryActor, ctx| {
-            actor
-                .handle_message(ctx, ShardMessage::LeadershipCheckFinished { round, leader_term, is_leader });
+            actor.handle_message(
+                ctx,
+                ShardMessage::LeadershipCheckFinished { check_number, leader_term, is_leader },
+            );
         }));
     }
 

@@ -6,25 +6,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::limits::COMMANDS_PER_BATCH;
-use engine::{DurationMillis, Proposal, Shard, ShardResponse, UnixMillis};
+use engine::{DurationMillis, Shard, ShardResponse, UnixMillis};
 use raft::types::LogId;
 use tracing::warn;
 
 use super::clock::follower_estimate::LeaderClockEstimate;
 use super::clock::{ClockReading, LogTimeEstimate, NodeClockReport};
 use super::duplicates::inflight_keys::Waiter;
-use super::leader::LeaderState;
-use super::leader::inflight_batches::ProposalMeta;
 use super::leader::info::LeaderInfo;
 use super::leader::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
-use super::message::{CommittedEntry, CoreContext, ShardAction, ShardMessage, TimerDeadlines};
+use super::leader::{Arrival, LeaderState, TermCounters};
+use super::message::{
+    CommittedEntry, CoreContext, MemoryAllowance, ShardAction, ShardMessage, TimerDeadlines,
+};
 use super::refusals::candidates::{Refusable, Refusals};
 use super::refusals::round::{Obstacle, RefusalRound, Verdict};
 use super::request::{LeaderReply, LeaderTerm, NotExecutedReason, ShardSecret};
 use super::state_hash_history::StateHashHistory;
-use super::stats::RequestStage;
 use crate::base::log_entry;
-use crate::replica::shard::leader::admission::MemoryAllowance;
 
 /// Interval between clock polls. A leader polls the nodes' clocks, and a follower polls the leader's clock.
 const CLOCK_POLL_INTERVAL_MS: u64 = 5_000;
@@ -54,17 +53,16 @@ pub struct ShardCore<R> {
     /// The size limit of a batch of commands, in units of [`log_entry::BYTES_PER_WEIGHT_UNIT`] bytes.
     batch_weight_max: usize,
     leader_state: Option<LeaderState<R>>,
-    seeds: RandomSeeds,
+    /// What the next term of this node starts from.
+    term_counters: TermCounters,
+    /// See [`RandomSeeds::shard_secret`].
+    shard_secret: ShardSecret,
     payment_admission: SharedPaymentAdmission,
     clock_polled_at_ms: u64,
     timeouts_checked_at_ms: u64,
     /// Whether applying entries collects their events for live update streams.
     should_collect_events: bool,
     memory_allowance: MemoryAllowance,
-    /// The next sequence number for parked requests (those that wait for stock) and for the requests that
-    /// fetch stock from other shards. Numbering continues across Raft terms, so that a late answer from an
-    /// earlier term cannot match a newer request.
-    next_parked_sequence: u64,
 }
 
 impl<R> ShardCore<R> {
@@ -82,13 +80,16 @@ impl<R> ShardCore<R> {
             known_leader: None,
             batch_weight_max: COMMANDS_PER_BATCH,
             leader_state: None,
-            seeds,
+            term_counters: TermCounters {
+                next_batch_nonce: seeds.first_batch_nonce,
+                next_parked_sequence: 0,
+            },
+            shard_secret: seeds.shard_secret,
             payment_admission: Arc::new(AdmitAllPayments),
             clock_polled_at_ms: 0,
             timeouts_checked_at_ms: 0,
             should_collect_events: true,
             memory_allowance: MemoryAllowance::new(u64::MAX),
-            next_parked_sequence: 0,
         }
     }
 
@@ -120,12 +121,8 @@ impl<R> ShardCore<R> {
                 match &mut self.leader_state {
                     Some(leader) => {
                         leader.memory_allowance.clone_from(&self.memory_allowance);
-                        leader.admit_all(
-                            &self.engine,
-                            &mut ctx,
-                            (arrived_at_us, is_leadership_confirmed),
-                            requests,
-                        )
+                        let arrival = Arrival { at_us: arrived_at_us, is_leadership_confirmed };
+                        leader.admit_all(&self.engine, &mut ctx, arrival, requests);
                     }
                     None => {
                         for (_, reply_to) in requests {
@@ -138,7 +135,7 @@ impl<R> ShardCore<R> {
                 let deadline = self.log_time(clock_reading).after(timeout);
                 let success = LeaderReply::Done { response: ShardResponse::Empty, replayed: false };
                 match &mut self.leader_state {
-                    Some(leader) => leader.reply_when_confirmed(
+                    Some(leader) => leader.refusals.reply_when_confirmed(
                         &mut ctx,
                         Waiter { reply_to, deadline, is_minimal: false },
                         success,
@@ -146,14 +143,19 @@ impl<R> ShardCore<R> {
                     None => ctx.reply(reply_to, LeaderReply::NotExecuted(NotExecutedReason::NotLeader)),
                 }
             }
-            ShardMessage::BatchLost { nonce, is_certainly_lost } => {
+            ShardMessage::BatchLost { nonce, loss } => {
                 if let Some(leader) = &mut self.leader_state {
-                    leader.on_batch_lost(&mut ctx, nonce, is_certainly_lost);
+                    leader.on_batch_lost(&mut ctx, nonce, loss);
                     leader.unpark(&self.engine, &mut ctx);
                 }
             }
-            ShardMessage::LeadershipCheckFinished { round, leader_term, is_leader } => {
-                self.on_leadership_check_finished(&mut ctx, round, leader_term, is_leader);
+            ShardMessage::LeadershipCheckFinished { check_number, leader_term, is_leader } => {
+                // Each term numbers its checks from the start, so one of an earlier term could match by its number.
+                if let Some(leader) =
+                    self.leader_state.as_mut().filter(|leader| leader.leader_term == leader_term)
+                {
+                    leader.refusals.finish_check(&mut ctx, check_number, is_leader);
+                }
             }
             ShardMessage::NodeTimes(times) => self.on_node_times(clock_reading, times),
             ShardMessage::LeaderTime { leader_term, log_time } => {
@@ -161,14 +163,19 @@ impl<R> ShardCore<R> {
             }
             ShardMessage::AdvanceTime => {
                 if let Some(leader) = &mut self.leader_state {
-                    leader.should_advance_time = true;
+                    leader.advance_time();
                 }
             }
             ShardMessage::MemoryAllowance(allowance) => self.memory_allowance = allowance,
             ShardMessage::UnitRequestAnswered { product, request_number, stock_bound } => {
                 if let Some(leader) = &mut self.leader_state {
-                    leader.parked_requests.record_unit_request_answer(&product, request_number, stock_bound);
-                    leader.unpark(&self.engine, &mut ctx);
+                    leader.on_unit_request_answered(
+                        &self.engine,
+                        &mut ctx,
+                        &product,
+                        request_number,
+                        stock_bound,
+                    );
                 }
             }
             ShardMessage::Tick => self.on_tick(&mut ctx),
@@ -190,32 +197,32 @@ impl<R> ShardCore<R> {
 
     /// Decides which of its drafted refusals a follower may send. The caller must have confirmed this
     /// node's leadership after the round was sent.
-    pub fn confirm_refusals(&mut self, reading: ClockReading, round: &RefusalRound) -> Verdict {
+    pub fn confirm_round(&mut self, reading: ClockReading, round: &RefusalRound) -> Verdict {
         let (Some(leader), Some(applied)) = (&mut self.leader_state, self.last_applied) else {
             return Verdict::default();
         };
-        if leader.check_overdue_holds(&self.engine, reading) {
-            return Verdict::default();
-        }
 
-        leader.confirm_refusals((&self.engine, applied.index), reading, round)
+        // The caller confirmed only the term that the round names.
+        let is_same_term = round.leader_term == leader.leader_term;
+        match leader.refusal_context(&self.engine, reading) {
+            Some(context) if is_same_term => context.confirm_round(round, applied.index, reading),
+            _ => Verdict::default(),
+        }
     }
 
     /// Decides attempts on the short path, if this node leads. The next message must be
     /// [`ShardMessage::ConfirmLeadership`], and the refusals hold only if that succeeds.
-    pub fn refuse_attempts(&mut self, reading: ClockReading, requests: &[impl Refusable]) -> Refusals {
-        let Some(leader) = &mut self.leader_state else { return Vec::new() };
-        if leader.check_overdue_holds(&self.engine, reading) {
-            return Vec::new();
-        }
-
-        leader.refuse_attempts(&self.engine, reading, requests)
+    pub fn refuse_candidates(&mut self, reading: ClockReading, requests: &[impl Refusable]) -> Refusals {
+        let context =
+            self.leader_state.as_mut().and_then(|leader| leader.refusal_context(&self.engine, reading));
+        context.map_or_else(Vec::new, |context| context.refuse_candidates(requests))
     }
 
     /// Returns how long this node's own requests must wait, if followers were refusing attempts because of the `removed`
-    /// obstacles. They need that long to start forwarding again, so their clients would otherwise be too late.
+    /// obstacles. The followers need a round trip to start forwarding again. Without the wait, this node's clients would
+    /// take every unit meanwhile.
     pub fn take_own_delay(&mut self, reading: ClockReading, removed: &[Obstacle]) -> Option<Duration> {
-        self.leader_state.as_mut()?.last_rounds.take_own_delay(reading, removed)
+        self.leader_state.as_mut()?.refusals.take_own_delay(reading, removed)
     }
 
     fn set_leader_term(&mut self, ctx: &mut CoreContext<'_, R>, leader_term: Option<LeaderTerm>) {
@@ -224,19 +231,20 @@ impl<R> ShardCore<R> {
         }
 
         if let Some(leader) = self.leader_state.take() {
-            self.seeds.first_batch_nonce = leader.inflight_batches.next_nonce();
-            self.next_parked_sequence = leader.parked_requests.next_sequence();
-            if let Some(clock) = &leader.clock {
+            // The next leader continues from the best estimate in a quorum, and no node has a better one.
+            if let Some(clock) = leader.clock.get() {
                 self.leader_clock_estimate.record(
                     ctx.clock_reading,
                     leader.leader_term,
                     clock.now(ctx.clock_reading),
                 );
             }
-            leader.step_down(ctx);
+            self.term_counters = leader.step_down(ctx);
         }
 
         let Some(leader_term) = leader_term else { return };
+
+        // Entries and leader changes arrive separately, so the term's first entry may be applied already.
         let is_ready =
             self.last_applied.is_some_and(|applied| LeaderTerm::from(applied.leader_id) == leader_term);
         #[cfg(feature = "injected-bugs")]
@@ -245,8 +253,7 @@ impl<R> ShardCore<R> {
         self.leader_state = Some(LeaderState::new(
             leader_term,
             is_ready,
-            self.seeds.first_batch_nonce,
-            self.next_parked_sequence,
+            self.term_counters,
             self.batch_weight_max,
             SharedPaymentAdmission::clone(&self.payment_admission),
         ));
@@ -256,24 +263,9 @@ impl<R> ShardCore<R> {
         self.maybe_init_shard(ctx.clock_reading);
     }
 
-    /// Queues the initialization command if this node leads an uninitialized shard and is ready to serve.
     fn maybe_init_shard(&mut self, reading: ClockReading) {
-        let Some(leader) =
-            self.leader_state.as_mut().filter(|leader| leader.is_ready && !self.engine.is_initialized())
-        else {
-            return;
-        };
-        if !leader.inflight_batches.is_empty() || !leader.queued_commands.proposals().is_empty() {
-            return;
-        }
-        for init in self.engine.init_commands(self.seeds.shard_secret.0) {
-            let meta = ProposalMeta {
-                waiter: None,
-                claim: None,
-                arrived_at_us: reading.since_boot_us,
-                has_payment_slot: false,
-            };
-            leader.enqueue(Proposal::new(init), meta);
+        if let Some(leader) = &mut self.leader_state {
+            leader.maybe_init_shard(&self.engine, reading, self.shard_secret);
         }
     }
 
@@ -283,7 +275,12 @@ impl<R> ShardCore<R> {
         let sequence_before = self.engine.event_sequence();
 
         for entry in entries {
+            debug_assert!(
+                self.last_applied.is_none_or(|applied| applied.index < entry.log_id.index),
+                "each entry is applied once, in log order"
+            );
             self.last_applied = Some(entry.log_id);
+
             let proposer = LeaderTerm::from(entry.log_id.leader_id);
             let proposing_leader = self.leader_state.as_mut().filter(|leader| leader.leader_term == proposer);
             if let Some(numbered_batch) = entry.batch {
@@ -292,13 +289,12 @@ impl<R> ShardCore<R> {
                     Some(events) => self.engine.apply(&numbered_batch.batch, &mut outcomes, events),
                     None => self.engine.apply_without_events(&numbered_batch.batch, &mut outcomes),
                 }
-                if let Some(leader) = proposing_leader
-                    && let Some(inflight) = leader.inflight_batches.remove(numbered_batch.nonce)
-                {
-                    ctx.record_stage(RequestStage::Commit, inflight.proposed_at_us, inflight.metas.len());
-                    leader.on_batch_applied(&self.engine, ctx, inflight, &outcomes);
+                // Replies are built before the next entry changes the records that they show.
+                if let Some(leader) = proposing_leader {
+                    leader.on_batch_applied(&self.engine, ctx, numbered_batch.nonce, &outcomes);
                 }
             } else if let Some(leader) = proposing_leader {
+                // This entry follows all that earlier leaders committed, so the state is no longer stale.
                 leader.is_ready = true;
             }
             self.hash_history.record(entry.log_id.index, self.engine.state_hash());
@@ -308,7 +304,7 @@ impl<R> ShardCore<R> {
             ctx.actions.push(ShardAction::PublishEvents(events));
         }
         if let Some(leader) = &mut self.leader_state {
-            leader.try_anchor_clock(ctx.clock_reading, self.engine.now());
+            leader.try_anchor_clock(&self.engine, ctx.clock_reading);
         }
 
         self.maybe_init_shard(ctx.clock_reading);
@@ -317,26 +313,9 @@ impl<R> ShardCore<R> {
         }
     }
 
-    fn on_leadership_check_finished(
-        &mut self,
-        ctx: &mut CoreContext<'_, R>,
-        round: u64,
-        leader_term: LeaderTerm,
-        is_leader: bool,
-    ) {
-        let Some(leader) = self.leader_state.as_mut().filter(|leader| leader.leader_term == leader_term)
-        else {
-            return;
-        };
-        for pending in leader.unconfirmed_replies.finish_round(round, is_leader) {
-            ctx.reply(pending.waiter.reply_to, pending.reply);
-        }
-    }
-
     fn on_node_times(&mut self, reading: ClockReading, times: Vec<NodeClockReport>) {
         let Some(leader) = &mut self.leader_state else { return };
-        let Some(clock_spread) = leader.on_node_times(reading, self.engine.now(), times) else { return };
-        leader.clock_spread = clock_spread;
+        let Some(clock_spread) = leader.on_node_times(&self.engine, reading, times) else { return };
         if clock_spread > CLOCK_SPREAD_WARN_THRESHOLD {
             warn!(
                 spread_ms = clock_spread.0,
@@ -349,12 +328,14 @@ impl<R> ShardCore<R> {
         self.maybe_init_shard(ctx.clock_reading);
         let Some(leader) = &mut self.leader_state else { return self.maybe_poll_leader_time(ctx) };
         leader.end_backoff();
+
         let poll_interval_ms =
-            if leader.clock.is_some() { CLOCK_POLL_INTERVAL_MS } else { CLOCK_RETRY_INTERVAL_MS };
+            if leader.clock.get().is_some() { CLOCK_POLL_INTERVAL_MS } else { CLOCK_RETRY_INTERVAL_MS };
         if ctx.clock_reading.since_boot_ms >= self.clock_polled_at_ms + poll_interval_ms {
             self.clock_polled_at_ms = ctx.clock_reading.since_boot_ms;
             ctx.actions.push(ShardAction::PollNodeTimes);
         }
+
         if ctx.clock_reading.since_boot_ms >= self.timeouts_checked_at_ms + TIMEOUT_CHECK_INTERVAL_MS {
             self.timeouts_checked_at_ms = ctx.clock_reading.since_boot_ms;
             leader.time_out_requests(ctx);
@@ -395,10 +376,12 @@ impl<R> ShardCore<R> {
     ) {
         let leader_term = self.leader_state.as_ref().map(|leader| leader.leader_term);
         self.set_leader_term(&mut CoreContext { clock_reading, actions }, None);
+
         self.engine = snapshot_state;
         self.last_applied = Some(last_applied);
         self.hash_history.clear();
         self.hash_history.record(last_applied.index, self.engine.state_hash());
+
         self.set_leader_term(&mut CoreContext { clock_reading, actions }, leader_term);
     }
 
@@ -423,7 +406,7 @@ impl<R> ShardCore<R> {
     /// Returns this node's wall clock and its estimate of log time.
     pub fn node_time(&self, reading: ClockReading) -> NodeClockReport {
         let own_estimate = self.leader_state.as_ref().and_then(|leader| {
-            let clock = leader.clock.as_ref()?;
+            let clock = leader.clock.get()?;
             Some(LogTimeEstimate { term: leader.leader_term.term, log_time: clock.now(reading) })
         });
         NodeClockReport {
@@ -458,14 +441,14 @@ impl<R> ShardCore<R> {
         let idempotency_hash_secret = ShardSecret(*self.engine.hash_key()?);
         Some(LeaderInfo {
             leader_term: leader.leader_term,
-            clock: leader.clock.clone()?,
+            clock: leader.clock.get()?.clone(),
             idempotency_hash_secret,
         })
     }
 
     /// Returns the last measured gap between the earliest and latest node wall clock, or zero on a follower.
     pub fn clock_spread(&self) -> DurationMillis {
-        self.leader_state.as_ref().map_or(DurationMillis(0), |leader| leader.clock_spread)
+        self.leader_state.as_ref().map_or(DurationMillis(0), |leader| leader.clock.spread())
     }
 
     /// Returns the number of commands that this leader has accepted but not yet proposed.

@@ -50,10 +50,10 @@ pub enum InternalWork {
     SnapshotSaved(u64),
     /// Runs a closure on the shard's [`ShardCore`].
     Inspect(InspectFn),
-    /// See [`ShardCore::confirm_refusals`].
+    /// See [`ShardCore::confirm_round`].
     RefusalRound(RefusalRound, oneshot::Sender<Verdict>),
-    /// See [`ShardCore::refuse_attempts`]. The sender is signaled once they are decided.
-    RefuseAttempts(Vec<Candidates>, oneshot::Sender<()>),
+    /// See [`ShardCore::refuse_candidates`]. The sender is signaled once they are decided.
+    RefuseCandidates(Vec<Candidates>, oneshot::Sender<()>),
     Stop(oneshot::Sender<()>),
 }
 
@@ -133,7 +133,7 @@ impl ShardInbox {
     }
 
     /// Declines everything if this node does not lead.
-    pub(crate) async fn confirm_refusals(&self, round: RefusalRound) -> Verdict {
+    pub(crate) async fn confirm_round(&self, round: RefusalRound) -> Verdict {
         let (sender, receiver) = oneshot::channel();
         self.push_work(InternalWork::RefusalRound(round, sender));
         receiver.await.unwrap_or_default()
@@ -278,7 +278,7 @@ mod tests {
     use engine::{Query, ReservationId, UnixMillis};
 
     use super::*;
-    use crate::replica::shard::request::{LeaderTerm, ShardOp};
+    use crate::replica::shard::request::{LeaderTerm, SentAt, ShardOp};
 
     fn numbered_request(number: usize) -> (LeaderRequest, ReplyTo) {
         let op = ShardOp::Query(Query::Reservation(ReservationId::default(), None));
@@ -289,7 +289,7 @@ mod tests {
                 op,
                 leader_term,
                 is_minimal: Default::default(),
-                sent_at: UnixMillis(0),
+                sent_at: SentAt(UnixMillis(0)),
                 not_after,
             },
             ReplyTo::local().0,

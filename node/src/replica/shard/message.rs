@@ -7,7 +7,7 @@ use engine::{DurationMillis, Event, ProductId, UnixMillis};
 use raft::types::{LogId, Payload};
 
 use super::clock::{ClockReading, NodeClockReport};
-pub use super::leader::admission::MemoryAllowance;
+pub use super::leader::memory_allowance::MemoryAllowance;
 use super::request::{LeaderReply, LeaderRequest, LeaderTerm};
 use super::stats::RequestStage;
 use crate::base::log_entry::BatchWithNonce;
@@ -38,15 +38,14 @@ pub enum ShardMessage<R> {
     /// Raft rejected a batch of commands that this node proposed, or did not report its outcome.
     BatchLost {
         nonce: u64,
-        /// Whether the batch is definitely in no node's log. Otherwise it may still commit.
-        is_certainly_lost: bool,
+        loss: BatchLoss,
     },
-    /// A round of the leadership check, which asks a quorum whether this node still leads, has finished.
+    /// The result of the [`ShardAction::CheckLeadership`] with this `check_number`.
     LeadershipCheckFinished {
-        round: u64,
-        /// The term in which the round started.
+        check_number: u64,
+        /// The term in which the check started.
         leader_term: LeaderTerm,
-        /// Whether a quorum confirmed this node as leader after the round started.
+        /// Whether a quorum confirmed this node as leader after the check started.
         is_leader: bool,
     },
     /// The result of [`ShardAction::PollNodeTimes`]: the clock readings of a quorum that includes this node.
@@ -74,6 +73,14 @@ pub enum ShardMessage<R> {
     Tick,
 }
 
+/// What is known about a batch that Raft did not report as applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BatchLoss {
+    /// The batch is in no node's log.
+    Certain,
+    MayStillCommit,
+}
+
 #[derive(Clone, Debug)]
 pub struct CommittedEntry {
     /// The entry's term and index, and the node that proposed it.
@@ -93,9 +100,9 @@ pub enum ShardAction<R> {
         payload: Payload,
         command_count: usize,
     },
-    /// Starts a round of the leadership check.
+    /// Asks a quorum whether this node still leads.
     CheckLeadership {
-        round: u64,
+        check_number: u64,
         /// The term to confirm.
         leader_term: LeaderTerm,
     },

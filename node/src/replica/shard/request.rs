@@ -6,13 +6,21 @@ use engine::{
     Command, IdempotencyFingerprint, KeyScope, OmittedIfDefault, Query, Refusal, ScopedIdempotencyKey,
     ShardResponse, UnixMillis,
 };
-use raft::types::LeaderId;
+use raft::types::{LeaderId, Vote};
 
 /// A leader and its term. A request is valid only in the leader term that it is addressed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct LeaderTerm {
     pub term: u64,
     pub node: u64,
+}
+
+impl LeaderTerm {
+    /// Returns whether `vote` is for this leader and term. A node records a vote before it announces it, so a node
+    /// with this vote has not helped to elect a later leader.
+    pub(crate) fn has_vote(self, vote: Option<Vote>) -> bool {
+        vote.is_some_and(|vote| LeaderTerm::from(vote.leader_id) == self)
+    }
 }
 
 impl From<LeaderId> for LeaderTerm {
@@ -78,11 +86,17 @@ pub struct LeaderRequest {
     pub leader_term: LeaderTerm,
     /// Whether [`engine::Shard::minimal_response`] is enough. Only a leader with rules 4 can decode `true`.
     pub is_minimal: OmittedIfDefault<bool>,
-    /// Lower bound, in log time, on when the caller first made the request. Retries do not reset it.
-    pub sent_at: UnixMillis,
+    pub sent_at: SentAt,
     /// The sender's deadline in log time. The request must not take effect after it.
     pub not_after: UnixMillis,
 }
+
+/// A lower bound, in log time, on when the caller first made a request. Retries do not reset it.
+///
+/// It has its own type because the key fence compares it with the time of a refusal. Given the current time instead,
+/// the fence would let every delayed duplicate pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct SentAt(pub UnixMillis);
 
 impl AsRef<LeaderRequest> for LeaderRequest {
     fn as_ref(&self) -> &LeaderRequest {

@@ -1,5 +1,8 @@
-//! Collects the attempts that will probably be refused, and lets this node's replica decide them together. A leader
-//! does that itself, and a follower runs a round. `docs/adr/0005-refusals.md` has the argument.
+//! The short path collects the attempts that will probably be refused, and lets this node's replica decide them
+//! together. A leader does that itself, and a follower runs a round.
+//!
+//! Dropping [`Candidates`] sends their attempts on the full path. Every failure here, such as a full queue or an
+//! unknown leader, is handled that way.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +15,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::refuser::is_worth_a_round;
+use super::refuser::{RoundResult, is_worth_a_round};
 use crate::base::handover::{self, Destination};
 use crate::replica::product_cache::{ProductCache, RefusalKinds};
 use crate::replica::shard::clock::ClockReading;
@@ -135,6 +138,7 @@ async fn decide_queued(
             received = next.into_iter();
         }
 
+        // Take what has queued up meanwhile, so that a busier node decides more attempts at a time.
         let mut attempt_count = 0;
         let mut requests = Vec::with_capacity(REQUESTS_PER_CALL_MAX.min(received.len() + queue.len()));
         while attempt_count < REQUESTS_PER_CALL_MAX {
@@ -147,17 +151,19 @@ async fn decide_queued(
                 break;
             }
         }
-        queued_count.fetch_sub(attempt_count, Ordering::Relaxed);
+        let count_before = queued_count.fetch_sub(attempt_count, Ordering::Relaxed);
+        debug_assert!(count_before >= attempt_count, "attempts are counted before they are queued");
 
         match route.cached_target(ClockReading::now()) {
             Some(target) if target.is_local => {
-                // Internal work has priority, so the actor gets one list at a time.
+                // The actor does internal work before it admits any request. Giving it one list at a time keeps a crowd
+                // from starving the buyers on the full path.
                 let (done_sender, done) = oneshot::channel();
-                route.inbox.push_work(InternalWork::RefuseAttempts(requests, done_sender));
+                route.inbox.push_work(InternalWork::RefuseCandidates(requests, done_sender));
                 _ = done.await;
             }
             Some(target) if is_worth_a_round(attempt_count) => {
-                rounds.spawn(run_round(Arc::clone(&route), target.leader.leader_term, requests));
+                rounds.spawn(run_short_path_round(Arc::clone(&route), target.leader.leader_term, requests));
                 // A finished round counts until it is joined.
                 if rounds.len() == CONCURRENT_CALLS_MAX {
                     rounds.join_next().await;
@@ -170,21 +176,23 @@ async fn decide_queued(
     rounds.join_all().await;
 }
 
-async fn run_round(route: Arc<ShardRoute>, leader_term: LeaderTerm, requests: Vec<Candidates>) {
+async fn run_short_path_round(route: Arc<ShardRoute>, leader_term: LeaderTerm, requests: Vec<Candidates>) {
     let started_at = Instant::now();
-    // The oldest may have waited for an earlier round, which is no work of this node.
+    let refuser = &route.forwarder.refuser;
+
+    // The wait estimates how long this node needs to handle an attempt. The newest request shows that best, because
+    // older ones have also waited for an earlier round.
     let newest = requests.last().expect("a round has a request");
     let wait_us = ClockReading::now().since_boot_us.saturating_sub(newest.queued_at_us);
     let wait = Duration::from_micros(wait_us);
+
     let mut leader = route.leader.clone();
-    let (requests, refusals) = tokio::select! {
+    let RoundResult { requests, refusals } = tokio::select! {
         biased;
-        refused = route.forwarder.refuser.run_round(leader_term, requests, Some(wait)) => refused,
+        result = refuser.run_round(leader_term, requests, Some(wait)) => result,
         () = wait_for_new_leader(&mut leader, leader_term.node) => return,
     };
-    let refusal_count = refusals.iter().flatten().count();
-    if refusal_count > 0 {
-        route.stats.record_forward(started_at.elapsed(), refusal_count);
-    }
+
+    refuser.record_delay(started_at, &refusals);
     UnsentRefusals::new(requests, refusals).send();
 }

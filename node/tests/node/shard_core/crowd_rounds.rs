@@ -35,7 +35,7 @@ impl Round {
     }
 
     fn confirm(&self, shard: &mut ShardHarness) -> Refusals {
-        shard.core.confirm_refusals(shard.clock_reading, &self.0).refusals(&self.0.drafts, &self.1)
+        shard.core.confirm_round(shard.clock_reading, &self.0).refusals(&self.0.drafts, &self.1)
     }
 }
 
@@ -162,7 +162,7 @@ fn admitted_buyer_shares_no_result_with_the_crowd() {
     let requests = attempts(&mut shard, ["ann", "ben", "cat"]);
     let expected = [NOT_ADMITTED, None, NOT_ADMITTED];
     assert_eq!(Round::draft(&shard, &requests).confirm(&mut shard), expected);
-    assert_eq!(shard.core.refuse_attempts(shard.clock_reading, &requests), expected);
+    assert_eq!(shard.core.refuse_candidates(shard.clock_reading, &requests), expected);
 }
 
 #[test]

@@ -16,8 +16,8 @@ use node::replica::actors::expiry::{ExpiryDecision, ExpiryScheduler};
 use node::replica::shard::clock::{ClockReading, NodeClockReport};
 use node::replica::shard::core::{RandomSeeds, ShardCore};
 use node::replica::shard::leader::payment_admission::SharedPaymentAdmission;
-use node::replica::shard::message::{CommittedEntry, ShardAction, ShardMessage};
-use node::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, ShardOp, ShardSecret};
+use node::replica::shard::message::{BatchLoss, CommittedEntry, ShardAction, ShardMessage};
+use node::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, SentAt, ShardOp, ShardSecret};
 use node::replica::shard::stats::RequestStage;
 use raft::types::{LeaderId, LogId};
 
@@ -122,7 +122,9 @@ impl ShardHarness {
                     assert_eq!(decoded.nonce, nonce);
                     self.proposed_batches.push((nonce, decoded.batch));
                 }
-                ShardAction::CheckLeadership { round, .. } => self.pending_leadership_checks.push(round),
+                ShardAction::CheckLeadership { check_number, .. } => {
+                    self.pending_leadership_checks.push(check_number)
+                }
                 ShardAction::PollLeaderTime(leader_term) => self.leader_time_polls.push(leader_term),
                 ShardAction::Reply(name, reply) => {
                     assert!(self.replies.insert(name, reply).is_none(), "{name} received two replies");
@@ -197,17 +199,17 @@ impl ShardHarness {
     }
 
     /// Reports the oldest proposal as lost.
-    pub(crate) fn lose_oldest_proposal(&mut self, is_certainly_lost: bool) {
+    pub(crate) fn lose_oldest_proposal(&mut self, loss: BatchLoss) {
         let (nonce, _) = self.proposed_batches.remove(0);
-        self.handle_message(ShardMessage::BatchLost { nonce, is_certainly_lost });
+        self.handle_message(ShardMessage::BatchLost { nonce, loss });
         self.flush();
     }
 
     /// Completes the oldest leadership check.
     pub(crate) fn finish_leadership_check(&mut self, is_leader: bool) {
-        let round = self.pending_leadership_checks.remove(0);
+        let check_number = self.pending_leadership_checks.remove(0);
         self.handle_message(ShardMessage::LeadershipCheckFinished {
-            round,
+            check_number,
             leader_term: self.leader_term,
             is_leader,
         });
@@ -280,7 +282,7 @@ impl ShardHarness {
             op,
             leader_term: self.leader_term,
             is_minimal: Default::default(),
-            sent_at,
+            sent_at: SentAt(sent_at),
             not_after: sent_at.after(DurationMillis::from_secs(5)),
         }
     }

@@ -97,7 +97,7 @@ fn leader_sells_during_a_mass_expiry_and_refuses_nobody_for_an_overdue_hold() {
     // The limit per buyer is two.
     let op = shard.reserve_op("buyer-24-0", "again", 2);
     let request = shard.build_request(op);
-    assert!(shard.core.refuse_attempts(shard.clock_reading, std::slice::from_ref(&request)).is_empty());
+    assert!(shard.core.refuse_candidates(shard.clock_reading, std::slice::from_ref(&request)).is_empty());
     shard.advance_ms(1);
     shard.deliver_request(request.clone(), "limited");
     assert_eq!(shard.replies["limited"], LeaderReply::NotExecuted(NotExecutedReason::Expired));

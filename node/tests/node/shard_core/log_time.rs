@@ -3,7 +3,7 @@
 
 use engine::{DurationMillis, ShardResponse, UnixMillis};
 use node::replica::shard::clock::{LogTimeEstimate, NodeClockReport};
-use node::replica::shard::message::ShardMessage;
+use node::replica::shard::message::{BatchLoss, ShardMessage};
 use node::replica::shard::request::LeaderReply;
 
 use crate::shard_core::harness::ShardHarness;
@@ -239,7 +239,7 @@ fn leader_needs_fast_ticks_after_lost_proposal() {
     let mut shard = ShardHarness::leader_with_stock(1);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    shard.lose_oldest_proposal(true);
+    shard.lose_oldest_proposal(BatchLoss::Certain);
     assert!(shard.core.needs_fast_ticks(shard.clock_reading));
     shard.advance_ms(10);
     assert!(!shard.core.needs_fast_ticks(shard.clock_reading));

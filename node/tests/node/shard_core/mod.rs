@@ -20,8 +20,10 @@ use engine::command::Cancel;
 use engine::{Command, Refusal, ReservationId, ShardId, UnixMillis};
 use harness::ShardHarness;
 use node::replica::shard::clock::NodeClockReport;
-use node::replica::shard::message::ShardMessage;
-use node::replica::shard::request::{LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, ShardOp};
+use node::replica::shard::message::{BatchLoss, ShardMessage};
+use node::replica::shard::request::{
+    LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, SentAt, ShardOp,
+};
 
 fn is_sold_out(reply: Option<&LeaderReply>) -> bool {
     matches!(reply, Some(LeaderReply::Refused(Refusal::SoldOut { .. })))
@@ -112,7 +114,7 @@ fn request_sent_before_current_term_is_not_executed_as_new() {
     shard.submit_op("a", committed_op.clone());
     shard.flush();
     shard.commit_oldest_proposal();
-    let before_term_start = UnixMillis(harness::START_TIME.0 - 1);
+    let before_term_start = SentAt(UnixMillis(harness::START_TIME.0 - 1));
     for (name, op) in [("b", committed_op), ("c", shard.reserve_op("bob", "1", 1))] {
         let request = LeaderRequest { sent_at: before_term_start, ..shard.build_request(op) };
         shard.deliver_request(request, name);
@@ -202,7 +204,7 @@ fn parked_attempts_keep_arrival_order() {
     shard.reserve("c", "cid", "1");
     shard.flush();
     assert_eq!(shard.proposed_batches.len(), 1, "a unit is available for cid, but bob arrived first");
-    shard.lose_oldest_proposal(true);
+    shard.lose_oldest_proposal(BatchLoss::Certain);
     assert!(is_not_executed(shard.replies.get("a"), NotExecutedReason::NotLeader));
     assert!(shard.proposed_batches.is_empty(), "the term may have ended, so proposals pause");
     shard.advance_ms(10);
@@ -409,7 +411,7 @@ fn waiting_requests_are_answered_at_their_deadline() {
     assert!(is_not_executed(shard.replies.get("read"), NotExecutedReason::Expired));
     let op = shard.reserve_op("cid", "1", 1);
     let mut request = shard.build_request(op);
-    request.not_after = UnixMillis(request.sent_at.0 - 1);
+    request.not_after = UnixMillis(request.sent_at.0.0 - 1);
     shard.deliver_request(request, "stale");
     assert!(is_not_executed(shard.replies.get("stale"), NotExecutedReason::Expired));
 }
@@ -437,14 +439,19 @@ fn leadership_check_from_earlier_term_is_ignored() {
     let mut shard = ShardHarness::leader_with_stock(0);
     shard.reserve("a", "ann", "1");
     shard.flush();
-    let (round, leader_term) = (shard.pending_leadership_checks.remove(0), shard.leader_term);
+    let check_number = shard.pending_leadership_checks.remove(0);
+    let leader_term = shard.leader_term;
     shard.handle_message(ShardMessage::LocalLeaderChanged(None));
     shard.leader_term.term += 1;
     shard.become_leader();
     shard.reserve("b", "bob", "1");
     shard.flush();
-    assert_eq!(shard.pending_leadership_checks, [round], "round numbers restart in each term");
-    shard.handle_message(ShardMessage::LeadershipCheckFinished { round, leader_term, is_leader: true });
+    assert_eq!(shard.pending_leadership_checks, [check_number], "check numbers restart in each term");
+    shard.handle_message(ShardMessage::LeadershipCheckFinished {
+        check_number,
+        leader_term,
+        is_leader: true,
+    });
     assert!(!shard.replies.contains_key("b"));
     shard.finish_leadership_check(true);
     assert!(is_sold_out(shard.replies.get("b")));

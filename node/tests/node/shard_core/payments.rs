@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use engine::limits::PROVIDER_PAYMENT_GRACE;
 use engine::{AccountName, DurationMillis, PaymentMode};
 use node::replica::shard::leader::payment_admission::PaymentAdmission;
-use node::replica::shard::message::ShardMessage;
+use node::replica::shard::message::{BatchLoss, ShardMessage};
 use node::replica::shard::request::{LeaderReply, NotExecutedReason};
 
 use crate::shard_core::harness::ShardHarness;
@@ -141,13 +141,13 @@ fn competing_payments_for_one_hold_keep_one_slot() {
 
 #[test]
 fn purchase_releases_its_slot_only_if_its_proposal_is_certainly_lost() {
-    for (is_certainly_lost, expected_slots_held) in [(true, 0), (false, 1)] {
+    for (loss, expected_slots_held) in [(BatchLoss::Certain, 0), (BatchLoss::MayStillCommit, 1)] {
         let admission = Arc::<FakePaymentAdmission>::default();
         let mut shard = leader_with_admission(&admission, 5);
         shard.purchase("a", "shoe", "ann", "1");
         shard.flush();
-        shard.lose_oldest_proposal(is_certainly_lost);
-        assert_eq!(admission.slots_held(), expected_slots_held, "is_certain: {is_certainly_lost}");
+        shard.lose_oldest_proposal(loss);
+        assert_eq!(admission.slots_held(), expected_slots_held, "{loss:?}");
     }
 }
 

@@ -5,11 +5,14 @@ use std::time::Duration;
 
 use engine::command::Cancel;
 use engine::{Command, PaymentMode, Refusal, ReservationId};
-use node::replica::shard::refusals::round::{Obstacle, RefusalRound, draft_refusals};
+use node::replica::shard::message::BatchLoss;
+use node::replica::shard::refusals::round::{DraftPosition, Obstacle, RefusalRound, draft_refusals};
 use node::replica::shard::request::{LeaderRequest, NotExecutedReason, ShardOp};
 
 use super::harness::ShardHarness;
 use super::{is_done, is_not_executed};
+
+const FIRST: DraftPosition = DraftPosition { draft: 0, attempt: 0 };
 
 fn attempt(shard: &mut ShardHarness, buyer: &str, key: &str, quantity: u32) -> LeaderRequest {
     let op = shard.reserve_op(buyer, key, quantity);
@@ -18,7 +21,7 @@ fn attempt(shard: &mut ShardHarness, buyer: &str, key: &str, quantity: u32) -> L
 
 fn draft(shard: &ShardHarness, request: &LeaderRequest) -> RefusalRound {
     let (drafts, indexes) = draft_refusals(shard.core.engine(), std::slice::from_ref(request));
-    assert_eq!(indexes, [Some((0, 0))]);
+    assert_eq!(indexes, [Some(FIRST)]);
     RefusalRound {
         leader_term: shard.leader_term,
         applied_index: shard.core.last_applied().expect("an entry").index,
@@ -29,11 +32,11 @@ fn draft(shard: &ShardHarness, request: &LeaderRequest) -> RefusalRound {
 }
 
 fn is_confirmed(shard: &mut ShardHarness, round: &RefusalRound) -> bool {
-    shard.core.confirm_refusals(shard.clock_reading, round).refusals(&round.drafts, &[Some((0, 0))]) != [None]
+    shard.core.confirm_round(shard.clock_reading, round).refusals(&round.drafts, &[Some(FIRST)]) != [None]
 }
 
 fn refuse(shard: &mut ShardHarness, request: LeaderRequest) -> Option<Refusal> {
-    shard.core.refuse_attempts(shard.clock_reading, &[request]).pop().flatten()
+    shard.core.refuse_candidates(shard.clock_reading, &[request]).pop().flatten()
 }
 
 fn sold_out_shard() -> (ShardHarness, ReservationId) {
@@ -52,7 +55,7 @@ fn draft_omits_retries_of_winners_other_refusals_and_lanes() {
     let (mut shard, _) = sold_out_shard();
     let requests = [("ann", "k", 1), ("ann", "more", 2), ("ben", "k", 1), ("cat", "k", 0)]
         .map(|(buyer, key, quantity)| attempt(&mut shard, buyer, key, quantity));
-    assert_eq!(draft_refusals(shard.core.engine(), &requests).1, [None, None, Some((0, 0)), None]);
+    assert_eq!(draft_refusals(shard.core.engine(), &requests).1, [None, None, Some(FIRST), None]);
 
     shard.put_product("boot", 1);
     let upgrade = Command::UpgradeStateMachine(engine::command::UpgradeStateMachine { version: 2 });
@@ -73,7 +76,7 @@ fn attempt_shares_a_refusal_only_with_equal_ones_of_unknown_buyers() {
         .map(|(buyer, quantity)| attempt(&mut shard, buyer, "new", quantity));
     let alone = requests.clone().map(|request| refuse(&mut shard, request));
     assert_eq!(alone.chunk_by(PartialEq::eq).count(), 5, "{alone:?}");
-    assert_eq!(shard.core.refuse_attempts(shard.clock_reading, &requests), alone);
+    assert_eq!(shard.core.refuse_candidates(shard.clock_reading, &requests), alone);
 }
 
 #[test]
@@ -145,7 +148,7 @@ fn round_and_short_path_decline_while_an_attempt_is_undecided() {
         assert_eq!(refuse(&mut shard, retry.clone()), None);
 
         if is_lost {
-            shard.lose_oldest_proposal(false);
+            shard.lose_oldest_proposal(BatchLoss::MayStillCommit);
         }
         shard.commit_all();
         shard.advance_ms(10);

@@ -12,7 +12,7 @@ use engine::lane::{LaneTransfer, LaneView};
 use engine::lanes::{LaneDemand, Rebalancer, StockBound, home_lane};
 use engine::{Command, EditReservation, PaymentMode, ProductId, Refusal, Stock, UnixMillis};
 use node::replica::shard::message::ShardMessage;
-use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
+use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, SentAt, ShardOp};
 
 use crate::shard_core::harness::{START_TIME, ShardHarness};
 use crate::shard_core::payments::FakePaymentAdmission;
@@ -153,7 +153,7 @@ fn request_is_sold_out_only_if_a_later_stock_bound_is_too_small() {
     // Ann's request was refused above, so a delayed duplicate of it must get `KeyFenced` ("this request will
     // never take effect"). The duplicate must not be refused as sold out just because this lane is short.
     let op = shard.reserve_op(&buyer_in_lane_0("ann"), "key", 2);
-    let delayed = LeaderRequest { sent_at: START_TIME, ..shard.build_request(op) };
+    let delayed = LeaderRequest { sent_at: SentAt(START_TIME), ..shard.build_request(op) };
     shard.deliver_request(delayed, "ann delayed");
     answer_unit_request(&mut shard, None);
     assert!(is_not_executed(shard.replies.get("ann delayed"), NotExecutedReason::KeyFenced));
@@ -269,7 +269,7 @@ fn request_refused_before_the_product_existed_is_not_redirected_to_its_home_lane
         (0..100).map(|suffix| format!("ann-{suffix}")).find(is_in_lane_1).expect("half of all ids match");
     let send_attempt = |shard: &mut ShardHarness, key: &str, sent_at: UnixMillis| {
         let op = shard.reserve_op(&buyer, key, 1);
-        let request = LeaderRequest { sent_at, ..shard.build_request(op) };
+        let request = LeaderRequest { sent_at: SentAt(sent_at), ..shard.build_request(op) };
         shard.deliver_request(request, "attempt");
         shard.flush();
         while !shard.pending_leadership_checks.is_empty() {

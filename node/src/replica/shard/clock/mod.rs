@@ -6,6 +6,7 @@
 
 pub(super) mod follower_estimate;
 pub mod poller;
+pub(super) mod term_clock;
 
 use bincode::{Decode, Encode};
 use engine::{DurationMillis, UnixMillis};
@@ -17,7 +18,7 @@ pub struct ClockReading {
     pub since_boot_ms: u64,
     /// Wall clock in milliseconds since the Unix epoch. May jump.
     pub wall_ms: u64,
-    /// The monotonic clock of `boot_ms` in microseconds, for latency measurements.
+    /// The monotonic clock of `since_boot_ms` in microseconds, for latency measurements.
     pub since_boot_us: u64,
 }
 

@@ -16,6 +16,7 @@ pub(crate) const WAITERS_PER_KEY_MAX: usize = 16;
 pub(crate) struct Waiter<R> {
     pub(crate) reply_to: R,
     pub(crate) deadline: UnixMillis,
+    /// See [`LeaderRequest::is_minimal`](crate::replica::shard::request::LeaderRequest::is_minimal).
     pub(crate) is_minimal: bool,
 }
 
@@ -58,6 +59,10 @@ impl<R> InflightKeys<R> {
         self.by_key_hash.contains_key(scope_hash)
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_key_hash.is_empty()
+    }
+
     pub(crate) fn join(&mut self, key: &IdempotencyFingerprint, waiter: Waiter<R>) -> JoinResult<R> {
         self.earliest_deadline = self.earliest_deadline.min(waiter.deadline);
         match self.by_key_hash.entry(key.scope_hash) {
@@ -80,15 +85,18 @@ impl<R> InflightKeys<R> {
 
     /// Removes `key` and returns its waiters in arrival order.
     pub(crate) fn remove(&mut self, key: &IdempotencyFingerprint) -> Waiters<R> {
+        debug_assert!(self.contains(&key.scope_hash), "a key is in flight until its command is decided");
         self.by_key_hash.remove(&key.scope_hash).map(|entry| entry.waiters).unwrap_or_default()
     }
 
-    /// Removes the waiters whose deadline has passed. Their keys stay in flight.
+    /// Removes the waiters whose deadline has passed. Their keys stay in flight, because their commands may still
+    /// commit, and a retry must not be refused meanwhile.
     pub(crate) fn take_expired(&mut self, now: UnixMillis) -> Vec<Waiter<R>> {
         let mut expired = Vec::new();
         if now <= self.earliest_deadline {
             return expired;
         }
+
         self.earliest_deadline = UnixMillis::NEVER;
         for entry in self.by_key_hash.values_mut() {
             while let Some(index) = entry.waiters.iter().position(|waiter| waiter.deadline < now) {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use engine::{DurationMillis, UnixMillis};
 
 use crate::base::prehashed_map::PrehashedMap;
+use crate::replica::shard::request::SentAt;
 
 /// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
 pub const SENT_REQUEST_TTL: DurationMillis = DurationMillis(10_000);
@@ -39,7 +40,8 @@ pub(crate) struct IdempotencyKeyFence {
 }
 
 impl IdempotencyKeyFence {
-    /// Records that an idempotency key was refused at `now`, which must never decrease.
+    /// Records that an idempotency key was refused. `now` must have been read after the refused request arrived. The
+    /// client sent its earlier copies before that, so they are all fenced.
     pub(crate) fn record_refusal(&mut self, key_hash: [u8; 16], now: UnixMillis) {
         if self.current_generation.len() >= KEYS_PER_GENERATION_MAX
             || now.since(self.rotated_at) > SENT_REQUEST_TTL
@@ -55,22 +57,27 @@ impl IdempotencyKeyFence {
         std::mem::swap(&mut self.previous_generation, &mut self.current_generation);
         self.current_generation.clear();
         self.current_generation.shrink_to(self.previous_generation.len());
+
+        // The evicted refusals were all made before the last rotation. Their keys are gone, so every key counts as
+        // refused at that time.
         self.reject_all_before = self.rotated_at;
         self.rotated_at = now;
     }
 
     /// Fences all requests sent before `now`, the start of the leader term.
     pub(crate) fn start_term(&mut self, now: UnixMillis) {
+        debug_assert!(self.current_generation.is_empty(), "a leader refuses nothing before its clock runs");
         self.rotated_at = now;
         self.reject_all_before = now;
     }
 
     /// Returns whether the key was, or may have been, refused at or after `sent_at`.
-    pub(crate) fn is_fenced(&self, key_hash: &[u8; 16], sent_at: UnixMillis) -> bool {
+    pub(crate) fn is_fenced(&self, key_hash: &[u8; 16], SentAt(sent_at): SentAt) -> bool {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::DelayedDuplicate) {
             return false;
         }
+
         let key_hash = &shortened(key_hash);
         // Skip the previous generation for requests sent after it ended, which is the common case.
         let previous = (sent_at <= self.rotated_at).then_some(&self.previous_generation);
@@ -97,12 +104,12 @@ mod tests {
     fn fences_only_requests_sent_up_to_refusal_of_their_key() {
         let mut fence = IdempotencyKeyFence::default();
         fence.record_refusal([1; 16], UnixMillis(100_000));
-        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
-        assert!(fence.is_fenced(&[1; 16], UnixMillis(100_000)));
-        assert!(!fence.is_fenced(&[1; 16], UnixMillis(100_001)));
-        assert!(!fence.is_fenced(&[2; 16], UnixMillis(1)));
+        assert!(fence.is_fenced(&[1; 16], SentAt(UnixMillis(99_999))));
+        assert!(fence.is_fenced(&[1; 16], SentAt(UnixMillis(100_000))));
+        assert!(!fence.is_fenced(&[1; 16], SentAt(UnixMillis(100_001))));
+        assert!(!fence.is_fenced(&[2; 16], SentAt(UnixMillis(1))));
         fence.record_refusal([2; 16], UnixMillis(100_000 + SENT_REQUEST_TTL.0));
-        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
+        assert!(fence.is_fenced(&[1; 16], SentAt(UnixMillis(99_999))));
     }
 
     #[test]
@@ -111,16 +118,16 @@ mod tests {
         fence.start_term(UnixMillis(100_000));
         fence.record_refusal([1; 16], UnixMillis(100_005));
         fence.rotate(UnixMillis(100_005));
-        assert!(fence.is_fenced(&[1; 16], UnixMillis(100_005)));
-        assert!(!fence.is_fenced(&[1; 16], UnixMillis(100_006)));
+        assert!(fence.is_fenced(&[1; 16], SentAt(UnixMillis(100_005))));
+        assert!(!fence.is_fenced(&[1; 16], SentAt(UnixMillis(100_006))));
     }
 
     #[test]
     fn fences_all_requests_sent_before_leader_term() {
         let mut fence = IdempotencyKeyFence::default();
         fence.start_term(UnixMillis(100_000));
-        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
-        assert!(!fence.is_fenced(&[1; 16], UnixMillis(100_000)));
+        assert!(fence.is_fenced(&[1; 16], SentAt(UnixMillis(99_999))));
+        assert!(!fence.is_fenced(&[1; 16], SentAt(UnixMillis(100_000))));
     }
 
     #[test]
@@ -134,8 +141,8 @@ mod tests {
             !fence.current_generation.contains_key(&shortened(&[1; 16]))
                 && !fence.previous_generation.contains_key(&shortened(&[1; 16]))
         );
-        assert!(fence.is_fenced(&[1; 16], UnixMillis(99_999)));
-        assert!(!fence.is_fenced(&[1; 16], UnixMillis(much_later.0 - SENT_REQUEST_TTL.0)));
+        assert!(fence.is_fenced(&[1; 16], SentAt(UnixMillis(99_999))));
+        assert!(!fence.is_fenced(&[1; 16], SentAt(UnixMillis(much_later.0 - SENT_REQUEST_TTL.0))));
     }
 
     #[test]
@@ -151,10 +158,10 @@ mod tests {
         );
         for number in 0..key_count {
             let sent_at = UnixMillis(refused_at(number).0 - 1);
-            assert!(fence.is_fenced(&key_hash(number), sent_at), "key {number}");
+            assert!(fence.is_fenced(&key_hash(number), SentAt(sent_at)), "key {number}");
         }
         assert!(
-            !fence.is_fenced(&key_hash(key_count), refused_at(2 * KEYS_PER_GENERATION_MAX)),
+            !fence.is_fenced(&key_hash(key_count), SentAt(refused_at(2 * KEYS_PER_GENERATION_MAX))),
             "a new key is not fenced"
         );
     }

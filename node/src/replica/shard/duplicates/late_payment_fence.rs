@@ -5,45 +5,44 @@
 use engine::command::Confirm;
 use engine::{Command, Proposal, Shard, UnixMillis, unkeyed_hash};
 
-use crate::replica::shard::leader::LeaderState;
+use super::key_fence::IdempotencyKeyFence;
+use crate::replica::shard::request::SentAt;
 
-/// A node does not count a shorter wait in the date of a request.
+/// A request that waited less than this in a socket is dated when it was read (ADR 5), so its [`SentAt`] can be this
+/// much too late.
 const UNDATED_WAIT_MS: u64 = 100;
 
+/// Returns the confirmation in `command`, if it may replace a hold that has expired.
 #[inline]
 pub(crate) fn late_payment(command: &Command) -> Option<&Confirm> {
     let Command::Confirm(confirm) = command.unrecorded() else { return None };
     confirm.options.as_ref()?.replacement.and(Some(confirm))
 }
 
-/// Only a shop can send these, and a collision can only reject a request.
+/// The hash needs no secret: only a shop can send a late payment, and a collision can only reject a request.
 fn fence_key(confirm: &Confirm) -> [u8; 16] {
     u128::from(unkeyed_hash(&format!("{} {}", confirm.reservation, confirm.payment))).to_le_bytes()
 }
 
-impl<R> LeaderState<R> {
-    pub(crate) fn is_payment_fenced(&self, engine: &Shard, confirm: &Confirm, sent_at: UnixMillis) -> bool {
-        engine.awaits_late_payment(confirm.reservation)
-            && self
-                .refused_key_fence
-                .is_fenced(&fence_key(confirm), UnixMillis(sent_at.0.saturating_sub(UNDATED_WAIT_MS)))
-    }
-
-    /// Records a committed refusal. Returns whether it is final, which it is not while a copy is already past the fence.
-    pub(crate) fn fence_payment(
-        &mut self,
+impl IdempotencyKeyFence {
+    pub(crate) fn is_payment_fenced(
+        &self,
+        engine: &Shard,
         confirm: &Confirm,
-        rest_of_batch: &[Proposal],
-        now: UnixMillis,
+        SentAt(sent_at): SentAt,
     ) -> bool {
-        self.refused_key_fence.record_refusal(fence_key(confirm), now);
-
-        let later = rest_of_batch
-            .iter()
-            .chain(self.inflight_batches.proposals())
-            .chain(self.queued_commands.proposals());
-        !later
-            .filter_map(|proposal| late_payment(&proposal.command))
-            .any(|copy| copy.reservation == confirm.reservation && copy.payment == confirm.payment)
+        let earliest = SentAt(UnixMillis(sent_at.0.saturating_sub(UNDATED_WAIT_MS)));
+        engine.awaits_late_payment(confirm.reservation) && self.is_fenced(&fence_key(confirm), earliest)
     }
+
+    pub(crate) fn record_payment_refusal(&mut self, confirm: &Confirm, now: UnixMillis) {
+        self.record_refusal(fence_key(confirm), now);
+    }
+}
+
+/// Returns whether `proposals` has a copy of `confirm`, with any idempotency key.
+pub(crate) fn has_copy<'a>(proposals: impl Iterator<Item = &'a Proposal>, confirm: &Confirm) -> bool {
+    proposals
+        .filter_map(|proposal| late_payment(&proposal.command))
+        .any(|copy| copy.reservation == confirm.reservation && copy.payment == confirm.payment)
 }

@@ -1,4 +1,17 @@
-//! Handles the copies of a request.
+//! Keeps the copies of one request from getting different results.
+//!
+//! A client that gets no response sends its request again with the same idempotency key, possibly to another node.
+//! Either copy can reach the leader first. What happens to the second depends on what became of the first:
+//!
+//! | The first copy | The second copy | Where |
+//! |---|---|---|
+//! | Was granted | Gets the stored result | The engine's idempotency table |
+//! | Is queued, parked or proposed | Waits for it and shares its result | [`inflight_keys`] |
+//! | Was refused | Is never granted, if it was sent before that refusal | [`key_fence`] |
+//!
+//! A key goes from one row to another within one step of the actor, so no copy finds it in none of them. Only the
+//! first row survives an election. A new leader replaces the second by applying all earlier entries before it serves,
+//! and the third by fencing every request that was sent before its term.
 
 pub(super) mod inflight_keys;
 pub mod key_fence;

@@ -5,9 +5,6 @@
 //! needs claimed units is parked until the claim commits or fails ([`super::parked_requests`]). A request is
 //! also parked if its lane has too few units ([`super::stock_lane_shortage`]).
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-
 use engine::{
     AttemptCheck, Command, IdempotencyFingerprint, PREFETCH_LOOKUP_COUNT, Proposal, Refusal, Shard,
     ShardResponse, UnixMillis,
@@ -17,46 +14,65 @@ use smallvec::smallvec;
 use super::LeaderState;
 use super::inflight_batches::{PendingProposal, ProposalMeta};
 use super::stock_lane_shortage::{is_lane_short, outgoing_claim};
-use crate::base::log_entry;
 use crate::replica::shard::duplicates::inflight_keys::{JoinResult, Waiter};
 use crate::replica::shard::duplicates::late_payment_fence::late_payment;
 use crate::replica::shard::message::CoreContext;
-use crate::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
+use crate::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, SentAt, ShardOp};
 use crate::replica::shard::stats::RequestStage;
 
 /// Maximum number of commands waiting to be proposed.
 const QUEUED_COMMANDS_MAX: usize = 100_000;
 
+/// How a group of requests reached the leader.
+#[derive(Clone, Copy)]
+pub(crate) struct Arrival {
+    /// When the first one arrived, in microseconds since boot.
+    pub(crate) at_us: u64,
+    /// Whether a quorum confirmed this node as leader after the requests were made. The state then includes every
+    /// write that was acknowledged before the requests, so refusals and query results can be sent at once.
+    pub(crate) is_leadership_confirmed: bool,
+}
+
+/// The result of [`LeaderState::check_load`].
+enum Load {
+    Admitted {
+        /// Whether capacity for one payment is now reserved at the payment provider.
+        has_payment_slot: bool,
+    },
+    Overloaded,
+}
+
 impl<R> LeaderState<R> {
-    /// Admits `requests`, the first of which arrived at `arrived_at_us`.
-    ///
-    /// `is_leadership_confirmed` means that a quorum confirmed this node as leader after the requests were
-    /// made. The state then includes every write that was acknowledged before the requests, so refusals and
-    /// query results can be sent at once.
+    /// Admits `requests` in order.
     pub(crate) fn admit_all(
         &mut self,
         engine: &Shard,
         ctx: &mut CoreContext<'_, R>,
-        (arrived_at_us, is_leadership_confirmed): (u64, bool),
+        arrival: Arrival,
         requests: Vec<(LeaderRequest, R)>,
     ) {
         let request_count = requests.len();
         let backlog_before = self.backlog_len();
-        self.current_arrived_at_us = arrived_at_us;
-        self.check_overdue_holds(engine, ctx.clock_reading);
+        let now = self.now(ctx.clock_reading);
+        self.current_arrived_at_us = arrival.at_us;
+        self.refusals.check_overdue_holds(engine, now);
+
         // Ignore the confirmation just after Raft failed to commit a batch, because this node may have been
         // deposed without knowing it. Also, that batch may still commit, although this node no longer tracks
         // its idempotency keys.
-        self.is_leadership_confirmed = is_leadership_confirmed && !self.is_backing_off;
+        self.refusals.is_leadership_confirmed =
+            arrival.is_leadership_confirmed && !self.pipeline.is_backing_off;
 
-        let now = self.now(ctx.clock_reading);
         let mut check = AttemptCheck::new(engine);
         let mut remaining_requests = requests.into_iter();
         while !remaining_requests.as_slice().is_empty() {
+            // With a million buyers, each lookup of a buyer or key misses the CPU's cache. Starting those of several
+            // requests together overlaps the waits.
             let window =
                 &remaining_requests.as_slice()[..remaining_requests.len().min(PREFETCH_LOOKUP_COUNT)];
             let commands = window.iter().filter_map(|(request, _)| keyed_command(request));
             let mut buyer_hashes = engine.prefetch(commands).into_iter();
+
             for _ in 0..window.len() {
                 // A request is large, so it is read in place and moved once.
                 let (request, _) = &remaining_requests.as_slice()[0];
@@ -69,12 +85,12 @@ impl<R> LeaderState<R> {
                 }
             }
         }
-        self.is_leadership_confirmed = false;
+        self.refusals.is_leadership_confirmed = false;
 
         // A request that was neither queued nor parked has been decided, or will get the result of an
         // in-flight duplicate.
         let decided_count = request_count - (self.backlog_len() - backlog_before);
-        ctx.record_stage(RequestStage::Queue, arrived_at_us, decided_count);
+        ctx.record_stage(RequestStage::Queue, arrival.at_us, decided_count);
     }
 
     /// Checks that this leader is ready, and that `request` is addressed to its term and has not expired.
@@ -84,6 +100,7 @@ impl<R> LeaderState<R> {
         now: Option<UnixMillis>,
         request: &LeaderRequest,
     ) -> Result<UnixMillis, NotExecutedReason> {
+        // The request's times come from the clock of the term that it names, and mean nothing in another.
         let now = now.filter(|_| request.leader_term == self.leader_term);
         let now = now.ok_or(NotExecutedReason::NotLeader)?;
         if request.not_after < now { Err(NotExecutedReason::Expired) } else { Ok(now) }
@@ -103,11 +120,11 @@ impl<R> LeaderState<R> {
         let waiter = Waiter { reply_to, deadline: request.not_after, is_minimal: *request.is_minimal };
         let proposal = match request.op {
             // The other lanes would take this lane's stock as proof that the product is sold out.
-            ShardOp::Query(engine::Query::Lane(_)) if self.has_overdue_holds => {
+            ShardOp::Query(engine::Query::Lane(_)) if self.refusals.has_overdue_holds() => {
                 return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Expired));
             }
             ShardOp::Query(query) => {
-                return self.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)));
+                return self.refusals.reply_when_confirmed(ctx, waiter, query_reply(engine.query(&query)));
             }
             ShardOp::Command(command, key_fingerprint) => {
                 Proposal { command, key_fingerprint, not_after: waiter.deadline }
@@ -128,32 +145,39 @@ impl<R> LeaderState<R> {
         if let (Command::Access(access_command), None) = (command.unrecorded(), key)
             && let Some(result) = engine.answer_without_log_entry(access_command)
         {
-            return self.reply_when_confirmed(ctx, waiter, query_reply(result));
+            return self.refusals.reply_when_confirmed(ctx, waiter, query_reply(result));
         }
 
-        if let Some((waiter, has_payment_slot)) =
-            self.check_duplicates_and_load(engine, ctx, command, key, (now, request.sent_at), waiter)
-        {
-            self.enqueue_or_park(check, ctx, proposal, buyer_hash, waiter, has_payment_slot);
+        // Duplicates come before the load. A winner's retry must get its result even when the shard is overloaded.
+        let Some(waiter) = self.check_duplicates(engine, ctx, command, key, request.sent_at, waiter) else {
+            return;
+        };
+        match self.check_load(engine, command, key, now) {
+            Load::Admitted { has_payment_slot } => {
+                self.enqueue_or_park(check, ctx, proposal, buyer_hash, waiter, has_payment_slot);
+            }
+            Load::Overloaded => {
+                ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded))
+            }
         }
     }
 
-    /// Handles repeated idempotency keys, rejects delayed duplicates of refused requests, and sheds load. If
-    /// the command passes, returns the waiter and whether the command got a payment slot (capacity for one
-    /// payment at the payment provider).
-    fn check_duplicates_and_load(
+    /// Handles a request that is a copy of another; see [`crate::replica::shard::duplicates`]. Returns the waiter if
+    /// the command is new.
+    fn check_duplicates(
         &mut self,
         engine: &Shard,
         ctx: &mut CoreContext<'_, R>,
         command: &Command,
         key: Option<&IdempotencyFingerprint>,
-        (now, sent_at): (UnixMillis, UnixMillis),
+        sent_at: SentAt,
         waiter: Waiter<R>,
-    ) -> Option<(Waiter<R>, bool)> {
+    ) -> Option<Waiter<R>> {
         let waiter = match key {
             Some(key) => {
+                // The fence comes last. After an election it covers every old request, also one that was granted.
                 let waiter = self.deduplicate(engine, ctx, command, key, waiter)?;
-                if self.refused_key_fence.is_fenced(&key.scope_hash, sent_at) {
+                if self.refusals.key_fence.is_fenced(&key.scope_hash, sent_at) {
                     self.reject_fenced_request(engine, ctx, command, key, waiter);
                     return None;
                 }
@@ -162,28 +186,41 @@ impl<R> LeaderState<R> {
             None => waiter,
         };
 
-        if late_payment(command).is_some_and(|confirm| self.is_payment_fenced(engine, confirm, sent_at)) {
+        let fence = &self.refusals.key_fence;
+        if late_payment(command).is_some_and(|confirm| fence.is_payment_fenced(engine, confirm, sent_at)) {
             let reply = LeaderReply::NotExecuted(NotExecutedReason::KeyFenced);
             self.fence_and_reply(ctx, key, smallvec![waiter], &reply);
             return None;
         }
+        Some(waiter)
+    }
 
+    /// Decides whether the leader's queues, the nodes' memory and the payment provider have room for `command`.
+    fn check_load(
+        &self,
+        engine: &Shard,
+        command: &Command,
+        key: Option<&IdempotencyFingerprint>,
+        now: UnixMillis,
+    ) -> Load {
         // During a memory shortage, shed only the reservation requests that would succeed. A refused request
         // uses no memory, so it gets its usual refusal.
         let would_succeed = |attempt| engine.check_reservation_attempt(attempt, key.is_some()).is_ok();
-        let is_overloaded = self.queued_commands.proposals().len() >= QUEUED_COMMANDS_MAX
+        let is_overloaded = self.pipeline.queued.proposals().len() >= QUEUED_COMMANDS_MAX
             || (self.parked_requests.is_full() && command.reservation_attempt().is_some())
             || (self.memory_allowance.is_used_up()
                 && (command.reservation_attempt().is_some_and(would_succeed) || is_access_join(command)));
-        let payment_time_left = engine.payment_time_left(command, key.is_some(), now);
-        if is_overloaded
-            || payment_time_left
-                .is_some_and(|(account, timeout)| !self.payment_admission.try_admit(account, timeout))
-        {
-            ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded));
-            return None;
+        if is_overloaded {
+            return Load::Overloaded;
         }
-        Some((waiter, payment_time_left.is_some()))
+
+        // The slot is taken last, so that no other check has to release it.
+        match engine.payment_time_left(command, key.is_some(), now) {
+            Some((account, timeout)) if !self.payment_admission.try_admit(account, timeout) => {
+                Load::Overloaded
+            }
+            payment => Load::Admitted { has_payment_slot: payment.is_some() },
+        }
     }
 
     /// Queues a new command. A reservation request is parked instead if uncommitted requests have claimed the
@@ -235,6 +272,7 @@ impl<R> LeaderState<R> {
             Err(refusal) if !is_lane_short(engine, product, &refusal) => {
                 self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
             }
+            // A request that fits must still not overtake one that is parked for the same units.
             Ok(availability)
                 if (self.parked_requests.len() == 0
                     || !self.parked_requests.has_product(engine.competing_product(product)))
@@ -243,6 +281,7 @@ impl<R> LeaderState<R> {
                 let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
                 self.enqueue(proposal, ProposalMeta { claim: Some(availability.claim), ..meta });
             }
+            // The units are claimed by commands that may yet fail, or another lane may have some.
             Ok(_) | Err(_) => {
                 let product = engine.competing_product(product).clone();
                 let meta = self.register_waiter(&proposal, waiter, has_payment_slot);
@@ -261,6 +300,7 @@ impl<R> LeaderState<R> {
         waiter: Waiter<R>,
     ) -> Option<Waiter<R>> {
         match engine.lookup_idempotency_key(key) {
+            // A stored result is committed, so even a deposed leader may send it.
             Some(Ok(result)) => {
                 ctx.reply(
                     waiter.reply_to,
@@ -269,7 +309,7 @@ impl<R> LeaderState<R> {
                 return None;
             }
             Some(Err(refusal)) => {
-                self.reply_when_confirmed(ctx, waiter, LeaderReply::Refused(refusal));
+                self.refusals.reply_when_confirmed(ctx, waiter, LeaderReply::Refused(refusal));
                 return None;
             }
             None => {}
@@ -281,7 +321,7 @@ impl<R> LeaderState<R> {
         match self.inflight_keys.join(key, waiter) {
             JoinResult::First | JoinResult::Joined => self.record_duplicate(engine, command, key),
             JoinResult::KeyReused(waiter) => {
-                self.reply_when_confirmed(ctx, waiter, LeaderReply::Refused(Refusal::KeyReused));
+                self.refusals.reply_when_confirmed(ctx, waiter, LeaderReply::Refused(Refusal::KeyReused));
             }
             JoinResult::Full(waiter) => {
                 ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Overloaded))
@@ -308,6 +348,11 @@ impl<R> LeaderState<R> {
         key: &IdempotencyFingerprint,
         waiter: Waiter<R>,
     ) {
+        debug_assert!(
+            !self.inflight_keys.contains(&key.scope_hash),
+            "the reply promises that no copy takes effect"
+        );
+
         match command
             .reservation_attempt()
             .map(|attempt| (attempt.reserve, engine.check_reservation_attempt(attempt, true)))
@@ -369,35 +414,5 @@ fn keyed_command(request: &LeaderRequest) -> Option<(&Command, Option<&[u8; 16]>
     match &request.op {
         ShardOp::Command(command, key) => Some((command, key.as_ref().map(|key| &key.scope_hash))),
         ShardOp::Query(_) => None,
-    }
-}
-
-/// Copies of a command's metadata that a replica keeps: in its state, its log cache and its events. A hold
-/// without metadata takes less than one weight unit in all.
-const STORED_COPIES: usize = 3;
-
-/// Limits the bytes that a shard's leader admits.
-#[derive(Clone, Debug)]
-pub struct MemoryAllowance {
-    /// Running total of all shards that this node leads, because they fill the same nodes.
-    pub(crate) admitted_bytes: Arc<AtomicU64>,
-    pub(crate) admitted_bytes_max: u64,
-}
-
-impl MemoryAllowance {
-    pub fn new(bytes: u64) -> MemoryAllowance {
-        MemoryAllowance { admitted_bytes: Arc::default(), admitted_bytes_max: bytes }
-    }
-
-    #[inline]
-    pub(crate) fn is_used_up(&self) -> bool {
-        self.admitted_bytes.load(Ordering::Relaxed) >= self.admitted_bytes_max
-    }
-
-    #[inline]
-    pub(crate) fn charge(&self, command: &Command) {
-        let weight = log_entry::command_weight(command);
-        let bytes = log_entry::BYTES_PER_WEIGHT_UNIT * if weight == 1 { 1 } else { weight * STORED_COPIES };
-        self.admitted_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 }

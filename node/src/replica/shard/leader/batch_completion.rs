@@ -6,14 +6,15 @@
 
 use std::hint::black_box;
 
-use engine::{ApplyOutcome, PREFETCH_LOOKUP_COUNT, Refusal, Shard};
+use engine::{ApplyOutcome, PREFETCH_LOOKUP_COUNT, Proposal, Refusal, Shard};
 
 use super::LeaderState;
-use super::inflight_batches::{InflightBatch, PendingProposal};
+use super::inflight_batches::PendingProposal;
 use super::stock_lane_shortage::product_with_short_lane;
-use crate::replica::shard::duplicates::late_payment_fence::late_payment;
-use crate::replica::shard::message::CoreContext;
+use crate::replica::shard::duplicates::late_payment_fence::{has_copy, late_payment};
+use crate::replica::shard::message::{BatchLoss, CoreContext};
 use crate::replica::shard::request::{LeaderReply, NotExecutedReason};
+use crate::replica::shard::stats::RequestStage;
 
 /// Minimum batch size at which the data for the replies is prefetched. Applying a batch this large evicts
 /// that data from the CPU caches.
@@ -25,10 +26,19 @@ impl<R> LeaderState<R> {
         &mut self,
         engine: &Shard,
         ctx: &mut CoreContext<'_, R>,
-        inflight: InflightBatch<R>,
+        nonce: u64,
         outcomes: &[ApplyOutcome],
     ) {
+        // A batch that was reported as lost can commit all the same. Its waiters were told that the outcome is unknown.
+        let Some(inflight) = self.pipeline.inflight.remove(nonce) else { return };
         let proposals = &inflight.batch.batch.proposals;
+        debug_assert_eq!(
+            outcomes.len(),
+            proposals.len(),
+            "a command without an outcome would keep its key in flight"
+        );
+        ctx.record_stage(RequestStage::Commit, inflight.proposed_at_us, inflight.metas.len());
+
         // Release the units claimed by the batch in a separate pass, so that the CPU can overlap the cache
         // misses.
         for meta in &inflight.metas {
@@ -75,19 +85,7 @@ impl<R> LeaderState<R> {
                 }
                 // The refusal is committed, so it can be sent without confirming that this node still leads.
                 ApplyOutcome::Refused(refusal) => {
-                    if let (Some(key), Some(now)) = (&proposal.key_fingerprint, self.now(ctx.clock_reading)) {
-                        self.refused_key_fence.record_refusal(key.scope_hash, now);
-                    }
-
-                    let is_final = late_payment(&proposal.command).is_none_or(|confirm| {
-                        self.now(ctx.clock_reading)
-                            .is_some_and(|now| self.fence_payment(confirm, &proposals[index + 1..], now))
-                    });
-                    let reply = if is_final {
-                        LeaderReply::Refused(refusal.clone())
-                    } else {
-                        LeaderReply::NotExecuted(NotExecutedReason::KeyFenced)
-                    };
+                    let reply = self.fence_committed_refusal(ctx, proposal, &proposals[index + 1..], refusal);
                     for waiter in waiters {
                         ctx.reply(waiter.reply_to, reply.clone());
                     }
@@ -95,6 +93,7 @@ impl<R> LeaderState<R> {
                 }
             };
 
+            // The first waiter made the request, and the others are its retries.
             for (position, waiter) in waiters.into_iter().enumerate() {
                 let response = if waiter.is_minimal {
                     engine.minimal_response(success, &mut cursor)
@@ -107,21 +106,51 @@ impl<R> LeaderState<R> {
         }
     }
 
-    /// Replies to the waiters of a lost batch. If `is_loss_certain` is false, the batch may still commit.
-    pub(crate) fn on_batch_lost(&mut self, ctx: &mut CoreContext<'_, R>, nonce: u64, is_loss_certain: bool) {
-        let Some(inflight) = self.inflight_batches.remove(nonce) else { return };
-        self.is_backing_off = true;
-        self.has_untracked_batch |= !is_loss_certain;
-        let reply = if is_loss_certain {
-            LeaderReply::NotExecuted(NotExecutedReason::NotLeader)
-        } else {
-            LeaderReply::Unknown
+    /// Fences the copies of a command that was refused when it was applied, and returns the reply for its waiters.
+    fn fence_committed_refusal(
+        &mut self,
+        ctx: &CoreContext<'_, R>,
+        proposal: &Proposal,
+        rest_of_batch: &[Proposal],
+        refusal: &Refusal,
+    ) -> LeaderReply {
+        let now = self.now(ctx.clock_reading);
+        let fence = &mut self.refusals.key_fence;
+
+        // The engine stores no result for a refusal, so only the fence stops a delayed copy.
+        if let (Some(key), Some(now)) = (&proposal.key_fingerprint, now) {
+            fence.record_refusal(key.scope_hash, now);
+        }
+        let Some(confirm) = late_payment(&proposal.command) else {
+            return LeaderReply::Refused(refusal.clone());
         };
+
+        // The copies of a late payment can have different keys, so one may be past the fence already. While it may
+        // still succeed, the shop must not see a refusal, on which it would refund.
+        if let Some(now) = now {
+            fence.record_payment_refusal(confirm, now);
+            if !has_copy(rest_of_batch.iter().chain(self.pipeline.proposals()), confirm) {
+                return LeaderReply::Refused(refusal.clone());
+            }
+        }
+        LeaderReply::NotExecuted(NotExecutedReason::KeyFenced)
+    }
+
+    /// Replies to the waiters of a lost batch.
+    pub(crate) fn on_batch_lost(&mut self, ctx: &mut CoreContext<'_, R>, nonce: u64, loss: BatchLoss) {
+        let Some(inflight) = self.pipeline.remove_lost(nonce, loss) else { return };
+        let reply = match loss {
+            BatchLoss::Certain => LeaderReply::NotExecuted(NotExecutedReason::NotLeader),
+            BatchLoss::MayStillCommit => LeaderReply::Unknown,
+        };
+
         for (proposal, meta) in inflight.batch.batch.proposals.iter().zip(inflight.metas) {
+            // Releasing the claim of a batch that commits after all cannot oversell, because apply checks the stock.
             self.release_claim(&meta);
-            if is_loss_certain {
+            if loss == BatchLoss::Certain {
                 self.release_payment_slot(proposal, &meta);
             }
+
             for waiter in self.take_waiters(proposal, meta) {
                 ctx.reply(waiter.reply_to, reply.clone());
             }

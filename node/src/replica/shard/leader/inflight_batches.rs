@@ -9,37 +9,37 @@ use crate::base::log_entry::BatchWithNonce;
 use crate::replica::shard::duplicates::inflight_keys::Waiter;
 
 /// Maximum number of batches in flight. Pipelining lets fsync and replication overlap.
-pub(crate) const INFLIGHT_BATCHES_MAX: usize = 4;
+pub(super) const INFLIGHT_BATCHES_MAX: usize = 4;
 
 /// A command that the leader has accepted but not yet proposed to Raft.
 #[derive(Debug)]
-pub(crate) struct PendingProposal<R> {
-    pub(crate) proposal: Proposal,
-    pub(crate) meta: ProposalMeta<R>,
+pub(super) struct PendingProposal<R> {
+    pub(super) proposal: Proposal,
+    pub(super) meta: ProposalMeta<R>,
 }
 
 /// The commands that wait for a batch. They are split as a batch needs them, which saves copies.
-pub(crate) struct CommandQueue<R> {
+pub(super) struct CommandQueue<R> {
     proposals: VecDeque<Proposal>,
     metas: VecDeque<ProposalMeta<R>>,
 }
 
 impl<R> CommandQueue<R> {
-    pub(crate) fn new() -> CommandQueue<R> {
+    pub(super) fn new() -> CommandQueue<R> {
         CommandQueue { proposals: VecDeque::new(), metas: VecDeque::new() }
     }
 
-    pub(crate) fn proposals(&self) -> &VecDeque<Proposal> {
+    pub(super) fn proposals(&self) -> &VecDeque<Proposal> {
         &self.proposals
     }
 
     #[inline(always)]
-    pub(crate) fn push(&mut self, proposal: Proposal, meta: ProposalMeta<R>) {
+    pub(super) fn push(&mut self, proposal: Proposal, meta: ProposalMeta<R>) {
         self.proposals.push_back(proposal);
         self.metas.push_back(meta);
     }
 
-    pub(crate) fn take_first(&mut self, count: usize) -> (Vec<Proposal>, Vec<ProposalMeta<R>>) {
+    pub(super) fn take_first(&mut self, count: usize) -> (Vec<Proposal>, Vec<ProposalMeta<R>>) {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::NewestFirst) {
             return (
@@ -61,78 +61,81 @@ fn take_first<T>(queue: &mut VecDeque<T>, count: usize) -> Vec<T> {
 
 /// Leader-local data attached to a proposal until it completes.
 #[derive(Debug)]
-pub(crate) struct ProposalMeta<R> {
+pub(super) struct ProposalMeta<R> {
     /// The client that waits for the reply. `None` if the command has an idempotency key, because
     /// `InflightKeys` tracks those clients.
-    pub(crate) waiter: Option<Waiter<R>>,
+    pub(super) waiter: Option<Waiter<R>>,
     /// The units set aside for the command until it commits. They count against the stock and the buyer's
     /// purchase limit. Set when the command is queued.
-    pub(crate) claim: Option<UncommittedStockClaim>,
+    pub(super) claim: Option<UncommittedStockClaim>,
     /// When the command arrived, in microseconds since boot.
-    pub(crate) arrived_at_us: u64,
+    pub(super) arrived_at_us: u64,
     /// Whether capacity at the payment provider is reserved for the command.
-    pub(crate) has_payment_slot: bool,
+    pub(super) has_payment_slot: bool,
 }
 
 #[derive(Debug)]
-pub(crate) struct InflightBatch<R> {
-    pub(crate) batch: Arc<BatchWithNonce>,
+pub(super) struct InflightBatch<R> {
+    pub(super) batch: Arc<BatchWithNonce>,
     /// One per proposal, in batch order.
-    pub(crate) metas: Vec<ProposalMeta<R>>,
+    pub(super) metas: Vec<ProposalMeta<R>>,
     /// When the batch was proposed, in microseconds since boot.
-    pub(crate) proposed_at_us: u64,
+    pub(super) proposed_at_us: u64,
 }
 
 #[derive(Debug)]
-pub(crate) struct InflightBatches<R> {
+pub(super) struct InflightBatches<R> {
     next_nonce: u64,
     by_nonce: BTreeMap<u64, InflightBatch<R>>,
 }
 
 impl<R> InflightBatches<R> {
     /// Creates an empty set whose first batch gets `first_nonce`.
-    pub(crate) fn new(first_nonce: u64) -> InflightBatches<R> {
+    pub(super) fn new(first_nonce: u64) -> InflightBatches<R> {
         InflightBatches { next_nonce: first_nonce, by_nonce: BTreeMap::new() }
     }
 
-    pub(crate) fn next_nonce(&self) -> u64 {
+    pub(super) fn next_nonce(&self) -> u64 {
         self.next_nonce
     }
 
-    pub(crate) fn proposals(&self) -> impl Iterator<Item = &Proposal> {
+    pub(super) fn proposals(&self) -> impl Iterator<Item = &Proposal> {
         self.by_nonce.values().flat_map(|inflight| &inflight.batch.batch.proposals)
     }
 
-    pub(crate) fn has_capacity(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         self.by_nonce.len() < INFLIGHT_BATCHES_MAX
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.by_nonce.is_empty()
     }
 
-    pub(crate) fn insert(
+    pub(super) fn insert(
         &mut self,
         batch: Arc<BatchWithNonce>,
         metas: Vec<ProposalMeta<R>>,
         proposed_at_us: u64,
     ) {
+        debug_assert!(self.has_capacity(), "the proposer's queue is sized for this limit");
+        debug_assert_eq!(batch.batch.proposals.len(), metas.len(), "each proposal has its metadata");
+
         self.next_nonce = batch.nonce.wrapping_add(1);
         self.by_nonce.insert(batch.nonce, InflightBatch { batch, metas, proposed_at_us });
     }
 
-    pub(crate) fn remove(&mut self, nonce: u64) -> Option<InflightBatch<R>> {
+    pub(super) fn remove(&mut self, nonce: u64) -> Option<InflightBatch<R>> {
         self.by_nonce.remove(&nonce)
     }
 
     /// Removes and returns the waiting clients whose request deadline has passed.
-    pub(crate) fn take_expired_waiters(&mut self, now: engine::UnixMillis) -> Vec<Waiter<R>> {
+    pub(super) fn take_expired_waiters(&mut self, now: engine::UnixMillis) -> Vec<Waiter<R>> {
         let metas = self.by_nonce.values_mut().flat_map(|inflight| &mut inflight.metas);
         metas.filter_map(|meta| meta.waiter.take_if(|waiter| waiter.deadline < now)).collect()
     }
 
     /// Removes all batches and returns the waiting clients stored in them.
-    pub(crate) fn drain(&mut self) -> Vec<Waiter<R>> {
+    pub(super) fn drain(&mut self) -> Vec<Waiter<R>> {
         let by_nonce = std::mem::take(&mut self.by_nonce);
         by_nonce.into_values().flat_map(|inflight| inflight.metas).filter_map(|meta| meta.waiter).collect()
     }

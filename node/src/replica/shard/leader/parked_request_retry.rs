@@ -27,8 +27,10 @@ impl<R> LeaderState<R> {
             return;
         }
 
-        self.check_overdue_holds(engine, ctx.clock_reading);
+        self.refusals.check_overdue_holds(engine, self.now(ctx.clock_reading));
         let mut decided_arrival_times = Vec::new();
+
+        // Deciding a request needs the rest of `self`, so the queues are taken out meanwhile. Nothing here parks.
         let mut parked = std::mem::replace(&mut self.parked_requests, ParkedRequests::new(0));
         parked.update_queues(|product, queue| {
             let has_multiple_lanes = engine.lane_count(product) > 1;
@@ -61,6 +63,7 @@ impl<R> LeaderState<R> {
             }
         });
 
+        debug_assert_eq!(self.parked_requests.len(), 0, "a request that was parked meanwhile would be lost");
         self.parked_requests = parked;
         ctx.record_queue_latency(&decided_arrival_times);
     }
@@ -76,6 +79,8 @@ impl<R> LeaderState<R> {
     ) -> Option<UnparkDecision> {
         let (sequence, pending @ PendingProposal { proposal, .. }) = queue.head()?;
         let reply = match check_parked_request(engine, product, proposal) {
+            // While earlier commands claim the units, it is not known whether they will get them. A refusal would be
+            // wrong if they fail.
             Ok(availability) => {
                 return self
                     .stock_claims
@@ -85,6 +90,7 @@ impl<R> LeaderState<R> {
             Err(refusal) if !has_multiple_lanes => {
                 return Some(UnparkDecision::Reply(LeaderReply::Refused(refusal)));
             }
+            // Only this lane is empty. The refusal needs the coordinator's proof that the others were too.
             Err(Refusal::SoldOut { .. }) => {
                 let units = requested_units(engine, &proposal.command);
                 match queue
@@ -146,7 +152,7 @@ impl<R> LeaderState<R> {
 
     /// Drops a request that is neither queued nor in flight. Tells each client that waits for it why it was
     /// not executed.
-    pub(crate) fn reject(
+    pub(super) fn reject(
         &mut self,
         ctx: &mut CoreContext<'_, R>,
         PendingProposal { proposal, meta }: PendingProposal<R>,

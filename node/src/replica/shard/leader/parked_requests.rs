@@ -13,12 +13,12 @@ use super::inflight_batches::PendingProposal;
 use super::stock_lane_shortage::UnitRequest;
 
 /// Maximum number of parked requests per shard.
-pub(crate) const PARKED_REQUESTS_MAX: usize = 100_000;
+pub(super) const PARKED_REQUESTS_MAX: usize = 100_000;
 
 /// FIFO queues of parked requests, by [`engine::Shard::competing_product`]. Only the first request of each
 /// queue is rechecked against the available stock.
 #[derive(Debug)]
-pub(crate) struct ParkedRequests<R> {
+pub(super) struct ParkedRequests<R> {
     /// A queue is removed as soon as it is empty.
     queues: BTreeMap<ProductId, ParkedQueue<R>>,
     len: usize,
@@ -31,30 +31,30 @@ pub(crate) struct ParkedRequests<R> {
 
 /// The parked requests of one product, each with its sequence number.
 #[derive(Debug)]
-pub(crate) struct ParkedQueue<R> {
+pub(super) struct ParkedQueue<R> {
     /// Requests that were proposed, but found too few units in their lane when they were applied. They
     /// arrived before every request in `unproposed`.
     reparked: VecDeque<(u64, PendingProposal<R>)>,
     unproposed: VecDeque<(u64, PendingProposal<R>)>,
-    pub(crate) unit_request: Option<UnitRequest>,
+    pub(super) unit_request: Option<UnitRequest>,
 }
 
 impl<R> ParkedQueue<R> {
-    pub(crate) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.reparked.len() + self.unproposed.len()
     }
 
-    pub(crate) fn head(&self) -> Option<&(u64, PendingProposal<R>)> {
+    pub(super) fn head(&self) -> Option<&(u64, PendingProposal<R>)> {
         self.reparked.front().or_else(|| self.unproposed.front())
     }
 
-    pub(crate) fn pop(&mut self) -> Option<PendingProposal<R>> {
+    pub(super) fn pop(&mut self) -> Option<PendingProposal<R>> {
         self.reparked.pop_front().or_else(|| self.unproposed.pop_front()).map(|(_, pending)| pending)
     }
 }
 
 impl<R> ParkedRequests<R> {
-    pub(crate) fn new(next_sequence: u64) -> ParkedRequests<R> {
+    pub(super) fn new(next_sequence: u64) -> ParkedRequests<R> {
         ParkedRequests {
             queues: BTreeMap::new(),
             len: 0,
@@ -63,37 +63,38 @@ impl<R> ParkedRequests<R> {
         }
     }
 
-    pub(crate) fn has_product(&self, product: &ProductId) -> bool {
+    pub(super) fn has_product(&self, product: &ProductId) -> bool {
         self.queues.contains_key(product)
     }
 
-    pub(crate) fn is_full(&self) -> bool {
+    pub(super) fn is_full(&self) -> bool {
         self.len >= PARKED_REQUESTS_MAX
     }
 
-    pub(crate) fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.len
     }
 
-    pub(crate) fn next_sequence(&self) -> u64 {
+    pub(super) fn next_sequence(&self) -> u64 {
         self.next_sequence
     }
 
     /// Allocates a sequence number, which is higher than those of all requests parked so far and lower than
     /// those of all later requests.
-    pub(crate) fn take_sequence(&mut self) -> u64 {
+    pub(super) fn take_sequence(&mut self) -> u64 {
         self.next_sequence += 1;
         self.next_sequence - 1
     }
 
     /// Appends a request to its product's queue.
-    pub(crate) fn park(&mut self, product: ProductId, pending: PendingProposal<R>) {
+    pub(super) fn park(&mut self, product: ProductId, pending: PendingProposal<R>) {
+        debug_assert!(pending.meta.claim.is_none(), "a parked request sets no units aside");
         let (sequence, queue) = self.register_request(product, pending.proposal.not_after);
         queue.unproposed.push_back((sequence, pending));
     }
 
     /// Parks a request that has been proposed before, ahead of the requests that were never proposed.
-    pub(crate) fn repark(&mut self, product: ProductId, pending: PendingProposal<R>) {
+    pub(super) fn repark(&mut self, product: ProductId, pending: PendingProposal<R>) {
         let (sequence, queue) = self.register_request(product, pending.proposal.not_after);
         queue.reparked.push_back((sequence, pending));
     }
@@ -107,13 +108,13 @@ impl<R> ParkedRequests<R> {
         (self.take_sequence(), self.queues.entry(product).or_insert_with(new_queue))
     }
 
-    pub(crate) fn unit_request_mut(&mut self, product: &ProductId) -> Option<&mut UnitRequest> {
+    pub(super) fn unit_request_mut(&mut self, product: &ProductId) -> Option<&mut UnitRequest> {
         self.queues.get_mut(product)?.unit_request.as_mut()
     }
 
     /// Records the answer to the [`UnitRequest`] numbered `request_number`. Does nothing if the requests that
     /// needed the units are no longer parked.
-    pub(crate) fn record_unit_request_answer(
+    pub(super) fn record_unit_request_answer(
         &mut self,
         product: &ProductId,
         request_number: u64,
@@ -125,7 +126,7 @@ impl<R> ParkedRequests<R> {
     }
 
     /// Calls `update` for each queue, in product order. `update` may remove requests from the queue.
-    pub(crate) fn update_queues(&mut self, mut update: impl FnMut(&ProductId, &mut ParkedQueue<R>)) {
+    pub(super) fn update_queues(&mut self, mut update: impl FnMut(&ProductId, &mut ParkedQueue<R>)) {
         self.len = 0;
         self.queues.retain(|product, queue| {
             update(product, queue);
@@ -135,7 +136,7 @@ impl<R> ParkedRequests<R> {
     }
 
     /// Removes and returns the requests whose deadline has passed.
-    pub(crate) fn take_expired(&mut self, now: UnixMillis) -> Vec<PendingProposal<R>> {
+    pub(super) fn take_expired(&mut self, now: UnixMillis) -> Vec<PendingProposal<R>> {
         let mut expired = Vec::new();
         if now <= self.earliest_deadline {
             return expired;
@@ -157,7 +158,7 @@ impl<R> ParkedRequests<R> {
         expired
     }
 
-    pub(crate) fn drain(&mut self) -> Vec<PendingProposal<R>> {
+    pub(super) fn drain(&mut self) -> Vec<PendingProposal<R>> {
         let mut all = Vec::new();
         self.update_queues(|_, queue| all.extend(std::iter::from_fn(|| queue.pop())));
         all

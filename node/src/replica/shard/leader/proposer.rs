@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use super::inflight_batches::INFLIGHT_BATCHES_MAX;
 use crate::replica::shard::inbox::{InternalWork, ShardInbox};
-use crate::replica::shard::message::ShardMessage;
+use crate::replica::shard::message::{BatchLoss, ShardMessage};
 use crate::replica::shard::request::LeaderTerm;
 use crate::replica::shard::state_machine::Raft;
 
@@ -56,12 +56,18 @@ impl Proposer {
         if let Err(mpsc::error::TrySendError::Full(request) | mpsc::error::TrySendError::Closed(request)) =
             self.queue.try_send(request)
         {
-            self.inbox.push_work(InternalWork::Message(ShardMessage::BatchLost {
-                nonce: request.nonce,
-                is_certainly_lost: true,
-            }));
+            report(&self.inbox, LostBatch { nonce: request.nonce, loss: BatchLoss::Certain });
         }
     }
+}
+
+struct LostBatch {
+    nonce: u64,
+    loss: BatchLoss,
+}
+
+fn report(inbox: &ShardInbox, LostBatch { nonce, loss }: LostBatch) {
+    inbox.push_work(InternalWork::Message(ShardMessage::BatchLost { nonce, loss }));
 }
 
 impl ProposerTask {
@@ -72,40 +78,43 @@ impl ProposerTask {
             tokio::select! {
                 request = self.queue.recv() => {
                     let Some(request) = request else { return };
+                    // Wait until Raft has the batch. The next one was admitted on the assumption that it comes later.
                     pending_results.push(self.submit(request).await);
                 }
-                Some((nonce, loss)) = pending_results.next(), if !pending_results.is_empty() => {
-                    if let Some(is_certainly_lost) = loss {
-                        self.inbox.push_work(InternalWork::Message(ShardMessage::BatchLost { nonce, is_certainly_lost }));
+                Some(result) = pending_results.next(), if !pending_results.is_empty() => {
+                    // A success needs no report, because the actor has seen the batch when it applied it.
+                    if let Err(lost) = result {
+                        report(&self.inbox, lost);
                     }
                 }
             }
         }
     }
 
-    /// Enqueues a batch in Raft. The returned future yields the batch's nonce together with `None` if the
-    /// batch was applied, `Some(true)` if it is certainly lost, or `Some(false)` if it may still commit.
-    async fn submit(&self, request: ProposeRequest) -> impl Future<Output = (u64, Option<bool>)> + use<> {
+    /// Enqueues a batch in Raft. The returned future ends when the batch is applied or lost.
+    async fn submit(&self, request: ProposeRequest) -> impl Future<Output = Result<(), LostBatch>> + use<> {
         let (responder, write_result) = ProgressResponder::complete_only();
         let submit_result = match self.raft.get() {
-            // Raft has not started on this replica yet, so the batch is certainly lost.
-            None => Err(true),
+            // Raft has not started on this replica yet.
+            None => Err(BatchLoss::Certain),
             Some(raft) => {
                 let write = raft.write(request.payload).with_leader(LeaderId::from(request.leader_term));
-                write.responder(responder).await.map_err(|_stopped| false)
+                write.responder(responder).await.map_err(|_stopped| BatchLoss::MayStillCommit)
             }
         };
+
         async move {
             let loss = match submit_result {
-                Err(is_certainly_lost) => Some(is_certainly_lost),
+                Err(loss) => loss,
                 Ok(()) => match write_result.await {
-                    Ok(Ok(_applied)) => None,
-                    Ok(Err(ClientWriteError::ForwardToLeader(_))) => Some(true),
-                    Ok(Err(_discarded)) => Some(false),
-                    Err(_dropped) => Some(false),
+                    Ok(Ok(_applied)) => return Ok(()),
+                    Ok(Err(ClientWriteError::ForwardToLeader(_))) => BatchLoss::Certain,
+                    // This node removed the entry from its log, but another may have it and become the leader.
+                    Ok(Err(_discarded)) => BatchLoss::MayStillCommit,
+                    Err(_dropped) => BatchLoss::MayStillCommit,
                 },
             };
-            (request.nonce, loss)
+            Err(LostBatch { nonce: request.nonce, loss })
         }
     }
 }

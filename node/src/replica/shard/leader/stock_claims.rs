@@ -11,14 +11,14 @@ use crate::base::prehashed_map::PrehashedMap;
 /// quota, the uses of an access code, or a buyer's purchase limit for a product or product group. A hash
 /// collision only makes a request wait unnecessarily.
 #[derive(Debug, Default)]
-pub(crate) struct PendingClaims {
+pub(super) struct PendingClaims {
     claimed_units: PrehashedMap<u64, u64>,
 }
 
 impl PendingClaims {
     /// Returns whether `availability.claim` still fits within every limit once all pending claims are
     /// counted.
-    pub(crate) fn allows(&self, availability: &Availability) -> bool {
+    pub(super) fn allows(&self, availability: &Availability) -> bool {
         let claim = &availability.claim;
         let fits_units = |key: u64, units: u32, free_units: u64| {
             let claimed = self.claimed_units.get(&key).copied().unwrap_or(0);
@@ -34,11 +34,15 @@ impl PendingClaims {
                 .is_none_or(|(group_buyer_hash, free_units)| fits(group_buyer_hash, free_units))
     }
 
-    pub(crate) fn acquire(&mut self, claim: &UncommittedStockClaim) {
+    pub(super) fn is_empty(&self) -> bool {
+        self.claimed_units.is_empty()
+    }
+
+    pub(super) fn acquire(&mut self, claim: &UncommittedStockClaim) {
         for_each_limit(claim, |key, units| *self.claimed_units.entry(key).or_default() += u64::from(units));
     }
 
-    pub(crate) fn release(&mut self, claim: &UncommittedStockClaim) {
+    pub(super) fn release(&mut self, claim: &UncommittedStockClaim) {
         for_each_limit(claim, |key, units| {
             let Entry::Occupied(mut entry) = self.claimed_units.entry(key) else {
                 panic!("claim released without being acquired");

@@ -21,7 +21,7 @@ use crate::replica::shard::request::NotExecutedReason;
 
 /// The latest request for units that was sent to the coordinator on behalf of a product's parked requests.
 #[derive(Debug)]
-pub(crate) struct UnitRequest {
+pub(super) struct UnitRequest {
     /// Unit requests and parked requests are numbered by the same counter. A parked request with a lower
     /// sequence number therefore arrived before this unit request was sent.
     request_number: u64,
@@ -35,7 +35,7 @@ pub(crate) struct UnitRequest {
 }
 
 impl UnitRequest {
-    pub(crate) fn record_answer(&mut self, request_number: u64, stock_bound: Option<StockBound>) {
+    pub(super) fn record_answer(&mut self, request_number: u64, stock_bound: Option<StockBound>) {
         if request_number == self.request_number {
             self.is_answered = true;
             self.stock_bound = stock_bound;
@@ -44,7 +44,7 @@ impl UnitRequest {
 
     /// Returns the refusal of a parked request, if the coordinator's answer proves that the product had too
     /// few units at an instant after the request arrived.
-    pub(crate) fn proven_refusal(
+    pub(super) fn proven_refusal(
         &self,
         parked_sequence: u64,
         proposal: &Proposal,
@@ -68,7 +68,7 @@ pub(crate) fn is_lane_short(engine: &Shard, product: &ProductId, refusal: &Refus
 
 /// Returns the product that `command` asks for, if `refusal` says only that this shard's lane of that product
 /// has too few units.
-pub(crate) fn product_with_short_lane(
+pub(super) fn product_with_short_lane(
     engine: &Shard,
     command: &Command,
     refusal: &Refusal,
@@ -79,14 +79,14 @@ pub(crate) fn product_with_short_lane(
 
 /// Returns a claim that sets aside the units that `command` sends to another lane, so that they are not
 /// promised to a later request.
-pub(crate) fn outgoing_claim(engine: &Shard, command: &Command) -> Option<UncommittedStockClaim> {
+pub(super) fn outgoing_claim(engine: &Shard, command: &Command) -> Option<UncommittedStockClaim> {
     let Command::SendUnits(transfer) = command else { return None };
     Some(engine.stock_availability(&transfer.product, u32::try_from(transfer.units).ok()?)?.claim)
 }
 
 /// Returns how many additional units `command` would take now. Only a reservation request or an edit of a
 /// reservation can take units.
-pub(crate) fn requested_units(engine: &Shard, command: &Command) -> u32 {
+pub(super) fn requested_units(engine: &Shard, command: &Command) -> u32 {
     match command {
         Command::EditReservation(edit) => edited_hold(engine, command)
             .filter(|hold| hold.status == ReservationStatus::Held)
@@ -111,12 +111,13 @@ fn edited_hold(engine: &Shard, command: &Command) -> Option<ReservationView> {
 impl<R> LeaderState<R> {
     /// Parks a request that found too few units in its lane when it was applied. Its idempotency key still
     /// counts as in flight.
-    pub(crate) fn park_again(
+    pub(super) fn park_again(
         &mut self,
         ctx: &mut CoreContext<'_, R>,
         product: ProductId,
         mut pending: PendingProposal<R>,
     ) {
+        // The claim was released with its batch, and must not be released again.
         pending.meta.claim = None;
         if self.parked_requests.is_full() {
             return self.reject(ctx, pending, NotExecutedReason::Overloaded);
@@ -125,7 +126,7 @@ impl<R> LeaderState<R> {
     }
 
     /// Records that `command` is a duplicate of the in-flight request with `key`, and will share its result.
-    pub(crate) fn record_duplicate(
+    pub(super) fn record_duplicate(
         &mut self,
         engine: &Shard,
         command: &Command,
@@ -139,9 +140,22 @@ impl<R> LeaderState<R> {
         }
     }
 
+    /// Records the coordinator's answer to a unit request, and retries the parked requests.
+    pub(crate) fn on_unit_request_answered(
+        &mut self,
+        engine: &Shard,
+        ctx: &mut CoreContext<'_, R>,
+        product: &ProductId,
+        request_number: u64,
+        stock_bound: Option<StockBound>,
+    ) {
+        self.parked_requests.record_unit_request_answer(product, request_number, stock_bound);
+        self.unpark(engine, ctx);
+    }
+
     /// Sends a unit request for each lane that has too few units for its first parked request, unless the
     /// lane's previous unit request is still unanswered.
-    pub(crate) fn request_units(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>) {
+    pub(super) fn request_units(&mut self, engine: &Shard, ctx: &mut CoreContext<'_, R>) {
         if !engine.has_lanes() || self.parked_requests.len() == 0 {
             return;
         }

@@ -1,6 +1,7 @@
-//! The replica's side of the short path, which refuses attempts by the hashes of their keys. Such an attempt has no
-//! ids, no request hash and no reply handle of its own. Nothing is executed here, so whatever is not refused can
-//! still take the full path.
+//! Decides candidates: attempts that their node expects to be refused, and therefore sent on the short path.
+//!
+//! A candidate has only the hash of its key. It has no ids, no request hash and no reply handle of its own. Nothing is
+//! executed here, so whatever is not refused can still take the full path.
 
 use std::sync::Arc;
 
@@ -9,8 +10,7 @@ use smallvec::SmallVec;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::replica::shard::clock::ClockReading;
-use crate::replica::shard::leader::LeaderState;
+use super::RefusalContext;
 use crate::replica::shard::leader::stock_lane_shortage::is_lane_short;
 use crate::replica::shard::reply::ReplyTo;
 use crate::replica::shard::request::{LeaderReply, LeaderRequest, ShardOp};
@@ -21,13 +21,19 @@ pub type Refusals = Vec<Option<Refusal>>;
 /// The [`Refusals`] of one HTTP request, which mostly has one attempt.
 pub(crate) type RequestRefusals = SmallVec<[Option<Refusal>; 1]>;
 
-/// Attempts, each with the `scope_hash` of its key. The sender keeps a reference for the full path.
-pub(crate) type HashedAttempts = Arc<[(KeyedAttempt, [u8; 16])]>;
+pub(crate) struct HashedAttempt {
+    pub(crate) attempt: KeyedAttempt,
+    /// As in [`engine::IdempotencyFingerprint`].
+    pub(crate) scope_hash: [u8; 16],
+}
+
+/// They are shared, because the sender needs those that are not refused for the full path.
+pub(crate) type HashedAttempts = Arc<[HashedAttempt]>;
 
 /// The attempts of one HTTP request that will probably be refused. Dropping it sends them all on the full path.
 pub struct Candidates {
     pub(crate) attempts: HashedAttempts,
-    /// A [`ClockReading::since_boot_us`].
+    /// A [`ClockReading::since_boot_us`](crate::replica::shard::clock::ClockReading::since_boot_us).
     pub(crate) queued_at_us: u64,
     pub(crate) deadline: Instant,
     pub(crate) reply: oneshot::Sender<RequestRefusals>,
@@ -41,7 +47,7 @@ pub trait Refusable {
 
 impl Refusable for Candidates {
     fn keyed_commands(&self) -> impl Iterator<Item = Option<(&Command, &[u8; 16])>> {
-        self.attempts.iter().map(|(attempt, scope_hash)| Some((&attempt.command, scope_hash)))
+        self.attempts.iter().map(|hashed| Some((&hashed.attempt.command, &hashed.scope_hash)))
     }
 }
 
@@ -56,7 +62,7 @@ impl<T: AsRef<LeaderRequest>> Refusable for T {
 
 /// Returns the result of `decide` for each request, and prefetches the state that it needs. Its last argument is
 /// the buyer's hash from [`Shard::prefetch`].
-pub(crate) fn decide_each<'a, T>(
+pub(super) fn decide_each<'a, T>(
     engine: &Shard,
     requests: &'a [impl Refusable],
     mut decide: impl FnMut(&'a Command, &[u8; 16], Option<u64>) -> Option<T>,
@@ -74,35 +80,37 @@ pub(crate) fn decide_each<'a, T>(
     decisions
 }
 
-impl<R> LeaderState<R> {
-    /// Refuses the attempts that admission would refuse from the applied state, and fences their keys. The caller
-    /// must confirm the leadership before it sends the refusals.
-    pub(crate) fn refuse_attempts(
-        &mut self,
-        engine: &Shard,
-        reading: ClockReading,
-        requests: &[impl Refusable],
-    ) -> Refusals {
-        let Some(now) = self.now(reading).filter(|_| self.tracks_all_attempts()) else { return Vec::new() };
+impl<R> RefusalContext<'_, R> {
+    /// The leader's short path. Refuses the attempts that admission would refuse from the applied state, and fences
+    /// their keys. The caller must confirm the leadership before it sends the refusals.
+    pub(crate) fn refuse_candidates(self, requests: &[impl Refusable]) -> Refusals {
+        let RefusalContext { engine, now, inflight_keys, key_fence, .. } = self;
         let mut check = AttemptCheck::new(engine);
+
         decide_each(engine, requests, |command, scope_hash, buyer_hash| {
+            // Admission has other answers for these: `NotReady`, or the result of the copy that is in flight.
             if command.required_state_machine_version() > engine.state_machine_version()
-                || self.inflight_keys.contains(scope_hash)
+                || inflight_keys.contains(scope_hash)
             {
                 return None;
             }
+
+            // There is no refusal if the key is stored, so a winner's retry is replayed on the full path.
             let attempt = command.reservation_attempt()?;
             let refusal = check.refusal(attempt, scope_hash, buyer_hash)?;
+
+            // One lane cannot speak for the product, because another may have units.
             if matches!(refusal, Refusal::WrongLane { .. })
                 || is_lane_short(engine, &attempt.reserve.product, &refusal)
             {
                 return None;
             }
+
             #[cfg(feature = "injected-bugs")]
             if engine::injected_bugs::is_active(engine::injected_bugs::Bug::UnfencedShortPath) {
                 return Some(refusal);
             }
-            self.refused_key_fence.record_refusal(*scope_hash, now);
+            key_fence.record_refusal(*scope_hash, now);
             Some(refusal)
         })
     }
@@ -125,6 +133,8 @@ impl UnsentRefusals {
                 unsent.push((request.reply, own));
             }
         }
+
+        debug_assert!(refusals.next().is_none(), "each refusal belongs to an attempt");
         UnsentRefusals(unsent)
     }
 
@@ -135,7 +145,8 @@ impl UnsentRefusals {
         }
     }
 
-    /// Returns a handle that sends the refusals if it gets a success.
+    /// Returns a reply handle for a leadership check. It sends the refusals if the check succeeds, and drops them
+    /// otherwise.
     pub(crate) fn send_when_done(self) -> ReplyTo {
         ReplyTo::callback(move |replies| {
             if matches!(replies[..], [LeaderReply::Done { .. }]) {

@@ -1,7 +1,7 @@
 //! Checks that this node is still the leader, by asking whether a quorum still votes for it in its term. This
-//! is similar to Raft's ReadIndex. One such check is called a round.
+//! is similar to Raft's ReadIndex.
 //!
-//! If a quorum reports this term, no later leader existed when the round started. The reason is that a node
+//! If a quorum reports this term, no later leader existed when the check started. The reason is that a node
 //! records a vote before announcing it, so a node that helped elect a later leader would report a later term.
 //! openraft's own check is not used, because it waits for each node's Raft task (ADR 5).
 
@@ -23,11 +23,11 @@ use tokio::time::{Instant, timeout_at};
 use crate::replica::shard::request::LeaderTerm;
 use crate::replica::shard::state_machine::Raft;
 
-const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
+const CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 /// Time to wait for the voters that were fastest last time, before querying all other voters too.
 const HEDGE_DELAY: Duration = Duration::from_millis(5);
-/// Once in this many rounds, all voters are queried at once to find out which are now the fastest.
-const QUERY_ALL_EVERY_ROUNDS: u64 = 100;
+/// Once in this many checks, all voters are queried at once to find out which are now the fastest.
+const QUERY_ALL_EVERY_CHECKS: u64 = 100;
 
 /// Confirms with a quorum that this node still leads one shard.
 pub struct LeadershipCheck {
@@ -37,7 +37,7 @@ pub struct LeadershipCheck {
     log: ShardLog,
     /// Set once the Raft group is running.
     raft: Arc<OnceLock<Raft>>,
-    rounds_started: AtomicU64,
+    checks_started: AtomicU64,
     /// Members of the last successful quorum, which are queried first.
     fastest_voters: Mutex<BTreeSet<NodeId>>,
 }
@@ -56,7 +56,7 @@ impl LeadershipCheck {
             local_id,
             log,
             raft,
-            rounds_started: AtomicU64::new(0),
+            checks_started: AtomicU64::new(0),
             fastest_voters: Mutex::default(),
         }
     }
@@ -66,24 +66,26 @@ impl LeadershipCheck {
     }
 
     pub fn votes_for(&self, leader_term: LeaderTerm) -> bool {
-        is_vote_for(self.local_vote(), leader_term)
+        leader_term.has_vote(self.local_vote())
     }
 
-    /// Runs one round. Returns `true` if this node was the leader in `leader_term` at or after the start of
+    /// Runs one check. Returns `true` if this node was the leader in `leader_term` at or after the start of
     /// the call.
     pub async fn confirm(&self, leader_term: LeaderTerm) -> bool {
         let Some(membership) = self.current_membership(leader_term) else { return false };
+
         let should_query_all =
-            self.rounds_started.fetch_add(1, Ordering::Relaxed).is_multiple_of(QUERY_ALL_EVERY_ROUNDS);
+            self.checks_started.fetch_add(1, Ordering::Relaxed).is_multiple_of(QUERY_ALL_EVERY_CHECKS);
         let hedge_delay = if should_query_all { Duration::ZERO } else { HEDGE_DELAY };
         let fastest = self.lock_fastest_voters().clone();
-        let deadline = Instant::now() + ROUND_TIMEOUT;
+        let deadline = Instant::now() + CHECK_TIMEOUT;
+
         // Not an async closure, whose future the compiler cannot prove to be `Send`.
         let query = |node| async move {
             self.peers
                 .fetch_vote(node, self.shard.0, deadline)
                 .await
-                .is_ok_and(|vote| is_vote_for(vote, leader_term))
+                .is_ok_and(|vote| leader_term.has_vote(vote))
         };
         let voter_sets = membership.membership().get_joint_config();
         let agreeing_nodes =
@@ -92,7 +94,7 @@ impl LeadershipCheck {
     }
 
     /// Returns whether `node` and this node form a quorum for `leader_term`. If so, a request that `node`
-    /// forwards needs no round, provided that `node` still voted for that term when it received the request.
+    /// forwards needs no check, provided that `node` still voted for that term when it received the request.
     pub fn is_confirmed_by(&self, node: NodeId, leader_term: LeaderTerm) -> bool {
         let pair = BTreeSet::from([self.local_id, node]);
         self.current_membership(leader_term)
@@ -119,10 +121,6 @@ impl LeadershipCheck {
 fn is_membership_outdated(in_metrics: Option<LogId>, in_log: Option<LogId>, leader_term: LeaderTerm) -> bool {
     in_log
         .is_some_and(|newest| LeaderTerm::from(newest.leader_id) == leader_term && in_metrics < Some(newest))
-}
-
-fn is_vote_for(vote: Option<Vote>, leader_term: LeaderTerm) -> bool {
-    vote.is_some_and(|vote| LeaderTerm::from(vote.leader_id) == leader_term)
 }
 
 /// Queries voters until those that agree form a quorum with `local_id`, and returns that quorum.
@@ -182,15 +180,15 @@ mod tests {
 
     use super::*;
 
-    /// Runs a round from node 1 of three. Nodes 2 and 3 respond as given by `(delay_ms, agrees)`. Returns the
+    /// Runs a check from node 1 of three. Nodes 2 and 3 respond as given by `(delay_ms, agrees)`. Returns the
     /// quorum and the queried nodes.
-    async fn run_three_node_round(
+    async fn run_three_node_check(
         fastest: NodeId,
         hedge_delay: Duration,
         responses: [(u64, bool); 2],
     ) -> (Option<BTreeSet<NodeId>>, Vec<NodeId>) {
         let queried = RefCell::new(Vec::new());
-        let deadline = Instant::now() + ROUND_TIMEOUT;
+        let deadline = Instant::now() + CHECK_TIMEOUT;
         let query = async |node: NodeId| {
             queried.borrow_mut().push(node);
             let (delay_ms, agrees) = responses[usize::try_from(node - 2).expect("the others are 2 and 3")];
@@ -205,13 +203,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn leadership_check_queries_only_the_fastest_quorum() {
-        let run_round = async |fastest, hedge_delay| {
-            run_three_node_round(fastest, hedge_delay, [(4, true), (1, true)]).await
+        let run_check = async |fastest, hedge_delay| {
+            run_three_node_check(fastest, hedge_delay, [(4, true), (1, true)]).await
         };
-        assert_eq!(run_round(2, HEDGE_DELAY).await, (Some([1, 2].into()), vec![2]));
-        assert_eq!(run_round(3, HEDGE_DELAY).await, (Some([1, 3].into()), vec![3]));
+        assert_eq!(run_check(2, HEDGE_DELAY).await, (Some([1, 2].into()), vec![2]));
+        assert_eq!(run_check(3, HEDGE_DELAY).await, (Some([1, 3].into()), vec![3]));
         assert_eq!(
-            run_round(2, Duration::ZERO).await,
+            run_check(2, Duration::ZERO).await,
             (Some([1, 3].into()), vec![2, 3]),
             "querying all finds the fastest"
         );
@@ -219,12 +217,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn another_voter_is_queried_after_a_rejection_or_delay() {
-        let run_round = async |responses| run_three_node_round(2, HEDGE_DELAY, responses).await;
-        assert_eq!(run_round([(1, false), (1, true)]).await, (Some([1, 3].into()), vec![2, 3]));
+        let run_check = async |responses| run_three_node_check(2, HEDGE_DELAY, responses).await;
+        assert_eq!(run_check([(1, false), (1, true)]).await, (Some([1, 3].into()), vec![2, 3]));
         let started_at = Instant::now();
-        assert_eq!(run_round([(400, true), (1, true)]).await, (Some([1, 3].into()), vec![2, 3]));
+        assert_eq!(run_check([(400, true), (1, true)]).await, (Some([1, 3].into()), vec![2, 3]));
         assert_eq!(started_at.elapsed(), HEDGE_DELAY + Duration::from_millis(1));
-        assert_eq!(run_round([(400, true), (300, false)]).await, (Some([1, 2].into()), vec![2, 3]));
+        assert_eq!(run_check([(400, true), (300, false)]).await, (Some([1, 2].into()), vec![2, 3]));
     }
 
     #[test]
@@ -240,20 +238,20 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn leadership_check_fails_without_quorum() {
-        assert_eq!(run_three_node_round(2, HEDGE_DELAY, [(1, false), (1, false)]).await.0, None);
+        assert_eq!(run_three_node_check(2, HEDGE_DELAY, [(1, false), (1, false)]).await.0, None);
         assert_eq!(
-            run_three_node_round(2, HEDGE_DELAY, [(600, true), (700, true)]).await.0,
+            run_three_node_check(2, HEDGE_DELAY, [(600, true), (700, true)]).await.0,
             None,
             "responses miss the deadline"
         );
-        let run_round = async |voters: &[BTreeSet<NodeId>], agreeing: &[NodeId]| {
+        let run_check = async |voters: &[BTreeSet<NodeId>], agreeing: &[NodeId]| {
             let query = async |node| agreeing.contains(&node);
-            collect_quorum(voters, 1, &BTreeSet::new(), HEDGE_DELAY, Instant::now() + ROUND_TIMEOUT, query)
+            collect_quorum(voters, 1, &BTreeSet::new(), HEDGE_DELAY, Instant::now() + CHECK_TIMEOUT, query)
                 .await
         };
-        assert_eq!(run_round(&[[1].into()], &[]).await, Some([1].into()), "a single voter is a quorum");
+        assert_eq!(run_check(&[[1].into()], &[]).await, Some([1].into()), "a single voter is a quorum");
         let joint = [[1, 2, 3].into(), [1, 4, 5].into()];
-        assert_eq!(run_round(&joint, &[2, 3]).await, None, "joint consensus needs a majority of both sets");
-        assert_eq!(run_round(&joint, &[3, 5]).await, Some([1, 3, 5].into()));
+        assert_eq!(run_check(&joint, &[2, 3]).await, None, "joint consensus needs a majority of both sets");
+        assert_eq!(run_check(&joint, &[3, 5]).await, Some([1, 3, 5].into()));
     }
 }

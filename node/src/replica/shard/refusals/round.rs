@@ -1,5 +1,6 @@
 //! Lets a follower send the refusals that a whole crowd gets. The follower drafts them from its own state, and the
-//! leader confirms them in one round. `docs/adr/0005-refusals.md` has the argument.
+//! leader confirms them in one round. A refusal is thus always checked in the leader's state, however far the follower
+//! lags. ADR 5 has the argument.
 
 use std::time::Duration;
 
@@ -8,10 +9,10 @@ use bincode::{Decode, Encode};
 use engine::injected_bugs::{Bug, is_active};
 use engine::{AttemptCheck, Feature, ProductId, Refusal, Shard, extension, unkeyed_hash};
 
+use super::RefusalContext;
 use super::candidates::{Refusable, Refusals, decide_each};
 use crate::base::prehashed_map::PrehashedMap;
 use crate::replica::shard::clock::ClockReading;
-use crate::replica::shard::leader::LeaderState;
 use crate::replica::shard::request::LeaderTerm;
 
 /// If an obstacle is removed this soon after a round, followers are still drafting refusals for it.
@@ -49,8 +50,14 @@ extension! {
     }
 }
 
-/// The index of a draft, and of an attempt in it.
-pub type DraftPosition = (usize, usize);
+/// The place of an attempt in a round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+pub struct DraftPosition {
+    /// An index into [`RefusalRound::drafts`].
+    pub draft: usize,
+    /// An index into that draft's [`DraftRefusal::key_hashes`].
+    pub attempt: usize,
+}
 
 /// The leader's answer to a round. The default declines everything.
 #[derive(Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -71,17 +78,20 @@ impl Verdict {
     /// Returns the confirmed refusal of each request, given the result of [`draft_refusals`].
     pub fn refusals(&self, drafts: &[DraftRefusal], positions: &[Option<DraftPosition>]) -> Refusals {
         let is_confirmed = |position: &DraftPosition| {
-            self.confirmed.get(position.0) == Some(&true)
+            self.confirmed.get(position.draft) == Some(&true)
                 && self.extension.exceptions.binary_search(position).is_err()
         };
         positions
             .iter()
-            .map(|position| position.filter(is_confirmed).map(|(index, _)| drafts[index].refusal.clone()))
+            .map(|position| {
+                position.filter(is_confirmed).map(|position| drafts[position.draft].refusal.clone())
+            })
             .collect()
     }
 }
 
-/// What keeps a crowd from reserving, as a hash. No refusal relies on its being unique.
+/// What keeps a crowd from reserving, as a hash. A collision can only send an attempt on the slower path or delay it,
+/// because refusals are always decided from the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Obstacle(u64);
 
@@ -116,7 +126,9 @@ pub fn draft_refusals(
         let attempt = command.reservation_attempt()?;
         let reserve = attempt.reserve;
         let refusal = check.refusal(attempt, scope_hash, buyer_hash)?;
-        // The leader may know a code that this node does not.
+
+        // A code lifts these two refusals, and the leader may know a code that this node does not. The round carries
+        // no codes, so the leader could not tell.
         if reserve.code().is_some()
             && matches!(without_line(&refusal), Refusal::NotFound | Refusal::NotAdmitted(_))
         {
@@ -130,8 +142,9 @@ pub fn draft_refusals(
         if matches!(refusal, Refusal::NotAdmitted(_)) {
             draft.extension.buyer_hashes.push(unkeyed_hash(&reserve.buyer));
         }
-        Some((index, draft.key_hashes.len() - 1))
+        Some(DraftPosition { draft: index, attempt: draft.key_hashes.len() - 1 })
     });
+
     (drafts.list, positions)
 }
 
@@ -146,9 +159,11 @@ impl Drafts {
     #[inline]
     fn find_or_add(&mut self, engine: &Shard, product: &ProductId, refusal: &Refusal) -> Option<usize> {
         let is_same = |draft: &DraftRefusal| draft.product == *product && draft.refusal == *refusal;
+        // A crowd wants one product, so this usually saves the hash.
         if self.list.last().is_some_and(is_same) {
             return Some(self.list.len() - 1);
         }
+
         let hash = unkeyed_hash(product);
         if let Some(&index) = self.newest_by_product.get(&hash)
             && is_same(&self.list[index])
@@ -156,6 +171,7 @@ impl Drafts {
             return Some(index);
         }
 
+        // A leader of an older release can verify only these two.
         let is_supported = engine.has(Feature::CrowdRounds)
             || matches!(refusal, Refusal::SoldOut { .. } | Refusal::SaleNotStarted { .. });
         if !is_supported || !engine.is_crowd_refusal(product, without_line(refusal)) {
@@ -189,6 +205,7 @@ impl DraftRefusal {
         engine.is_crowd_refusal(&self.product, without_line(&self.refusal))
     }
 
+    /// Returns whether the attempt's buyer may have been admitted after the refusal was drafted.
     fn may_be_admitted(&self, engine: &Shard, attempt: usize) -> bool {
         #[cfg(feature = "injected-bugs")]
         if is_active(Bug::StaleAdmission) {
@@ -213,7 +230,7 @@ impl DraftRefusal {
 
 /// The last round about each obstacle. Only products that exist have drafts, which bounds the entries.
 #[derive(Default)]
-pub(crate) struct LastRounds(PrehashedMap<Obstacle, LastRound>);
+pub(super) struct LastRounds(PrehashedMap<Obstacle, LastRound>);
 
 #[derive(Clone, Copy)]
 struct LastRound {
@@ -222,7 +239,7 @@ struct LastRound {
 }
 
 impl LastRounds {
-    pub(crate) fn take_own_delay(&mut self, reading: ClockReading, removed: &[Obstacle]) -> Option<Duration> {
+    pub(super) fn take_own_delay(&mut self, reading: ClockReading, removed: &[Obstacle]) -> Option<Duration> {
         let rounds = removed.iter().filter_map(|obstacle| self.0.remove(obstacle));
         let recent =
             rounds.filter(|round| reading.since_boot_us.saturating_sub(round.asked_at_us) < RECENT_ROUND_US);
@@ -230,17 +247,18 @@ impl LastRounds {
     }
 }
 
-impl<R> LeaderState<R> {
+impl<R> RefusalContext<'_, R> {
     /// Decides which refusals the follower may send, and fences their keys. The caller must have confirmed the
     /// leadership after the round was sent.
-    pub(crate) fn confirm_refusals(
-        &mut self,
-        (engine, applied_index): (&Shard, u64),
-        reading: ClockReading,
+    pub(crate) fn confirm_round(
+        self,
         round: &RefusalRound,
+        applied_index: u64,
+        reading: ClockReading,
     ) -> Verdict {
-        let is_sure = round.leader_term == self.leader_term && self.tracks_all_attempts();
-        let Some(now) = self.now(reading).filter(|_| is_sure) else { return Verdict::default() };
+        let RefusalContext { engine, now, inflight_keys, key_fence, last_rounds } = self;
+
+        // Apply is deterministic, so at the same index the follower has already made every check of the state.
         let is_same_state = round.applied_index == applied_index;
         #[cfg(feature = "injected-bugs")]
         let is_same_state = is_same_state || is_active(Bug::StaleRefusal);
@@ -251,35 +269,38 @@ impl<R> LeaderState<R> {
             if !is_same_state && !draft.is_true_in(engine) {
                 continue;
             }
-            self.last_rounds.0.insert(Obstacle::behind(&draft.product, &draft.refusal), last_round);
+            last_rounds.0.insert(Obstacle::behind(&draft.product, &draft.refusal), last_round);
 
+            // The refusal holds for the crowd, but not for a buyer who has won or still may. Only the leader knows
+            // the keys in flight, so they are checked even in the same state.
             let is_exception = |&attempt: &usize| {
-                self.inflight_keys.contains(&draft.key_hashes[attempt])
+                inflight_keys.contains(&draft.key_hashes[attempt])
                     || (!is_same_state
                         && (draft.is_granted(engine, attempt) || draft.may_be_admitted(engine, attempt)))
             };
             let exceptions = Vec::from_iter((0..draft.key_hashes.len()).filter(is_exception));
+
+            // A follower of an older release cannot read exceptions, so the whole draft is declined.
             if !exceptions.is_empty() && !engine.has(Feature::CrowdRounds) {
                 continue;
             }
             verdict.confirmed[index] = true;
-            verdict.extension.exceptions.extend(exceptions.iter().map(|&attempt| (index, attempt)));
+            let positions = exceptions.iter().map(|&attempt| DraftPosition { draft: index, attempt });
+            verdict.extension.exceptions.extend(positions);
 
             #[cfg(feature = "injected-bugs")]
             if is_active(Bug::UnfencedRound) {
                 continue;
             }
+            // An exception is forwarded next with its original time, so fencing its key would reject it.
             for (attempt, &hash) in draft.key_hashes.iter().enumerate() {
                 if exceptions.binary_search(&attempt).is_err() {
-                    self.refused_key_fence.record_refusal(hash, now);
+                    key_fence.record_refusal(hash, now);
                 }
             }
         }
-        verdict
-    }
 
-    /// Returns whether every attempt that may yet be granted is among those in flight.
-    pub(crate) fn tracks_all_attempts(&self) -> bool {
-        !self.is_backing_off && !self.has_untracked_batch
+        debug_assert!(verdict.extension.exceptions.is_sorted(), "the follower uses a binary search");
+        verdict
     }
 }
