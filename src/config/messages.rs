@@ -92,18 +92,14 @@ fn avoid_english(translated: &mut Messages) {
         }
     }
 
-    // The names of months and days exist only in English.
-    let has_names = |format: &String| {
-        let time = format_epoch(format).unwrap_or_default().to_lowercase();
-        time.contains("jan") || time.contains("thu")
-    };
+    // The English format names the month, and such names exist only in English.
     let has_translated_mail = translated.keys().any(|key| key.starts_with("mail."));
-    if has_translated_mail && translated.get(TIME_FORMAT_KEY).is_none_or(has_names) {
-        translated.insert(TIME_FORMAT_KEY.to_owned(), NUMERIC_TIME_FORMAT.to_owned());
+    if has_translated_mail {
+        translated.entry(TIME_FORMAT_KEY.to_owned()).or_insert_with(|| NUMERIC_TIME_FORMAT.to_owned());
     }
 }
 
-/// Formats Thursday, 1 January 1970. Returns `None` if the format is invalid.
+/// Formats the Unix epoch. Returns `None` if the format is invalid.
 fn format_epoch(format: &str) -> Option<String> {
     let epoch = jiff::ZonedDateTime::new(jiff::Timestamp::UNIX_EPOCH, jiff::tz::TimeZone::UTC);
     jiff::fmt::strtime::format(format, &epoch).ok()
@@ -269,11 +265,10 @@ mod tests {
     }
 
     #[test]
-    fn translated_mail_has_no_english_month() {
+    fn translated_mail_has_a_numeric_time_unless_it_names_a_format() {
         let format = |json| french(built_in(json))[TIME_FORMAT_KEY].clone();
         assert_eq!(format(r#"{"mail.refund.text": "x"}"#), NUMERIC_TIME_FORMAT);
-        assert_eq!(format(r#"{"mail.format.time": "le %-d %B %Y"}"#), NUMERIC_TIME_FORMAT);
-        assert_eq!(format(r#"{"mail.format.time": "le %d/%m/%Y"}"#), "le %d/%m/%Y");
+        assert_eq!(format(r#"{"mail.format.time": "le %-d %B %Y"}"#), "le %-d %B %Y");
     }
 
     #[test]
