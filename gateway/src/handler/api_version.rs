@@ -32,10 +32,16 @@ impl ApiVersion {
 // An older node could not decode these fields, so they stay unset during an upgrade. Every node then gives the results
 // of the older release, which is better than refusing requests that work.
 impl HandlerContext {
-    pub(crate) fn pin_refund(&self, shard: ShardId, refund: &mut Refund) {
+    /// Returns whether the setting decides what `refund` restocks. If so, read from the shard before pinning it: a node
+    /// that has just started learns the shard's rules only with its leader.
+    pub(crate) fn may_pin_refund(&self, refund: &Refund) -> bool {
         let needs_guess = refund.restock && refund.extension.exact_units.is_empty();
+        needs_guess && self.api_version == ApiVersion::V0_4
+    }
+
+    pub(crate) fn pin_refund(&self, shard: ShardId, refund: &mut Refund) {
         refund.extension.ignores_write_offs =
-            needs_guess && self.api_version == ApiVersion::V0_4 && self.has(Feature::PinnedResults, shard);
+            self.may_pin_refund(refund) && self.has(Feature::PinnedResults, shard);
     }
 
     pub(crate) fn pin_gate(&self, shard: ShardId, put: &mut GatePutExtension) {

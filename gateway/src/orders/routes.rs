@@ -103,11 +103,13 @@ async fn create_refund(PathId(order): PathId<OrderId>, mut request: ApiRequest) 
     let shard = context.check_shard_exists(order.shard())?;
     let scoped_key =
         key.into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/orders/{order}/refunds"));
-    if operator.role == Role::Service || refund.lines.is_some() {
+
+    if operator.role == Role::Service || refund.lines.is_some() || context.may_pin_refund(&refund) {
         let order = read_changeable_order(&context, &operator, order, request.deadline).await?;
         set_amount_step(&context, &order, &mut refund);
     }
     context.pin_refund(shard, &mut refund);
+
     let command = Command::Refund(refund);
     let output = context.submit_for_order(shard, command, Some(scoped_key), request.deadline).await?;
     let ShardResponse::Refund(refund) = output.response else {

@@ -31,6 +31,9 @@ async fn version_decides_what_a_refund_restocks_after_a_return() {
             post(&fixture, "refunds", "first", &json!({ "lines": line })).await.assert_status(202);
             let preview = post(&fixture, "refunds/preview", "last", &last_refund).await.assert_status(200);
             assert_eq!(preview["restocked_quantity"], restocked);
+
+            // A node that has just started must give the same result.
+            fixture.backend.forget_rules();
             let refund = post(&fixture, "refunds", "last", &last_refund).await.assert_status(202);
 
             let other_node = fixture.other_node(config(other_version));

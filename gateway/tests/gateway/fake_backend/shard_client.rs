@@ -89,7 +89,8 @@ impl ShardClient for FakeBackend {
     }
 
     fn state_machine_version(&self, shard: ShardId) -> u16 {
-        self.state().shards[usize::from(shard.0)].state_machine_version()
+        let state = self.state();
+        if state.are_rules_unknown { 1 } else { state.shards[usize::from(shard.0)].state_machine_version() }
     }
 
     async fn revocations(&self, _: Instant) -> Option<Vec<engine::operator::Revocation>> {
@@ -106,6 +107,7 @@ impl ShardClient for FakeBackend {
         _deadline: Instant,
     ) -> Result<Result<ShardResponse, Refusal>, SubmitError> {
         self.state().access.leader_query_count += 1;
+        self.state().are_rules_unknown = false;
         let injected_result = self.inject_next_fault().await?;
         Ok(injected_result.unwrap_or_else(|| self.state().shards[usize::from(shard.0)].query(&query)))
     }
