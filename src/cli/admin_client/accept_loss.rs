@@ -30,18 +30,30 @@ pub(super) async fn run(Args { yes, connection }: Args) -> Result<(), Error> {
     let response = connection.api_client()?.call(ApiRequest::post("/v1/cluster/accept-loss", None)).await?;
     let json = response.raw_body.clone();
     let AcceptedLoss { shards, not_answered } = response.json()?;
-    if shards.is_empty() && !not_answered.is_empty() {
+    let silent_nodes = unexplained_silence(&shards, &not_answered);
+    if connection.json {
+        output::print_line(json);
+    } else if !shards.is_empty() || silent_nodes.is_empty() {
+        output::print_line(format_result(&shards));
+    }
+
+    if !silent_nodes.is_empty() {
         let reason = format!(
             "{} did not answer, so the outcome is unknown; check `flashsale cluster status`, and repeat the command if \
              a shard still waits",
-            list("node", &not_answered)
+            list("node", &silent_nodes)
         );
         return Err(Error::AwaitsVoter { reason });
     }
-    output::print_line(if connection.json { json } else { format_result(&shards) });
 
     let waiting = Vec::from_iter(shards.iter().filter(|shard| !shard.accepted).map(|shard| shard.id.into()));
     if waiting.is_empty() { Ok(()) } else { Err(Error::NoQuorum { shards: list("shard", &waiting) }) }
+}
+
+/// Returns the nodes that did not answer and are not the absent voters. They may have replicas that still wait.
+fn unexplained_silence(shards: &[ShardLoss], not_answered: &[u64]) -> Vec<u64> {
+    let is_absent_voter = |node: &u64| shards.iter().any(|shard| shard.absent_voters.contains(node));
+    not_answered.iter().copied().filter(|node| !is_absent_voter(node)).collect()
 }
 
 fn format_preview(cluster: ClusterStatus) -> String {
@@ -97,4 +109,18 @@ fn list(noun: &str, ids: &[u64]) -> String {
     let ids = std::collections::BTreeSet::from_iter(ids);
     let plural = if ids.len() == 1 { "" } else { "s" };
     format!("{noun}{plural} {}", Vec::from_iter(ids.into_iter().map(u64::to_string)).join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_absent_voters_may_stay_silent() {
+        let shards = [ShardLoss { id: 0, absent_voters: vec![1], accepted: true }];
+
+        assert!(unexplained_silence(&shards, &[1]).is_empty());
+        assert_eq!(unexplained_silence(&shards, &[1, 2]), [2]);
+        assert_eq!(unexplained_silence(&[], &[1]), [1]);
+    }
 }
