@@ -65,7 +65,10 @@ function assess({ nodes, shards, change }: ClusterStatus): { tone: Tone; name: s
     const down = nodes.filter((node) => !node.reachable).map(({ id }) => id);
     const unreachable = down.length ? `Cannot reach ${nodeNames(down)}. ` : "";
     const leaderless = shards.filter((shard) => !hasLeader(shard)).length;
-    const awaited = [...new Set(shards.flatMap(({ awaited_voters }) => awaited_voters))];
+    // During an upgrade, the answer can come from a node that lacks the field.
+    const awaited = [...new Set(shards.flatMap(({ awaited_voters }) => awaited_voters))].filter(
+        Number.isInteger,
+    );
     if (awaited.length) {
         const advice = `Shards without a leader: ${leaderless} of ${shards.length}. A node dropped a damaged write after a crash, and ${nodeNames(awaited)} may have the only copy. Start every stopped node. If that is impossible, run “flashsale cluster accept-loss”, which can lose orders.`;
         return { tone: "danger", name: "Waiting for a voter", advice };
