@@ -103,6 +103,7 @@ pub(crate) fn read_list(bytes: &[u8], kind: &ListKind, column_name: Option<&str>
     if text.trim_start().starts_with(['[', '{']) {
         return Err(Error::UnknownFormat);
     }
+
     let text = delimited::unify_line_breaks(&text);
     let (separator, header) = detect_layout(&text, kind, column_name);
     let (bytes, unclosed_row) = delimited::normalize_csv(&text, separator);
@@ -112,6 +113,7 @@ pub(crate) fn read_list(bytes: &[u8], kind: &ListKind, column_name: Option<&str>
     if let (Some(column), None) = (column_name, &header) {
         return Err(Error::NoColumn(column.to_owned()));
     }
+
     let mut ids = Vec::new();
     let mut skipped_cells = BTreeSet::new();
     let mut filled_columns = BTreeSet::new();
@@ -132,6 +134,7 @@ pub(crate) fn read_list(bytes: &[u8], kind: &ListKind, column_name: Option<&str>
             return Err(Error::TooLarge);
         }
     }
+
     if ids.is_empty() {
         return Err(Error::Empty(kind.noun));
     }
@@ -261,6 +264,7 @@ impl Header {
             );
             return if is_ambiguous { Err(message) } else { Ok(None) };
         }
+
         if row.cells == self.row.cells {
             return Ok(None);
         }
@@ -270,6 +274,7 @@ impl Header {
                     .to_owned(),
             );
         }
+
         let id = row.cells.get(self.id_column_index).filter(|id| !id.is_empty());
         id.map(|id| Some(id.as_str()))
             .ok_or_else(|| format!("the {noun} is empty; fill it in or remove the row"))

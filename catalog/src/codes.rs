@@ -74,6 +74,7 @@ pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<CodeList, E
     if let Some(code) = list.items.last().filter(is_footer) {
         notes.push(format!("the last row is read as the code {code:?}; if it is a footer, revoke that code and remove the row"));
     }
+
     let column_warnings = list.header.map(|header| column_warnings(&header, &list.filled_columns));
     Ok(CodeList { codes: list.items, notes, column_warnings: column_warnings.unwrap_or_default() })
 }

@@ -246,6 +246,7 @@ pub(crate) fn detect_layout(row: &Row, options: &ParseOptions) -> Option<ColumnL
     let known_fields = ColumnLayout::Plain.header_aliases().filter(|(_, aliases)| has_any(aliases));
     let fields: HashSet<_> = mapped_fields.chain(known_fields.map(|(field, _)| field)).collect();
     let has_key = fields.contains("sku") || fields.contains("id");
+
     if has_any("handle urlhandle") && has_any("title variantsku variantprice option1value") {
         Some(ColumnLayout::Shopify)
     } else if has_any(REGULAR_PRICE)

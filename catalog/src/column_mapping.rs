@@ -67,6 +67,7 @@ impl<'a> ColumnMap<'a> {
             Ok(problems) => problems,
             Err(problem) => vec![problem],
         };
+
         report.columns = Column::list(
             &sheet.header,
             |cell| columns.field_of(cell.column),
@@ -75,11 +76,13 @@ impl<'a> ColumnMap<'a> {
         if let Some((_, message)) = problems.into_iter().next() {
             return Err(Error::Columns(message, std::mem::take(&mut report.columns)));
         }
+
         report.headers =
             columns.headers.iter().map(|(&field, cell)| (field, text::abbreviate(&cell.text))).collect();
         report.ignored_columns = columns.ignored_headers(sheet);
         report.optional_columns = columns.optional.clone();
         report.stock_doubt = columns.stock_doubt.clone();
+
         let prices = ["price", "sale_price"].into_iter().filter_map(|field| columns.headers.get(field));
         columns.warnings.extend(prices.filter_map(|header| price::minor_units_warning(&header.text)));
         // JSON has no header row.
@@ -118,6 +121,7 @@ impl<'a> ColumnMap<'a> {
         let mut candidates = self.assign_named(sheet, options, layout)?;
         self.assign_locations(sheet, options, &mut candidates)?;
         let mut problems = Vec::new();
+
         let is_plain_count = |name: &str| name != "available" && layout::plain_field(name) == Some("stock");
         let has_other_count = candidates.iter().any(|candidate| is_plain_count(&candidate.names[1]));
         // `Available` is a count in some files. In others it says whether or when a product can be delivered.
@@ -131,6 +135,7 @@ impl<'a> ColumnMap<'a> {
         if let Some(flag) = flag.map(|index| candidates.remove(index)) {
             self.headers.entry("in_stock").or_insert(flag.cell);
         }
+
         for (field, aliases) in layout.header_aliases() {
             if !self.headers.contains_key(field) {
                 problems.extend(self.assign_field(field, aliases, &mut candidates).err());
@@ -143,6 +148,7 @@ impl<'a> ColumnMap<'a> {
         if let Some(cell) = self.location_header("price") {
             self.headers.entry("price").or_insert(cell);
         }
+
         if self.reading == Reading::Current || self.mapped_fields.contains("parent") {
             self.assign_parents(sheet, layout, &mut candidates);
         }
@@ -150,12 +156,14 @@ impl<'a> ColumnMap<'a> {
             self.headers.remove("position");
         }
         self.has_earlier_reading |= !self.parent_rows.is_empty() || self.headers.contains_key("position");
+
         let price_changes = candidates.iter().filter(|it| is_among(&it.names[1], layout::PRICE_CHANGES));
         self.price_changes = price_changes.map(|it| it.cell.column).collect();
         problems.extend(candidates.iter().filter_map(|candidate| {
             let message = self.effect_of_ignoring(candidate, sheet, layout)?;
             Some((Some(candidate.cell.column), message))
         }));
+
         let has_count =
             ["stock", "on_hand", "on_hand_new"].iter().any(|field| self.headers.contains_key(field));
         if layout == ColumnLayout::Shopify
@@ -167,6 +175,7 @@ impl<'a> ColumnMap<'a> {
             let cause = format!("the file has a stock column for each location: {}", text::list(names));
             problems.push((None, message::LOCATION.after(cause)));
         }
+
         Ok(problems)
     }
 
@@ -190,6 +199,7 @@ impl<'a> ColumnMap<'a> {
                     "the file has no column {name_text:?}; its columns are {headers}"
                 )));
             }
+
             for cell in cells {
                 if !self.named_columns.insert(cell.column) {
                     return Err(error(format!(
@@ -215,6 +225,7 @@ impl<'a> ColumnMap<'a> {
                 }
             }
         }
+
         let mut candidates = Vec::new();
         for cell in sheet.header.cells.iter().filter(|cell| !self.named_columns.contains(&cell.column)) {
             match metadata_key(&cell.text) {
@@ -253,6 +264,7 @@ impl<'a> ColumnMap<'a> {
                 let cause = format!("the columns {first_text:?} and {second_text:?} hold the same field");
                 return Err((Some(second.cell.column), message::IGNORE.about(&second_text, cause)));
             }
+
             self.headers.insert(field, candidates.remove(index).cell);
             break;
         }
@@ -282,6 +294,7 @@ impl<'a> ColumnMap<'a> {
         let name = candidate.names[1].as_str();
         let values = || values(sheet, candidate.cell);
         let has_value = || values().any(has_effect);
+
         if let Some((effect, _)) = layout::UNSUPPORTED_HEADERS.iter().find(|(_, list)| is_among(name, list)) {
             let cause = format!("the column {header:?} {effect}, and cannot be read as it is");
             return has_value().then(|| message::MAP_OR_IGNORE.about(&header, cause));
@@ -302,6 +315,7 @@ impl<'a> ColumnMap<'a> {
             let cause = format!("the column {header:?} may be the sale price's `sale_starts` or `sale_ends`");
             return Some(message::MAP_OR_IGNORE.about(&header, cause));
         }
+
         let (field, _) = layout.header_aliases().find(|(_, aliases)| is_among(name, aliases))?;
         let Some(used) = self.headers.get(field) else {
             let cause = format!("the column {header:?} may or may not be the stock");
@@ -309,6 +323,7 @@ impl<'a> ColumnMap<'a> {
             return (matches!(field, "stock" | "on_hand") && is_needed && has_value())
                 .then(|| message::MAP_OR_IGNORE.about(&header, cause));
         };
+
         // Other fields have headers that often stand side by side with different meanings, such as the price
         // and the price per unit of weight.
         let is_rival = match field {
@@ -328,6 +343,7 @@ impl<'a> ColumnMap<'a> {
             ours.is_some() && ours != theirs && !are_same_flag
         };
         let row = sheet.rows.iter().find(|row| is_rival && differs(row))?;
+
         let cause = format!(
             "the columns {:?} and {header:?} disagree in row {}",
             text::abbreviate(&used.text),

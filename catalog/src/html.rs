@@ -12,6 +12,7 @@ pub(crate) fn to_plain_text(html: &str) -> String {
     let mut emitter = DefaultEmitter::default();
     // Read the content of `<script>` and `<style>` as raw text. Otherwise a `<` in it would start a tag.
     emitter.naively_switch_states(true);
+
     let mut text = String::new();
     let mut is_in_hidden_element = false;
     for Ok(token) in Tokenizer::new_with_emitter(html, emitter) {
@@ -24,6 +25,7 @@ pub(crate) fn to_plain_text(html: &str) -> String {
             }
             _ => continue,
         };
+
         match name.as_slice() {
             b"script" | b"style" | b"iframe" | b"noscript" => is_in_hidden_element = is_start,
             b"li" if is_start => text.push_str("\n- "),
@@ -44,6 +46,7 @@ pub(crate) fn to_plain_text(html: &str) -> String {
             _ => {}
         }
     }
+
     let lines = text.lines().map(crate::text::to_single_line).filter(|line| !line.is_empty());
     lines.collect::<Vec<_>>().join("\n").replace("\n-\n", "\n- ")
 }

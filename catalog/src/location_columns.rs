@@ -89,9 +89,11 @@ impl<'a> ColumnMap<'a> {
         if self.locations.is_empty() {
             return Ok(());
         }
+
         let locations = found.iter().filter(|it| it.is_certain).chain(&self.locations);
         let columns: BTreeSet<_> = locations.flat_map(|it| it.headers.values()).map(|it| it.column).collect();
         candidates.retain(|candidate| !columns.contains(&candidate.cell.column));
+
         let is_stock_mapped = self.mapped_fields.contains("stock") || self.mapped_fields.contains("on_hand");
         for location in &mut self.locations {
             location.headers.retain(|&field, header| match field {
@@ -118,6 +120,7 @@ impl<'a> ColumnMap<'a> {
         if let Some(field) = ["stock", "on_hand"].into_iter().find(|it| self.headers.contains_key(it)) {
             return Ok(of_mapped(field));
         }
+
         let has_own_stock = candidates.iter().any(|Candidate { cell, .. }| {
             matches!(layout::plain_field(&cell.text), Some("stock" | "on_hand"))
                 && !split_header(&cell.text).is_some_and(|(_, _, is_certain)| is_certain)
@@ -128,6 +131,7 @@ impl<'a> ColumnMap<'a> {
         if let Some(location) = of_mapped("price") {
             return Ok(Some(location));
         }
+
         let mut choices = Vec::from_iter(certain().filter(|it| it.headers.contains_key("stock")));
         if choices.is_empty() {
             choices.extend(certain().filter(|it| it.headers.contains_key("price")));
@@ -155,6 +159,7 @@ impl<'a> ColumnMap<'a> {
                 Some(doubt)
             }
         };
+
         self.warnings.extend(self.stock_doubt.clone());
         Ok(None)
     }

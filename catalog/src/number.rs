@@ -22,6 +22,7 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) ->
     if text.starts_with(['-', '−', '(']) && text.contains(|c: char| c.is_ascii_digit()) {
         return Err(format!("{text:?} is negative; use 0 or more").into());
     }
+
     let digits = text.strip_prefix('+').unwrap_or(text);
     let decimal_separator = match (separator, ambiguous_mark(digits)) {
         (DecimalSeparator::Fixed(point), _) => Some(point),
@@ -34,6 +35,7 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) ->
     };
     let (whole, fraction) =
         decimal_separator.and_then(|point| digits.rsplit_once(point)).unwrap_or((digits, ""));
+
     let is_group_mark = |c: char| Some(c) != decimal_separator && (c.is_whitespace() || ".,'’".contains(c));
     let digit_groups: Vec<&str> = whole.split(is_group_mark).collect();
     // Indian notation has two-digit inner groups: `1,29,900`.
@@ -44,6 +46,7 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) ->
     {
         return Err(invalid());
     }
+
     let whole = digit_groups.concat();
     if !is_digits(&format!("{whole}{fraction}")) {
         return Err(invalid());
@@ -55,6 +58,7 @@ pub(crate) fn parse(text: &str, decimals: usize, separator: DecimalSeparator) ->
             _ => format!("{text:?} has more than {decimals} decimals; round it").into(),
         });
     }
+
     format!("0{whole}{fraction:0<decimals$}").parse().map_err(|_| format!("{text:?} is too large").into())
 }
 

@@ -42,6 +42,7 @@ fn number_rows(rows: &mut [Row<'_>], stored: &[&ProductJson]) {
     if taken.is_empty() && (is_alone || !stored.is_empty()) {
         return;
     }
+
     let are_all_new = rows.iter().all(|(_, existing)| existing.is_none());
     let mut position = taken.last().copied().filter(|_| are_all_new).unwrap_or(0);
     for run in rows.chunk_by_mut(|(_, above), (_, below)| above.is_none() && below.is_none()) {
@@ -49,6 +50,7 @@ fn number_rows(rows: &mut [Row<'_>], stored: &[&ProductJson]) {
             position = existing.position.unwrap_or(position);
             continue;
         }
+
         let gap_count = u32::try_from(run.len() + 1).unwrap_or(u32::MAX);
         let next = taken.range(position.saturating_add(1)..).next();
         let step = next.map_or(POSITION_STEP, |next| (next - position) / gap_count);
@@ -66,12 +68,14 @@ fn title_articles(group: &str, rows: &mut [Row<'_>], stored: &[&ProductJson]) {
         let cell = row.0.api_fields["article"].as_str().unwrap_or_default();
         rows_by_cell.entry(cell.to_owned()).or_default().push(row);
     }
+
     let stored_titles =
         BTreeMap::from_iter(stored.iter().filter_map(|it| Some((&*it.id, it.article.as_deref()?))));
     let mut stored_counts = HashMap::<&str, usize>::new();
     for &title in stored_titles.values() {
         *stored_counts.entry(title).or_default() += 1;
     }
+
     let mut titles = Vec::new();
     for (cell, variants) in &rows_by_cell {
         // The article may exist under a title, with these variants or with others.
@@ -80,6 +84,7 @@ fn title_articles(group: &str, rows: &mut [Row<'_>], stored: &[&ProductJson]) {
         let kept = variants.iter().find_map(|(parsed, _)| stored_titles.get(&*parsed.id));
         let kept = kept.or(stored_counts.get_key_value(&**cell).map(|(title, _)| title));
         let kept = kept.or(sibling.map(|(_, title)| title));
+
         let names =
             Vec::from_iter(variants.iter().filter_map(|(parsed, _)| parsed.api_fields["name"].as_str()));
         let is_used_by_others = |title: &str| {
@@ -94,6 +99,7 @@ fn title_articles(group: &str, rows: &mut [Row<'_>], stored: &[&ProductJson]) {
                 .unwrap_or(cell.clone()),
         });
     }
+
     // A title identifies its article, so two must not get the same.
     let mut use_counts = HashMap::<_, usize>::new();
     for title in &titles {
@@ -119,6 +125,7 @@ fn new_title(names: &[&str], cell: &str) -> String {
     let names_article = |text: &str| {
         words_of_cell.to_lowercase().split_whitespace().any(|word| text.to_lowercase().contains(word))
     };
+
     let shared = shared_start(names);
     // The name of an only variant can still end with its size.
     let before_variant = [" - ", " – ", " — ", ", "].iter().find_map(|mark| shared.rsplit_once(mark));
@@ -127,11 +134,13 @@ fn new_title(names: &[&str], cell: &str) -> String {
         _ => &shared,
     };
     let title = shared.trim_end_matches(SEPARATORS);
+
     // `Black / S` and `Black / M` share only an option.
     let is_title = !shared.contains(" /") && (title.contains(' ') || shared.ends_with(['-', '–', '—']));
     if !title.is_empty() && (is_title || names_article(title)) {
         return title.to_owned();
     }
+
     let mut letters = words_of_cell.chars();
     letters.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(letters).collect()
 }

@@ -34,6 +34,7 @@ impl<'a> ColumnMap<'a> {
             self.parent_rows = self.link_by_key(sheet, header);
             return;
         }
+
         if !matches!(layout, ColumnLayout::Plain | ColumnLayout::Magento) {
             return;
         }
@@ -62,6 +63,7 @@ impl<'a> ColumnMap<'a> {
             name if name.ends_with("id") => [ids.or(skus), None],
             _ => [skus, ids],
         };
+
         let mut rows_by_key = HashMap::new();
         for key_header in key_headers.into_iter().flatten() {
             for row in &sheet.rows {
@@ -75,6 +77,7 @@ impl<'a> ColumnMap<'a> {
                 }
             }
         }
+
         let link = |row: &Row| Some((row.number, *rows_by_key.get(text_under(row, header)?)?));
         sheet.rows.iter().filter_map(link).collect()
     }
@@ -121,12 +124,14 @@ pub(crate) fn drop_parents<'a>(
     // A parent can have a row for each location.
     let identity =
         |row: &'a Row| columns.text(row, "location").and(columns.text(row, "sku")).ok_or(row.number);
+
     let mut parents = HashSet::new();
     for record in records.iter_mut() {
         let listed_by = record.parent_row.filter(|_| record.layout == ColumnLayout::Magento);
         record.named_parent = record.named_parent.filter(|row| !has_parent_type(row));
         parents.extend(record.named_parent.or(listed_by).map(identity));
     }
+
     let header = ["parent", "variants", "group"].iter().find_map(|field| columns.headers.get(field));
     let header = text::abbreviate(header.map_or("", |header| &header.text));
     records.retain(|&ProductRecord { row, named_parent, .. }| {

@@ -61,6 +61,7 @@ impl ParsedProduct {
             })
         };
         let read_limit = |field| read_count(field, 1..=u32::MAX.into());
+
         let mut warnings = Vec::new();
         let mut read_time = |field| {
             let Some(time) = record.time(field)? else { return Ok(None) };
@@ -74,6 +75,7 @@ impl ParsedProduct {
         };
         let opens_at = read_time("opens_at")?;
         let closes_at = read_time("closes_at")?;
+
         let read_seconds = |field| {
             record.parse(field, |text| {
                 let seconds = number::parse(text, 0, record.decimal_separator(field)).or_else(|error| {
@@ -88,6 +90,7 @@ impl ParsedProduct {
                 check_range(seconds?, 1..=limits::EXTERNAL_HOLD_DURATION_MAX.0 / 1_000)
             })
         };
+
         let name = record.parse("name", |name| {
             let variant = option_values.join(" / ");
             let name = if let Some(name) = variant_names::from_option_list(record, name) {
@@ -99,11 +102,13 @@ impl ParsedProduct {
             };
             validate_as::<engine::ProductName>(&text::to_single_line(&name))
         })?;
+
         if record.text("price").is_some_and(|price| price.starts_with('{')) {
             let message = r#"must be a number, or an object with whole minor units like {"amount": 1999, "currency": "eur"}"#;
             return Err(("price", message.into()));
         }
         record.columns.check_location_prices(record.row)?;
+
         let sku = record.parse("sku", parse_sku)?;
         if record.cell_kind("sku") == Some(CellKind::Number) {
             warnings.push("the SKU is stored as a number, so it has no leading zeros; store it as text if it needs them".into());
@@ -111,6 +116,7 @@ impl ParsedProduct {
         let (id, article) = place_in_group(record, id, &mut warnings)?;
         let description = record.or_warn(read_description(record, &mut warnings), &mut warnings)?;
         let image_url = record.or_warn(read_image_url(record, &mut warnings), &mut warnings)?;
+
         let fields = [
             ("article", json!(article)),
             ("position", json!(read_count("position", 0..=u32::MAX.into())?)),
@@ -134,6 +140,7 @@ impl ParsedProduct {
         let is_cleared = |field: &str| {
             CLEARABLE_FIELDS.contains(&field) && record.cell_kind(field) == Some(CellKind::Null)
         };
+
         Ok(ParsedProduct {
             row_number: record.row.number,
             id,
@@ -301,6 +308,7 @@ fn read_paused(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Resul
         word if is_among(word, "hidden invisible none unavailable") => Ok(true),
         _ => is_unpublished(text),
     };
+
     let mut paused = None;
     for value in [
         record.parse("published", is_unpublished),

@@ -78,6 +78,7 @@ impl<'a> ColumnMap<'a> {
         if basic_stock.is_none() && !is_stock_chosen {
             self.leave_out_stock_without_counts(sheet);
         }
+
         self.leave_out_repeated_skus(sheet);
         problems.retain(|(column, message)| {
             let Some(header) = column.and_then(|column| sheet.header.cell(column)) else { return true };
@@ -86,6 +87,7 @@ impl<'a> ColumnMap<'a> {
             }
             !self.leave_out_doubtful(header, message, basic_stock.is_some())
         });
+
         self.choose_optional_columns(basic_stock);
         problems
     }
@@ -130,6 +132,7 @@ impl<'a> ColumnMap<'a> {
         if preferred.column == basic.column {
             return;
         }
+
         let name = text::abbreviate(&preferred.text);
         let is_on_hand = self.headers.get("on_hand").is_some_and(|cell| cell.column == basic.column);
         let count = |row: &Row, header: &Cell| read_count(row.cell(header.column)?, separator);
@@ -145,6 +148,7 @@ impl<'a> ColumnMap<'a> {
             }
             (None, Some(_)) => is_rival && row.cell(basic.column).is_some(),
         };
+
         // One wrong cell in `Available` is no reason to sell what is on hand in the other rows.
         if !(says_available && is_on_hand) && sheet.rows.iter().any(refutes_preferred) {
             self.headers.remove(field);
@@ -156,6 +160,7 @@ impl<'a> ColumnMap<'a> {
             self.warnings.push(message::CHOOSE_STOCK.after(cause));
             return;
         }
+
         let deduction = |row: &Row| -> u64 {
             let headers =
                 ["committed", "unavailable"].into_iter().filter_map(|field| self.headers.get(field));
@@ -224,6 +229,7 @@ impl<'a> ColumnMap<'a> {
         if is_needed || (affects_sale_price && self.mapped_fields.contains("sale_price")) {
             return false;
         }
+
         let name = text::abbreviate(&header.text);
         self.warnings.push(doubt.clone().with_effect(&format!("{name:?} is not imported")));
         if affects_sale_price {

@@ -48,6 +48,7 @@ impl Catalog {
         let Catalog { mut parsed_products, mut report, options, now, earlier } = self;
         let mut planner = Planner::new(cluster, &options, now, &report);
         let matches: Vec<_> = parsed_products.iter().map(|parsed| planner.find_existing(parsed)).collect();
+
         let mut rows_per_id: HashMap<String, usize> = HashMap::new();
         for (parsed, match_result) in parsed_products.iter().zip(&matches) {
             if let Ok(existing) = match_result {
@@ -56,11 +57,13 @@ impl Catalog {
                     .or_default() += 1;
             }
         }
+
         let rows = parsed_products.iter_mut().zip(&matches);
         page_layout::arrange(
             rows.filter_map(|(parsed, found)| Some((parsed, *found.as_ref().ok()?))),
             cluster.products,
         );
+
         let mut planned_products = Vec::new();
         let mut article_hints = Vec::new();
         for (mut parsed, match_result) in parsed_products.into_iter().zip(matches) {
@@ -145,6 +148,7 @@ impl<'a> Planner<'a> {
             is_group_on_sale: HashMap::new(),
             product_count_by_shard: HashMap::new(),
         };
+
         for product in cluster.products {
             planner.add_to_shard(&product.id);
             let group = product_id::group_of(&product.id);
@@ -207,6 +211,7 @@ impl<'a> Planner<'a> {
             .copied()
             .filter(|product: &&ProductJson| product.status != ProductStatus::Archived)
             .collect();
+
         match unarchived[..] {
             _ if parsed.id_is_explicit && by_id.is_some_and(|product| product.sku == parsed.sku) => Ok(by_id),
             [product, ..] if parsed.id_is_explicit => Err((
@@ -283,6 +288,7 @@ impl<'a> Planner<'a> {
         if parsed.api_fields.get("name").is_none() {
             return Err(missing("name", " (check the SKU if the product should exist)"));
         }
+
         let mut product = self.build_body(parsed, None)?;
         product.get("price").ok_or_else(|| missing("price", ""))?;
         let stock = parsed
@@ -292,6 +298,7 @@ impl<'a> Planner<'a> {
         product["stock"] = parsed_product::check_range(stock, 0..=limits::STOCK_MAX)
             .map_err(|error| ("stock", error))?
             .into();
+
         if product.get("payment").is_none() {
             product["payment"] = self.options.default_payment_mode.as_deref().unwrap_or("provider").into();
         }
@@ -300,6 +307,7 @@ impl<'a> Planner<'a> {
             product["opens_at"] =
                 parsed_product::format_api_time(time).map_err(|error| ("opens_at", error))?.into();
         }
+
         if parsed.paused == Some(true) {
             product["paused"] = true.into();
             parsed.warnings.push("created paused because the file marks it as unpublished".into());
@@ -314,6 +322,7 @@ impl<'a> Planner<'a> {
         } else if self.is_within_schedule(&product) {
             parsed.warnings.push(message::OPENS_NOW.after(""));
         }
+
         self.validate(&product, None)?;
         if self.add_to_shard(&parsed.id) > limits::PRODUCTS_PER_SHARD {
             let message = format!(
@@ -338,6 +347,7 @@ impl<'a> Planner<'a> {
                 format!("cannot be changed after creation; use {} or leave it empty", product.lanes);
             return Err(("lanes", message.into()));
         }
+
         let is_read_only =
             matches!(product.status.known(), Some(ProductStatus::Archived | ProductStatus::Frozen));
         match (parsed.paused, product.status == ProductStatus::Paused) {
@@ -350,12 +360,14 @@ impl<'a> Planner<'a> {
                 .push(message::STAYS_PAUSED.after("stays paused although the file marks it as published")),
             _ => {}
         }
+
         if product.sku.is_none() && parsed.sku.is_some() && !parsed.id_is_explicit {
             parsed
                 .warnings
                 .push("matched by its derived id to an existing product, which gets this SKU".into());
         }
         self.warn_about_unused_options(parsed, &body, product);
+
         let mut changes = product::diff(&old_product_json, &body);
         let patch = (!changes.is_empty()).then(|| {
             changes.iter().map(|change| (change.field.clone(), change.to.clone())).collect::<Value>()
@@ -365,6 +377,7 @@ impl<'a> Planner<'a> {
             new_product_json[&change.field] = change.to.clone();
         }
         let adjustment = recount::plan(parsed, product, self.options, &mut changes)?;
+
         if changes.is_empty() {
             return Ok(ImportAction::Unchanged);
         }
@@ -388,6 +401,7 @@ impl<'a> Planner<'a> {
             }
             parsed.warnings.push("rescheduled to the times in the file".into());
         }
+
         Ok(ImportAction::Update { changes, revision: product.revision, patch, adjustment })
     }
 
@@ -447,6 +461,7 @@ impl<'a> Planner<'a> {
                 format!("the regular price is used because the sale price does not apply {when}").into(),
             );
         }
+
         let Some(price) = parsed.price_text.as_ref().or(discount.map(|discount| &discount.price)) else {
             return match (&parsed.currency, current_currency) {
                 (Some(new), Some(old)) if new != old => {
@@ -455,6 +470,7 @@ impl<'a> Planner<'a> {
                 _ => Ok(None),
             };
         };
+
         let currency = parsed
             .currency
             .as_ref()
@@ -470,6 +486,7 @@ impl<'a> Planner<'a> {
             let cause = format!("the product is priced in {}", current.to_ascii_uppercase());
             return Err(("currency", message::OTHER_CURRENCY.after(cause)));
         }
+
         let regular = price.minor_units(&currency)?;
         let discounted = discount.map(|discount| discount.price.minor_units(&currency)).transpose()?;
         match discounted {
@@ -488,6 +505,7 @@ impl<'a> Planner<'a> {
             }
             _ => {}
         }
+
         Ok(Some(PriceJson { amount: discounted.map_or(regular, |amount| amount.min(regular)), currency }))
     }
 
@@ -506,6 +524,7 @@ impl<'a> Planner<'a> {
         {
             return Err(("closes_at", format!("must be after the opening time, {opens}").into()));
         }
+
         let lane_count = product["lanes"].as_u64().unwrap_or(1);
         let shard_count = self.cluster.shard_count.get();
         if lane_count > u64::from(shard_count) {
@@ -523,6 +542,7 @@ impl<'a> Planner<'a> {
                 "a product that requires a code cannot have lanes or a waitlist; remove one of them";
             return Err(("requires_code", message.into()));
         }
+
         let hold_seconds_max = limits::HOLD_DURATION_MAX.0 / 1_000;
         for field in ["hold_seconds", "offer_seconds"] {
             if product["payment"] != "external" && product[field].as_u64() > Some(hold_seconds_max) {
@@ -532,11 +552,13 @@ impl<'a> Planner<'a> {
                 ));
             }
         }
+
         if product["payment"] != "provider" {
             return Ok(());
         }
         let no_provider = || ("payment", message::NO_PROVIDER.after("the cluster has no payment provider"));
         let charge_limits = self.cluster.charge_limits.ok_or_else(no_provider)?;
+
         let amount = product["price"]["amount"].as_u64().unwrap_or_default();
         let currency = product["price"]["currency"].as_str().unwrap_or_default();
         let ChargeLimits { min, max, step } = charge_limits(currency).ok_or_else(|| {
@@ -558,6 +580,7 @@ impl<'a> Planner<'a> {
             );
             return Err(("price", message.into()));
         }
+
         let group_limit = product["max_per_buyer_in_group"].as_u64().unwrap_or(u64::MAX);
         let units =
             product["max_per_buyer"].as_u64().unwrap_or(1).min(group_limit).min(limits::QUANTITY_MAX.into());

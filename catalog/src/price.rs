@@ -29,6 +29,7 @@ impl PriceText {
         let (number, [before, after]) = money::split_number_and_symbols(record.text(field)?);
         let columns = record.columns;
         let header = columns.headers.get(field)?;
+
         let suffix = record.header_unit(field);
         let is_remark = !suffix.is_empty() && !names_money(suffix);
         let is_location = columns.location_header(field).is_some_and(|it| it.column == header.column);
@@ -39,6 +40,7 @@ impl PriceText {
             .filter(|symbol| !symbol.is_empty())
             .map(text::abbreviate)
             .collect();
+
         Some(PriceText {
             field,
             number: number.to_owned(),
@@ -63,6 +65,7 @@ impl PriceText {
         let decimals = money::decimal_places(currency)
             .ok_or_else(|| format!("{code} is not an ISO 4217 currency; add a currency column"))?;
         let amount = number::parse(&self.number, decimals, self.decimal_separator)?;
+
         if let Some(symbol) =
             self.currency_symbols.iter().find(|symbol| !money::accepts_symbol(currency, symbol))
         {

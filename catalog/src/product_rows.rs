@@ -28,6 +28,7 @@ pub(crate) fn read_products(
         let cause = format!("the ids of a {layout:?} export always start with their article");
         return Err(Error::InvalidOption(message::SKU_IDS.after(cause)));
     }
+
     let decimal_separator = columns.decimal_separator(sheet, options);
     let mut records: Vec<_> = sheet
         .rows
@@ -43,6 +44,7 @@ pub(crate) fn read_products(
             decimal_separator,
         })
         .collect();
+
     drop_translations(&mut records, report);
     link_variants_to_parents(&mut records);
     check_inherited_size(&records, options.limits)?;
@@ -58,6 +60,7 @@ pub(crate) fn read_products(
             rows_by_sku.entry((sku, record.text("location"))).or_default().push(record.row.number);
         }
     }
+
     let mut products = Vec::new();
     for record in &records {
         let row_number = record.row.number;
@@ -77,6 +80,7 @@ pub(crate) fn read_products(
             });
             continue;
         }
+
         if is_parent_only(record) && !parents.contains(&row_number) {
             report.warn(row_number, "not imported: the file has no variants of this article");
         }
@@ -84,6 +88,7 @@ pub(crate) fn read_products(
         {
             report.warn(row_number, "sold beside its variants, although it has no option; if it only describes them, name it in their `parent` column");
         }
+
         let mut warnings = Vec::new();
         let checked = record.check_cells(&mut warnings);
         for warning in warnings {
@@ -138,17 +143,20 @@ fn select_locations(records: &mut Vec<ProductRecord<'_>>, chosen: &[String]) -> 
         let cause = format!("{cause}; the locations are {}", text::list(names.iter().copied()));
         Err(Error::InvalidOption(message::LOCATION.after(cause)))
     };
+
     if let Some(unknown) =
         chosen.iter().find(|name| !names.is_empty() && !names.iter().any(|it| names_header(name, it)))
     {
         return error(&format!("the file has no location {:?}", text::abbreviate(unknown)));
     }
+
     if !chosen.is_empty() {
         let names: HashSet<_> =
             names.iter().filter(|it| chosen.iter().any(|name| names_header(name, it))).collect();
         records.retain(|record| record.text("location").is_none_or(|name| names.contains(&name)));
         return Ok(());
     }
+
     let mut locations = HashMap::new();
     let is_at_several = records.iter().any(|record| {
         let Some(location) = record.text("location") else { return false };
@@ -189,6 +197,7 @@ fn add_up_locations(
             );
         }
     }
+
     let mut products = Vec::<ParsedProduct>::new();
     let mut first_rows = HashMap::new();
     let mut seen = HashSet::new();
@@ -198,6 +207,7 @@ fn add_up_locations(
             report.reject(record.row.number, (field, message.clone().into()));
             continue;
         }
+
         let key = || (product.id.clone(), product.sku.clone());
         let index = match location {
             Some(location) if seen.insert((key(), location)) => {
@@ -257,12 +267,14 @@ fn link_variants_to_parents(records: &mut [ProductRecord<'_>]) {
             parent_rows_by_key.entry(key).or_insert(record.row);
         }
     }
+
     let mut variant_counts = HashMap::<_, usize>::new();
     for record in
         records.iter().filter(|record| record.layout == ColumnLayout::Plain && record.parent_row.is_some())
     {
         *variant_counts.entry(record.text("name")).or_default() += 1;
     }
+
     for record in records {
         // A row whose name no other has is a product of its own.
         if record.parent_row.is_some_and(|row| row.number == record.row.number)
@@ -308,6 +320,7 @@ fn read_plain(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
         "." | ".." => Err("must not be . or ..".to_owned()),
         _ => parsed_product::validate_as::<engine::ProductId>(id),
     })?;
+
     let article = record.parent_row.filter(|_| !record.options.sku_ids).and_then(|row| {
         let parent = ProductRecord { row, ..*record };
         parent.text("group").or(parent.text(if record.layout == ColumnLayout::Magento {
@@ -329,6 +342,7 @@ fn read_plain(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldError> {
         (None, None, Some(sku)) => product_id::derive_product_id(sku, &[]),
         (None, _, None) => return Err(missing_identifier_error("sku")),
     };
+
     let mut option_values = record.option_values();
     // Square's name for the only variant of an article.
     option_values.retain(|&option| option != "Regular");
@@ -366,11 +380,13 @@ fn read_shopify(record: &ProductRecord<'_>) -> Result<Option<ParsedProduct>, Fie
     {
         return Ok(None);
     }
+
     let sku = record.text("sku").filter(|_| option_values.is_empty());
     option_values.retain(|option| !option.eq_ignore_ascii_case("Default Title"));
     let id =
         product_id::derive_product_id(handle, if sku.is_some() { sku.as_slice() } else { &option_values });
     let mut product = ParsedProduct::read(record, id, &option_values)?;
+
     if product.stock.is_some()
         && record.columns.headers.contains_key("tracker")
         && record.text("tracker").is_none()
@@ -422,6 +438,7 @@ fn read_woocommerce(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldEr
         Some(parent) => product_id::derive_product_id(parent, &[&key(record)?]),
         None => product_id::derive_product_id(&key(record)?, &[]),
     };
+
     // "parent" means that the variations share their parent's stock. Reject the row, because giving each
     // variation the default quantity from `--stock` could oversell that stock.
     if record.text("stock") == Some("parent") {
@@ -430,6 +447,7 @@ fn read_woocommerce(record: &ProductRecord<'_>) -> Result<ParsedProduct, FieldEr
             "variations cannot share their parent's stock; enter a quantity for each".into(),
         ));
     }
+
     let options = if record.text("group").is_some() { read_attributes(record)? } else { Vec::new() };
     ParsedProduct::read(record, id, &missing_from_name(record, options))
 }
@@ -440,6 +458,7 @@ fn read_attributes<'a>(record: &ProductRecord<'a>) -> Result<Vec<&'a str>, Field
         let text = move |column: Option<usize>| Some(&*row.cell(column?)?.text);
         record.columns.attributes.values().map(move |columns| columns.map(text))
     };
+
     let mut values = Vec::new();
     for [name, value] in attributes(record.row) {
         // A name without a value stands for every value of the article.

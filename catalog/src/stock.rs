@@ -30,6 +30,7 @@ pub(crate) fn read(
         }
         return Ok(Some(0));
     }
+
     if units.is_none() && state.parse::<u64>().is_ok_and(|count| count > 1) {
         let cause = format!("is {state}, but this column usually says yes or no");
         let error = ("in_stock", message::MAP_OR_IGNORE.about(header("in_stock"), cause));
@@ -159,6 +160,7 @@ fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result
         }
         _ => listed_deduction,
     };
+
     let (field, units) = match (recount, available, on_hand) {
         (Some(units), ..) => ("on_hand_new", units),
         (None, None, Some(units)) => ("on_hand", units),

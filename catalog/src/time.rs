@@ -66,11 +66,13 @@ pub fn parse(text: &str, zone: Option<&TimeZone>) -> Result<Timestamp, Error> {
     if let Ok(exact) = text.replace(" +", "+").replace(" -", "-").parse() {
         return Ok(exact);
     }
+
     let utc = TimeZone::UTC;
     let (local, zone) = match text.strip_suffix("UTC").or_else(|| text.strip_suffix("GMT")) {
         Some(rest) => (parse_local(rest.trim_end())?, &utc),
         None => (parse_local(text)?, zone.ok_or_else(|| Error::NoZone(text.to_owned()))?),
     };
+
     let time = zone.to_ambiguous_timestamp(local);
     match time.offset() {
         AmbiguousOffset::Gap { .. } => Err(Error::SkippedByClockChange(text.to_owned())),
@@ -118,6 +120,7 @@ fn parse_local(text: &str) -> Result<DateTime, Error> {
     {
         return Ok(iso);
     }
+
     let normalized = text.replace(|c: char| c == ',' || c.is_whitespace(), " ");
     let mut candidates = DATE_FORMATS
         .iter()
@@ -125,6 +128,7 @@ fn parse_local(text: &str) -> Result<DateTime, Error> {
         .filter_map(|format| strtime::parse(format, &normalized).ok()?.to_datetime().ok())
         // `%Y` also matches two digits. Reject such years, because the digits could be the day.
         .filter(|time| time.year() >= 1000);
+
     let first = candidates.next().ok_or_else(|| Error::Invalid(text.to_owned()))?;
     if candidates.any(|other| other != first) {
         Err(Error::AmbiguousDate(text.to_owned()))

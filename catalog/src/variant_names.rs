@@ -26,6 +26,7 @@ pub(crate) fn make_distinct(
     let headers = sheet.header.cells.iter().filter(|header| describes_variants(&header.text, options));
     let headers = Vec::from_iter(headers.take(OPTION_COLUMNS_MAX));
     let records: HashMap<_, _> = records.iter().map(|record| (record.row.number, record)).collect();
+
     let mut namesakes = HashMap::<_, Vec<_>>::new();
     // JSON with ids can be the API's own output, whose names must come back unchanged.
     for product in products.iter_mut().filter(|product| !(sheet.is_json && product.id_is_explicit)) {
@@ -36,6 +37,7 @@ pub(crate) fn make_distinct(
         let article = product.api_fields["article"].as_str().map(str::to_owned);
         namesakes.entry((name.to_owned(), parent, group, article)).or_default().push((product, record));
     }
+
     for ((name, parent, group, _), variants) in namesakes.into_iter().filter(|(_, it)| it.len() > 1) {
         let labels = option_labels(&Vec::from_iter(variants.iter().map(|(_, record)| *record)), &headers);
         let are_distinct = HashSet::<&String>::from_iter(&labels).len() == labels.len();
@@ -43,6 +45,7 @@ pub(crate) fn make_distinct(
         if parent.is_none() && group.is_none() && labels.iter().all(String::is_empty) {
             continue;
         }
+
         for ((product, _), label) in variants.into_iter().zip(labels) {
             let key = if are_distinct { "" } else { product.sku.as_ref().unwrap_or(&product.id) };
             let parts = Vec::from_iter([&*name, &label, key].into_iter().filter(|part| !part.is_empty()));

@@ -99,10 +99,12 @@ fn parse_with_separator(
             }
         }
     }
+
     let mut sheet = match builder.take_sheet(options) {
         Ok(sheet) => sheet,
         no_header => return Ok(no_header),
     };
+
     let header_width = cell_counts_by_row[&sheet.header.number];
     // Some programs add a trailing separator to every row except the header. Others omit trailing empty
     // cells. Neither is an error.
@@ -111,6 +113,7 @@ fn parse_with_separator(
         sheet.rows.iter().filter(|row| cell_counts_by_row[&row.number] < header_width).count();
     let truncated_row =
         sheet.rows.last().map(|row| row.number).filter(|_| narrow_row_count == 1 && !bytes.ends_with(b"\n"));
+
     for row in &mut sheet.rows {
         let width = cell_counts_by_row[&row.number];
         let remedy = if width > header_width

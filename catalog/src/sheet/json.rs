@@ -41,6 +41,7 @@ pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error>
     if column_by_key.is_empty() {
         return Err(Error::Unreadable("no line is a valid JSON object; write one object per line".into()));
     }
+
     // Only in the API's own products are these keys known to be about the sale page.
     for (key, header) in [("article", "article_title"), ("position", "page_position")] {
         if column_by_key.contains_key("requires_code") && !column_by_key.contains_key(header) {
@@ -48,6 +49,7 @@ pub(super) fn read_sheet(text: &str, limits: SizeLimits) -> Result<Sheet, Error>
             column_by_key.extend(column.map(|column| (header.to_owned(), column)));
         }
     }
+
     let mut cells: Vec<_> = column_by_key
         .into_iter()
         .map(|(key, column)| Cell { column, kind: CellKind::Text, text: key.into() })
@@ -85,6 +87,7 @@ fn add_row(
     if let Some(price) = &price {
         object.insert("currency".to_owned(), price.currency.clone().into());
     }
+
     for (key, value) in object {
         let (kind, text) = match (value, &price) {
             (_, Some(price)) if key == "price" => {
@@ -95,6 +98,7 @@ fn add_row(
             (Value::String(text), _) => (CellKind::Text, text),
             (other, _) => (CellKind::Text, other.to_string()),
         };
+
         let next_column = column_by_key.len();
         if next_column > COLUMNS_MAX {
             return Err(Error::Unreadable(

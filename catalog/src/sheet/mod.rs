@@ -30,6 +30,7 @@ pub(crate) fn read_sheet(
     if bytes.len() > limits.file_bytes_max {
         return Err(Error::TooLarge(limits));
     }
+
     let sheet = if bytes.starts_with(b"PK\x03\x04") {
         xlsx::read(bytes, options, report)?
     } else if bytes.starts_with(b"\xD0\xCF\x11\xE0") {
@@ -44,6 +45,7 @@ pub(crate) fn read_sheet(
         let is_json = first_line.is_some_and(|line| line.starts_with('{'));
         if is_json { json::read_sheet(&text, limits)? } else { delimited::read_sheet(&text, options)? }
     };
+
     if let Some(cell) = sheet.header.cells.iter().find(|cell| cell.text.chars().count() > HEADER_CHARS_MAX) {
         return Err(Error::Unreadable(
             format!(
@@ -140,6 +142,7 @@ pub(crate) fn decode_text<'a>(
         })?,
         None => detect_encoding(bytes),
     };
+
     let (text, encoding, is_malformed) = encoding.decode(bytes);
     if is_malformed {
         let line =

@@ -19,6 +19,7 @@ pub(super) fn read(bytes: &[u8], options: &ParseOptions, report: &mut ImportRepo
     let sheet_name = options.sheet.as_deref();
     let limits = options.limits;
     check_size(bytes, limits)?;
+
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(unreadable_error)?;
     let mut candidates = workbook.sheets_metadata().to_vec();
     candidates.retain(|sheet| match sheet_name {
@@ -33,6 +34,7 @@ pub(super) fn read(bytes: &[u8], options: &ParseOptions, report: &mut ImportRepo
     if candidates.len() > SEARCHED_SHEETS_MAX {
         return Err(choose(format!("the workbook has more than {SEARCHED_SHEETS_MAX} worksheets")));
     }
+
     let mut builder = SheetBuilder::new(limits);
     let mut sheets = Vec::new();
     let mut likely_header = Row::default();
@@ -50,11 +52,13 @@ pub(super) fn read(bytes: &[u8], options: &ParseOptions, report: &mut ImportRepo
             };
             builder.push_cell(cell.pos.0 as usize + 1, cell.pos.1 as usize, kind, &text)?;
         }
+
         match builder.take_sheet(options) {
             Ok(sheet) => sheets.push((name, sheet)),
             Err(row) => likely_header = super::widest(vec![likely_header, row]),
         }
     }
+
     // A worksheet such as `SKU, Location` beside the products is a merchant's own list.
     let is_basic = |sheet: &Sheet| is_basic_header_row(&sheet.header);
     if let Some(header_row) =
@@ -65,6 +69,7 @@ pub(super) fn read(bytes: &[u8], options: &ParseOptions, report: &mut ImportRepo
             report.warn(header_row, message::SHEET.after(cause));
         }
     }
+
     if let [(first, _), (second, _), ..] = &sheets[..] {
         return Err(choose(format!("the worksheets {first:?} and {second:?} both have products")));
     }
