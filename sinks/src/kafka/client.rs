@@ -48,6 +48,7 @@ pub(super) fn create_client(client_id: &str, options: &Options) -> Result<KafkaC
     config.set("client.id", client_id).set("compression.type", options.compression.as_str());
     let brokers = Vec::from_iter(options.broker_addresses()).join(",");
     config.set("bootstrap.servers", &brokers);
+
     let protocol = match (&options.sasl, &options.tls) {
         (None, None) => "PLAINTEXT",
         (None, Some(_)) => "SSL",
@@ -55,6 +56,7 @@ pub(super) fn create_client(client_id: &str, options: &Options) -> Result<KafkaC
         (Some(_), Some(_)) => "SASL_SSL",
     };
     config.set("security.protocol", protocol);
+
     if let Some(tls) = &options.tls {
         for (key, path) in [("ca", &tls.ca), ("certificate", &tls.certificate), ("key", &tls.key)] {
             let Some(path) = path else { continue };
@@ -71,10 +73,12 @@ pub(super) fn create_client(client_id: &str, options: &Options) -> Result<KafkaC
         // Set a dummy password. Without it, OpenSSL would prompt on the terminal if the key is encrypted.
         config.set("ssl.key.password", "none");
     }
+
     if let Some(sasl) = &options.sasl {
         config.set("sasl.mechanism", sasl.mechanism.as_str());
         config.set("sasl.username", &sasl.username).set("sasl.password", &sasl.password);
     }
+
     config.create_with_context(CallbackContext { brokers, connection_error: Mutex::default() }).map_err(|error| {
         let reason = match error {
             // Use only the reason. The full text of a `KafkaError::ClientConfig` includes the setting's
@@ -117,6 +121,7 @@ impl ClientContext for CallbackContext {
             _ if reason.contains("SSL alert") => (Code::SSL, reason.to_owned()),
             code => (code, reason.to_owned()),
         };
+
         let mut latest = self.connection_error();
         // Keep the most informative error: a failed login or TLS handshake explains more than the
         // disconnections that follow it.

@@ -151,9 +151,11 @@ impl Options {
         for address in self.broker_addresses() {
             check_address(address).or_else(|message| invalid("brokers", &message))?;
         }
+
         for (event_type, topic) in &self.topics {
             check_topic(event_type, topic).or_else(|message| invalid("topics", &message))?;
         }
+
         match &self.tls {
             Some(TlsFiles { certificate: Some(_), key: None, .. }) => {
                 return invalid("key", "`certificate` needs its private key; set `key` to that PEM file");
@@ -166,6 +168,7 @@ impl Options {
             }
             _ => {}
         }
+
         let Some(sasl) = &self.sasl else { return Ok(()) };
         for (key, value) in [("sasl_username", &sasl.username), ("sasl_password", &sasl.password)] {
             if value.is_empty() || value.contains('\0') {
@@ -202,6 +205,7 @@ fn check_address(address: &str) -> Result<(), String> {
                     set `tls` and `sasl_mechanism` to choose the protocol"
             .to_owned());
     }
+
     let (host, port) = match address.rsplit_once(':') {
         Some(parts) if !address.ends_with(']') => parts,
         _ => (address, "9092"),
@@ -210,6 +214,7 @@ fn check_address(address: &str) -> Result<(), String> {
         Some(ip) => ip.parse::<Ipv6Addr>().is_ok(),
         None => is_valid_name(host),
     };
+
     if is_valid_host && port.parse::<u16>().is_ok_and(|port| port > 0) {
         return Ok(());
     }

@@ -162,6 +162,7 @@ async fn send_all(
             }
         }
     };
+
     // This ends once `enqueue_all` and every queued message have dropped their senders.
     let collect_reports = async {
         while let Some((index, error)) = delivery_reports.recv().await {
@@ -171,8 +172,10 @@ async fn send_all(
             }
         }
     };
+
     // A timeout needs no handling here: the check of `stored_indexes` below finds the unconfirmed messages.
     let _ = timeout_at(deadline, futures_util::future::join(enqueue_all, collect_reports)).await;
+
     failures.extend(enqueue_failure);
     if let Some((index, code)) =
         failures.into_iter().min_by_key(|&(index, code)| (client::is_caused_by_earlier_failure(code), index))

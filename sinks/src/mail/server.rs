@@ -51,6 +51,7 @@ impl FromStr for Server {
         let (login, rest) = rest.rsplit_once('@').map_or((None, rest), |(login, rest)| (Some(login), rest));
         let (address, option) = rest.split_once('?').unwrap_or((rest, ""));
         let address = address.trim_end_matches('/');
+
         let (host, port) = match address.rsplit_once(':').filter(|_| !address.ends_with(']')) {
             Some((host, port)) => (host, Some(port.parse().ok().filter(|&port| port > 0).ok_or(FORMAT)?)),
             None => (address, None),
@@ -62,6 +63,7 @@ impl FromStr for Server {
         {
             return Err(FORMAT);
         }
+
         let is_local = host == "localhost" || ip.is_some_and(|ip| ip.is_loopback());
         let security = match (&*scheme.to_ascii_lowercase(), option, port) {
             ("smtps", _, Some(587)) => return Err("port 587 uses STARTTLS; start the URL with smtp://"),
@@ -80,6 +82,7 @@ impl FromStr for Server {
             }
             _ => return Err(FORMAT),
         };
+
         let credentials = login.map(|login| login.split_once(':').ok_or(FORMAT)).transpose()?;
         let default_port = match security {
             Security::Tls => 465,

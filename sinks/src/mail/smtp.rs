@@ -105,6 +105,7 @@ impl Pool {
             Ok(connection)
         };
         let mut connection = self.in_time(envelope).await?;
+
         let text = mail.message.formatted();
         let reply = {
             let mut reply = pin!(timeout(REPLY_TIMEOUT, connection.message(&text)));
@@ -120,6 +121,7 @@ impl Pool {
                 }
             }
         };
+
         let reply = reply.map_err(|_| {
             SendError::Doubtful(self.outage("it does not confirm a mail", "check its log").to_string())
         })?;
@@ -159,16 +161,19 @@ impl Pool {
         {
             return Ok(connection);
         }
+
         let remedy = "check the host, port and scheme in `mail.url`, and that your network allows that port; for a \
                       private CA, set `mail.ca`";
         let connection = timeout(CONNECT_TIMEOUT, self.connect())
             .await
             .map_err(|_| self.outage("connecting timed out", remedy))?;
         let mut connection = connection.map_err(|error| self.outage(error, remedy))?;
+
         if let Some(credentials) = &self.server.credentials {
             let login = connection.auth(&[Mechanism::Plain, Mechanism::Login], credentials).await;
             login.map_err(|error| self.outage(error, "check the user name and password in `mail.url`"))?;
         }
+
         let remedy =
             "check that `mail.url` has credentials that may send as `mail.from`, and the provider's limits";
         connection.command(command()).await.map_err(|error| self.outage(error, remedy))?;
@@ -189,6 +194,7 @@ impl Pool {
             )
             .await?);
         }
+
         let stream = TcpStream::connect(address).await?;
         // A mail's final dot is a write of its own, which would wait for a delayed acknowledgement.
         stream.set_nodelay(true)?;

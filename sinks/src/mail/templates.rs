@@ -300,6 +300,7 @@ fn check_depth(name: &str, source: &str) -> Result<(), String> {
             Token::Ident("elif") => elif_count += 1,
             _ => tag_token_count += 1,
         }
+
         let line = span.start_line;
         if elif_count > ELIFS_MAX {
             return Err(format!("{name}:{line}: more than {ELIFS_MAX} `elif`; use separate `if` blocks"));

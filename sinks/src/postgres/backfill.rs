@@ -117,6 +117,7 @@ impl Backfill<'_> {
                 if copied_file_numbers.contains(&number) {
                     continue;
                 }
+
                 let orders = match replica.read_archive_file(file, &erasures).await {
                     Ok(orders) => orders,
                     // The shard has rewritten its archive and deleted this file. Continue with a newer
@@ -126,6 +127,7 @@ impl Backfill<'_> {
                     }
                     Err(error) => return Err(error),
                 };
+
                 let cluster_name = self.writer.cluster_name.clone();
                 let shard = self.shard;
                 let omitted = self.omitted.clone();
@@ -146,6 +148,7 @@ impl Backfill<'_> {
                         refunds,
                     )))
                 });
+
                 self.write(sequence, &statements.await.map_err(interrupted_error)?).await?;
                 copied_file_numbers.insert(number);
             }
@@ -178,6 +181,7 @@ impl Backfill<'_> {
                 ))
                 .all(|statement| sender.blocking_send(statement).is_ok());
         });
+
         while let Some(statement) = receiver.recv().await {
             self.write(sequence, &[statement]).await?;
         }
@@ -209,6 +213,7 @@ impl Backfill<'_> {
                 .bind_number(self.shard.0)
                 .bind_number(sequence)
                 .bind_text(cluster_name);
+
             let (transaction, _) = self.begin_transaction(sequence).await?;
             let page = transaction.execute(&scan).await?.remove(0);
             let erasure_sequence_by_buyer: BTreeMap<&str, u64> = (page.get::<_, Vec<&str>>(1).into_iter())
@@ -221,6 +226,7 @@ impl Backfill<'_> {
                 )
                 .await?;
             transaction.commit().await?;
+
             let Some(last_id) = page.get(0) else { return Ok(()) };
             after_id = last_id;
         }
@@ -244,6 +250,7 @@ impl Backfill<'_> {
         ));
         let update =
             update.bind_number(self.shard.0).bind_number(sequence).bind_text(&self.writer.cluster_name);
+
         loop {
             let (transaction, _) = self.begin_transaction(sequence).await?;
             let updated_count = transaction.execute(&update).await?.len();

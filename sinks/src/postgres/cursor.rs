@@ -28,11 +28,13 @@ impl WriterIdentity {
         let insert =
             Statement::new(insert).bind_text(&self.cluster_creation_id).bind_text(&self.cluster_name);
         transaction.execute(&insert.bind_text(&self.sink_name)).await?;
+
         let select = Statement::new("SELECT origin, cluster, sink, former_clusters FROM flashsale.writer");
         let row = transaction.execute(&select).await?.pop().ok_or(Error::CursorMoved)?;
         let origin: &str = row.get(0);
         let cluster: &str = row.get(1);
         let sink: &str = row.get(2);
+
         let conflict = if origin != self.cluster_creation_id {
             format!(
                 "belongs to another cluster, named {cluster}; use another database, or discard that \

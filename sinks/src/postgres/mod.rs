@@ -155,6 +155,7 @@ impl Sink {
             self.omitted.lock().await.get(&start_position.shard).cloned().ok_or(Error::CursorMoved)?;
         let statements =
             rows::statements_for_events(&writer.cluster_name, start_position.shard, &omitted, events);
+
         let transaction = self.database.begin().await?;
         let stored_cursor =
             ShardCursor::lock(&transaction, writer, start_position.shard).await?.unwrap_or_default();
@@ -162,6 +163,7 @@ impl Sink {
             transaction.commit().await?;
             return Err(Error::CursorMoved);
         }
+
         let replaces_sku = match rows::replaced_sku_query(&writer.cluster_name, events) {
             Some(query) => !transaction.execute(&query).await?.is_empty(),
             None => false,
@@ -175,6 +177,7 @@ impl Sink {
             transaction.commit().await?;
             return Err(Error::CursorMoved);
         };
+
         transaction.execute_all(&statements).await?;
         let newest_sequence = stored_cursor.newest_sequence.max(last_event.sequence);
         let cursor = ShardCursor {

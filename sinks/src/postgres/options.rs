@@ -97,6 +97,7 @@ impl FromStr for ConnectionOptions {
             let (_, value) = parameters.iter().rfind(|(key, _)| key == name)?;
             Some(value.as_str()).filter(|value| !value.is_empty())
         };
+
         let is_known = |key: &str| {
             DRIVER_PARAMETERS.contains(&key)
                 || IGNORED_PARAMETERS.contains(&key)
@@ -165,6 +166,7 @@ impl FromStr for ConnectionOptions {
                     ));
                 }
             };
+
         // PostgreSQL has no TLS on Unix sockets, so libpq ignores the mode there.
         let uses_only_unix_sockets = config.get_hosts().iter().all(|host| matches!(host, Host::Unix(_)));
         config.ssl_mode(if uses_only_unix_sockets { SslMode::Disable } else { mode });
@@ -173,6 +175,7 @@ impl FromStr for ConnectionOptions {
             (None, None) => None,
             _ => return Err(connection_string_error("set both sslcert and sslkey, or neither")),
         };
+
         Ok(ConnectionOptions {
             driver_config: Box::new(config),
             cert_verification,
@@ -191,6 +194,7 @@ fn split_url(url: &str) -> Option<Vec<(String, String)>> {
     if database.contains('@') {
         return None;
     }
+
     let (credentials, addresses) = authority.rsplit_once('@').unwrap_or(("", authority));
     let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
     let (hosts, ports): (Vec<_>, Vec<_>) = addresses
@@ -198,6 +202,7 @@ fn split_url(url: &str) -> Option<Vec<(String, String)>> {
         .map(|address| address.rsplit_once(':').filter(|_| !address.ends_with(']')).unwrap_or((address, "")))
         .map(|(host, port)| (host.trim_matches(['[', ']']), port))
         .unzip();
+
     let hosts = hosts.join(",");
     let ports = ports.join(",");
     let parts =
@@ -220,6 +225,7 @@ fn split_pairs(mut text: &str) -> Option<Vec<(String, String)>> {
         let (key, rest) = text.split_once('=')?;
         let key =
             Some(key.trim_end()).filter(|key| key.chars().all(|c| c.is_ascii_lowercase() || c == '_'))?;
+
         let quoted = rest.trim_start().strip_prefix('\'');
         let mut chars = quoted.unwrap_or(rest.trim_start()).chars();
         let mut value = String::new();
@@ -232,6 +238,7 @@ fn split_pairs(mut text: &str) -> Option<Vec<(String, String)>> {
                 (Some(c), _) => value.push(c),
             }
         }
+
         parameters.push((key.to_owned(), value));
         text = chars.as_str().trim_start();
     }

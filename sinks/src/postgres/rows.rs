@@ -57,6 +57,7 @@ pub(super) fn statements_for_events(
             EventPayload::WaitCancellation(..) | EventPayload::ConfirmationRequest(_) => {}
         }
     }
+
     let products_with_sku =
         products.values().filter(|(_, view)| view.details.sku.is_some()).map(|(_, view)| &view.id);
     let orders_without_sku =
@@ -66,6 +67,7 @@ pub(super) fn statements_for_events(
         // The product's event can come first if the order is in a lane on another shard.
         missing_sku_statement("id = ANY($1::uuid[])", orders_without_sku),
     ];
+
     let write_statements = [
         upsert_statement(cluster_name, shard, omitted, products.into_values()),
         total_stock_statement(&stock_totals),
@@ -164,6 +166,7 @@ fn upsert_sql<R: TableRow>(columns: &[&Column<R>]) -> String {
         };
         names += &format!(", {name}");
         values += &format!(", unnest(${parameter}){cast}");
+
         // Never overwrite the data of an erased buyer. A cluster that was restored from an older backup may
         // not know of the erasure, and would otherwise write the buyer's data back.
         updates += &if TABLES_WITH_BUYER_DATA.contains(&R::TABLE_NAME)
@@ -177,6 +180,7 @@ fn upsert_sql<R: TableRow>(columns: &[&Column<R>]) -> String {
             format!(", {name} = excluded.{name}")
         };
     }
+
     format!(
         "INSERT INTO flashsale.{} AS stored (cluster, shard, sequence{names}) SELECT $1, $2, unnest($3){values}
         ON CONFLICT (id) DO UPDATE SET cluster = $1, shard = $2, sequence = excluded.sequence{updates}

@@ -100,6 +100,7 @@ pub(super) async fn lock_and_migrate(
         version += 1;
         objects = Objects::read(transaction).await?;
     }
+
     let taken = BTreeSet::from_iter(
         applied_steps(version).filter(|step| objects.is_shops(step)).map(|step| &step.name),
     );

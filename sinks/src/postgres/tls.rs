@@ -24,6 +24,7 @@ pub(super) fn client_config(options: &ConnectionOptions) -> Result<ClientConfig,
     if roots.is_empty() && options.cert_verification != CertVerification::None {
         return Err("no trusted root certificates found; set sslrootcert to the CA's PEM file".to_owned());
     }
+
     let crypto_provider = Arc::new(ring::default_provider());
     let algorithms = crypto_provider.signature_verification_algorithms;
     let verifier =
@@ -33,6 +34,7 @@ pub(super) fn client_config(options: &ConnectionOptions) -> Result<ClientConfig,
         .expect("ring supports the default versions")
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
+
     let Some((certificate_path, key_path)) = &options.client_identity else {
         return Ok(builder.with_no_client_auth());
     };
