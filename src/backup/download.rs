@@ -129,6 +129,7 @@ impl BackupDownload<'_> {
             self.completed_shards.remove(&shard);
             snapshots.push((shard, self.shards[usize::from(shard)].download_snapshot(name)?));
         }
+
         // An archive file is outdated if the leader has rewritten it or is about to. Download the other files
         // even then. That keeps the next attempt short, so fewer files become outdated during it.
         let mut outdated_file = None;
@@ -144,12 +145,14 @@ impl BackupDownload<'_> {
             sleep(ARCHIVE_REWRITE_DELAY * attempt_number);
             return Ok(false);
         }
+
         let can_retry = attempt_number < FIRST_ATTEMPT_ALLOWING_EVENT_GAP;
         for (shard, snapshot) in snapshots.iter().filter(|(_, snapshot)| snapshot.needs_journal) {
             if !self.shards[usize::from(*shard)].download_journal(snapshot, can_retry)? {
                 return Ok(false);
             }
         }
+
         for (shard, snapshot) in snapshots {
             self.completed_shards.insert(shard, snapshot);
             let completed = self.completed_shards.len();

@@ -53,6 +53,7 @@ pub fn prune(series: &Series<'_>, writer: &dyn Writer, retention: Retention) -> 
     // This proves that a later leader wrote nothing in these lists, and that it builds on the newest backup in
     // them, which stays. So the deletions are safe however long they are delayed.
     writer.confirm_leadership()?;
+
     let is_complete =
         |id| Ok(series.manifest(id)?.is_ok_and(|manifest| series.check_complete(&manifest, &parts).is_ok()));
     let mut expired = expired(&ids, retention, SystemTime::now(), is_complete)?;
@@ -68,6 +69,7 @@ pub fn prune(series: &Series<'_>, writer: &dyn Writer, retention: Retention) -> 
             expired.clear();
         }
     }
+
     // An invalid manifest may be of a newer format, and could list any earlier file.
     let mut last_invalid_number = 0;
     for id in &ids {
@@ -81,6 +83,7 @@ pub fn prune(series: &Series<'_>, writer: &dyn Writer, retention: Retention) -> 
             last_invalid_number = id.number;
         }
     }
+
     let is_unused = |name: &&String| BackupId::parse(name).is_some_and(|id| id.number > last_invalid_number);
     parts.keys().filter(is_unused).try_for_each(|name| series.store.delete(&series.part_key(name)))
 }

@@ -53,12 +53,14 @@ impl S3Store {
             url: format!("s3://{}", location.bucket),
             reason: reason.to_string(),
         };
+
         let builder = outbound_http::external_client_builder(
             endpoint.scheme() == "https",
             location.outbound.proxy.as_ref(),
         );
         let builder = ClientBuilder::from(builder.map_err(|error| failed(&error))?);
         let client = builder.connect_timeout(CONNECT_TIMEOUT).timeout(REQUEST_TIMEOUT).build();
+
         // Other servers often lack host names for buckets, and no certificate covers a name with a dot.
         let is_amazon = endpoint.domain().is_some_and(|host| host.ends_with(".amazonaws.com"));
         let style = if is_amazon && !bucket.contains('.') { UrlStyle::VirtualHost } else { UrlStyle::Path };
@@ -99,6 +101,7 @@ impl S3Store {
                     )
                 }
             };
+
             match delays.next() {
                 Some(delay) if is_temporary => std::thread::sleep(Duration::from_millis(*delay)),
                 _ => return Err(Error::S3 { action, url: self.describe(key), reason }),
@@ -154,6 +157,7 @@ impl Store for S3Store {
         let mut first_page = self.bucket.list_objects_v2(Some(&self.credentials));
         first_page.with_prefix(prefix.as_str());
         first_page.with_delimiter("/");
+
         let mut action = first_page.clone();
         for _ in 0..LIST_PAGES_MAX {
             let body = self.send("list", dir, &self.client.get(action.sign(SIGNATURE_LIFETIME)))?.body;
@@ -165,6 +169,7 @@ impl Store for S3Store {
                 let name = key.strip_prefix(&prefix).unwrap_or_default().trim_end_matches('/');
                 listing.extend((!name.is_empty()).then(|| (name.to_owned(), size)));
             }
+
             let Some(token) = page.next_continuation_token else { return Ok(listing) };
             action = first_page.clone();
             action.with_continuation_token(token);

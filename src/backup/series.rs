@@ -174,6 +174,7 @@ impl<'a> Series<'a> {
         let parts = self.parts()?;
         let newest = newest_id.as_ref().map(|id| self.manifest(id)).transpose()?;
         let log_indexes = writer.log_indexes()?;
+
         let (previous, problem) = match newest {
             Some(Ok(manifest)) => {
                 let problem = self.check_complete(&manifest, &parts).err();
@@ -184,6 +185,7 @@ impl<'a> Series<'a> {
         if problem.is_none() && previous.iter().map(|shard| &shard.log_index).eq(&log_indexes) {
             return Ok(None);
         }
+
         let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string().replace(['-', ':'], "");
         let id = format!("{:08}-{time}", newest_id.map_or(1, |id| id.number.saturating_add(1)));
         let upload = Upload { series: self, id: &id, previous, parts };
@@ -194,11 +196,13 @@ impl<'a> Series<'a> {
             u16::try_from(log_indexes.len()).unwrap_or(u16::MAX),
         )?;
         drop(upload);
+
         let (cluster, nodes) = writer.cluster_name_and_nodes()?;
         let manifest = Manifest::new(cluster, nodes, shards).with_origin(Origin::Schedule);
         self.check_complete(&manifest, &self.parts()?).map_err(Error::UploadLost)?;
         writer.confirm_leadership()?;
         self.store.put(&self.manifest_key(&id), manifest.encode())?;
+
         if let Some(problem) = problem {
             tracing::error!(
                 "backup {id} replaces a damaged one: {problem}; check the storage and its lifecycle rules"

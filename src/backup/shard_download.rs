@@ -53,12 +53,14 @@ impl<'a> ShardDownload<'a> {
         let bytes = snapshot.size_bytes;
         let crc32c = snapshot.crc32c;
         let log_index = snapshot.log_index;
+
         let previous_index = self.previous.map_or(0, |previous| previous.log_index);
         if log_index < previous_index {
             // The cluster's disks were rolled back, so its event numbers now belong to other events.
             self.previous = None;
             self.reusable.clear();
         }
+
         let mut entry = ManifestEntry { file: PathBuf::from(&file), bytes, crc32c, stored_by: None };
         if let Some(upload) = self.upload {
             entry = match self.find_copy(&entry).filter(|_| log_index == previous_index) {
@@ -67,6 +69,7 @@ impl<'a> ShardDownload<'a> {
             };
             std::fs::remove_file(&path).map_err(Error::io("remove", &path))?;
         }
+
         self.files = ManifestShard {
             file,
             bytes,
@@ -121,6 +124,7 @@ impl<'a> ShardDownload<'a> {
         previous.pop_if(|(entry, _)| entry.bytes < JOURNAL_FILE_BYTES_MIN);
         let mut previous =
             previous.into_iter().filter(|(_, (_, last))| *last <= snapshot.event_sequence).peekable();
+
         let mut after = 0;
         let mut builder = SegmentBuilder::default();
         while after < snapshot.event_sequence {
@@ -131,6 +135,7 @@ impl<'a> ShardDownload<'a> {
                 Some(&(entry, (_, last))) => (self.find_copy(entry).filter(|_| !has_erasure), last),
                 None => (None, snapshot.event_sequence),
             };
+
             // Only the cluster knows where the retained events start, so ask it until one is found.
             let page = if copy.is_some() && !self.files.journal.is_empty() {
                 None
@@ -143,6 +148,7 @@ impl<'a> ShardDownload<'a> {
                 after = through;
                 continue;
             };
+
             let first_undelivered = after.max(snapshot.acknowledged_event_sequence) + 1;
             after = page.last_sequence;
             if page.blocks.is_empty() && first_undelivered <= after {
@@ -154,6 +160,7 @@ impl<'a> ShardDownload<'a> {
                      webhooks and sinks that had not acknowledged them will miss them"
                 ));
             }
+
             for block in page.blocks {
                 if !builder.accepts(&block) {
                     self.store_segment(&mut builder)?;
@@ -164,6 +171,7 @@ impl<'a> ShardDownload<'a> {
                 self.store_segment(&mut builder)?;
             }
         }
+
         let floor = self.files.journal.first().and_then(sequences).map_or(after, |(first, _)| first - 1);
         let marker = self.store(dir.join(backup_files::floor_name(floor)), &[])?;
         self.files.journal.insert(0, marker);

@@ -71,6 +71,7 @@ pub(super) fn read_section(
     if !settings.is_set("backup") {
         return Ok(None);
     }
+
     let section: BackupSection = settings.parse_section("backup")?;
     let url = section.url.as_deref().ok_or_else(|| settings.missing_key_error(URL_KEY, "backup"))?;
     let rejected = |reason: &str| settings.error_at(URL_KEY, format!("`{URL_KEY}`: {reason}"));
@@ -81,6 +82,7 @@ pub(super) fn read_section(
             "backups inside a node's data directory would be lost with it; use another disk",
         ));
     }
+
     let BackupSection { interval, keep, keep_all, .. } = section;
     if keep_all > keep && settings.is_set(KEEP_ALL_KEY) {
         let reason = format!(
@@ -130,11 +132,13 @@ impl BackupSection {
             Some((scheme, path)) if scheme.eq_ignore_ascii_case("s3") && !path.contains(['?', '@']) => path,
             _ => return Err(EXPECTED),
         };
+
         let mut segments = path.split('/').filter(|segment| !segment.is_empty());
         if segments.clone().any(|segment| matches!(segment, "." | "..")) {
             return Err(EXPECTED);
         }
         let bucket = segments.next().filter(|bucket| is_host_name(bucket)).ok_or(EXPECTED)?.to_owned();
+
         let region = self.region.clone().or_else(|| first_env(["AWS_REGION", "AWS_DEFAULT_REGION"]));
         let region = Some(region.unwrap_or_else(|| "us-east-1".to_owned())).filter(|name| is_host_name(name));
         let region = region.ok_or("`backup.region` or AWS_REGION must be a name such as eu-west-1")?;
@@ -142,6 +146,7 @@ impl BackupSection {
             self.endpoint.clone().or_else(|| first_env(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]));
         let endpoint = parse_endpoint(&endpoint.unwrap_or_else(|| format!("s3.{region}.amazonaws.com")))
             .ok_or("`backup.endpoint` or AWS_ENDPOINT_URL must be an https:// or http:// URL without credentials")?;
+
         let from_env = |name| Secret::resolve_free_text(&format!("env:AWS_{name}"), base_dir).ok();
         // A key's id, secret and token belong together, so the environment never completes a configured key.
         let credentials = match (self.access_key_id.clone(), self.secret_access_key.clone()) {
@@ -152,6 +157,7 @@ impl BackupSection {
             return Err("S3 needs both `backup.access_key_id` and `backup.secret_access_key`, or both \
                         AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
         };
+
         let prefix = segments.flat_map(|segment| [segment, "/"]).collect();
         Ok(Location::S3(Box::new(S3Location {
             bucket,

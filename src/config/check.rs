@@ -70,10 +70,12 @@ pub fn build_report(path: &Path, node_id: Option<u64>) -> Result<ConfigReport, E
         Some(id) => vec![config.node(id)?],
         None => config.nodes.iter().collect(),
     };
+
     let (certificates, certificate_warnings) =
         inspect::summarize_certificates(&config, &nodes, node_id.is_some())?;
     let mut warnings = warnings::collect_warnings(&config, &nodes);
     warnings.extend(certificate_warnings);
+
     let non_repeated_settings = SETTINGS.iter().filter(|setting| !setting.key.contains('*'));
     let mut rows: Vec<_> =
         non_repeated_settings.map(|setting| build_row(setting, "", &config, &settings)).collect();
@@ -85,6 +87,7 @@ pub fn build_report(path: &Path, node_id: Option<u64>) -> Result<ConfigReport, E
         rows.extend(section_settings.map(|setting| build_row(setting, &name, &config, &settings)));
     }
     rows.retain(|row| !event_sink::is_for_other_sink_type(&settings, &row.key));
+
     Ok(ConfigReport { ok: true, path: path.display().to_string(), warnings, settings: rows, certificates })
 }
 
@@ -104,12 +107,14 @@ fn build_row(
             (derived.unwrap_or_else(|| setting.default_value()), "default".to_owned())
         }
     };
+
     let value = setting.kind.normalize(value);
     let display_value = match (&value, setting.default) {
         (Json::Null, DefaultValue::Derived(description)) => description.to_owned(),
         (Json::Null, _) => String::new(),
         _ => format_for_display(&value),
     };
+
     let scope = if CLUSTER_WIDE_KEY_PREFIXES.iter().any(|key_prefix| key.starts_with(key_prefix)) {
         "cluster"
     } else {

@@ -54,6 +54,7 @@ pub(super) fn parse_size(text: &str) -> Option<u64> {
             }
         }
     };
+
     let (whole, fraction) = number.trim().split_once('.').unwrap_or((number.trim(), ""));
     let digits: u64 = format!("{whole}{fraction}").replace('_', "").parse().ok()?;
     let scale = 10_u128.checked_pow(u32::try_from(fraction.replace('_', "").len()).ok()?)?;

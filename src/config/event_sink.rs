@@ -82,6 +82,7 @@ fn read_sink(settings: &RawSettings, section: &str) -> Result<SinkConfig, Error>
         KAFKA_TYPE => read_kafka,
         _ => return Err(settings.invalid_value_error(&type_key)),
     };
+
     for setting in schema::setting_names(section) {
         let key = format!("{section}.{setting}");
         if let Some(accepting_type) = sink_type_with_setting(setting)
@@ -95,6 +96,7 @@ fn read_sink(settings: &RawSettings, section: &str) -> Result<SinkConfig, Error>
             return Err(settings.error_at(&key, message));
         }
     }
+
     Ok(SinkConfig { name, kind: read_kind(settings, section)? })
 }
 
@@ -114,6 +116,7 @@ fn read_kafka(settings: &RawSettings, section: &str) -> Result<SinkKind, Error> 
         tls: read_tls(settings, section, tls)?,
         sasl: read_sasl(settings, section)?,
     };
+
     options.validate().map_err(|kafka::InvalidOptions { key, message }| {
         let key = format!("{section}.{key}");
         settings.error_at(&key, format!("`{key}`: {message}"))

@@ -31,6 +31,7 @@ pub(super) fn read_settings(path: &Path) -> Result<RawSettings, Error> {
     })?;
     parser.read_table("", root.get_ref())?;
     let mut settings = parser.settings;
+
     // Sorted, so that the first reported error does not depend on the order of the environment.
     let env_vars: BTreeMap<String, String> = std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, secret::decode_env_value(&value))))
@@ -50,6 +51,7 @@ fn apply_env_override(name: &str, text: &str, settings: &mut RawSettings) -> Res
     let Some(setting) = schema::find_setting(&key).filter(|_| !renames_item) else {
         return Err(Error::UnknownKey { origin, nearest_key: schema::nearest_key(&key), key });
     };
+
     if let Some((list, (item, _))) = list_item_match
         && !settings.item_names(list).iter().any(|known| known == item)
     {
@@ -68,6 +70,7 @@ fn apply_env_override(name: &str, text: &str, settings: &mut RawSettings) -> Res
             expected,
         });
     }
+
     let Some(value) = setting.kind.parse(text) else {
         return Err(Error::InvalidValue {
             origin,
@@ -120,10 +123,12 @@ impl ConfigFileParser<'_> {
                 .ok_or_else(|| self.wrong_type_error(start, &key, value, "a section of settings"))?;
             return self.read_table(&format!("{key}."), table);
         }
+
         let origin = self.origin(start);
         let Some(setting) = schema::find_setting(&key) else {
             return Err(Error::UnknownKey { origin, nearest_key: schema::nearest_key(&key), key });
         };
+
         let key_value_list = value
             .as_table()
             .filter(|_| matches!(setting.kind, SettingType::KeyValueList))
@@ -141,6 +146,7 @@ impl ConfigFileParser<'_> {
         let table = item
             .as_table()
             .ok_or_else(|| self.wrong_type_error(start, list.path, item, list.accepted_values))?;
+
         let origin = self.origin(start);
         let key = list.item_key(list.name_key);
         let expected = schema::accepted_values(&format!("{}.{}", list.item_key("*"), list.name_key));
@@ -162,11 +168,13 @@ impl ConfigFileParser<'_> {
                 ));
             }
         };
+
         if self.settings.item_names(list).contains(&name) {
             let SectionList { path, name_key: key, .. } = list;
             let message = format!("{path} {name} is defined twice; each [[{path}]] needs a unique `{key}`");
             return Err(Error::Rejected { origin, message });
         }
+
         self.read_table(&format!("{}.", list.item_key(&name)), table)?;
         self.settings.item_names.entry(list.path).or_default().push(name);
         Ok(())

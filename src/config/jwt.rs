@@ -71,6 +71,7 @@ pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
             settings.error_at("auth.jwt.secrets", message)
         })?;
     }
+
     let key_source = read_key_source(settings, section)?;
     if hmac_secrets.is_empty()
         && key_source.is_none()
@@ -81,6 +82,7 @@ pub(super) fn read_jwt(settings: &RawSettings) -> Result<JwtConfig, Error> {
                        `auth.email.enabled` for sign-in by email";
         return Err(settings.error_at("auth.buyers", message));
     }
+
     let mut claims_policy = ClaimsPolicy {
         issuers: settings.parse_value("auth.jwt.issuers", non_empty_items)?,
         audiences: settings.parse_value("auth.jwt.audiences", non_empty_items)?,

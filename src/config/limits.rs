@@ -158,6 +158,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
     } = gateway_limits;
     let proxies =
         TrustedProxies { networks: gateway_limits.trusted_proxies, header: gateway_limits.forwarded_by };
+
     let node_limits: LimitsConfig = settings.parse_section("limits")?;
     let idle_timeout = match settings.is_set("limits.idle_timeout") {
         true => settings.parse_value("limits.idle_timeout", duration::<_, 1_000, 7_200_000>)?,
@@ -169,6 +170,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
         true => Some(settings.parse_value("limits.connections", number::<_, _, 1, 1_000_000>)?),
         false => None,
     };
+
     Ok(LimitsConfig {
         connections: configured_connections.unwrap_or_else(|| default_connections(node_limits.memory_bytes)),
         expected_connections: configured_connections.unwrap_or(DEFAULT_CONNECTIONS_MIN),

@@ -47,10 +47,12 @@ impl Config {
             archive_orders_after: retention::read_archive_after(settings)?,
             cluster,
         };
+
         config.backup = backup::read_section(settings, &config.nodes)?;
         config.mail = mail::read(settings, &config)?;
         config.waiting_page = sale_page::read_waiting_page(settings, &config)?;
         config.sale_page = sale_page::read(settings, &config)?;
+
         validate::check_config(&config, settings)?;
         if let [node] = config.nodes.as_slice()
             && settings.is_set(&format!("node.{}.peer", node.id))

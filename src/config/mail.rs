@@ -73,6 +73,7 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Mai
             None => Ok(None),
         };
     }
+
     let section: MailSection = settings.parse_section("mail")?;
     let invalid = |key: &str| settings.invalid_value_error(key);
     let destination = read_destination(settings, section.url)?;
@@ -80,6 +81,7 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Mai
         return Err(settings.missing_key_error("shop.url", "mail.from"));
     }
     check_consumers(settings, config)?;
+
     let mailbox = |key, text: &str| parse_mailbox(text).ok_or_else(|| invalid(key));
     let kind =
         |name: &String| Kind::ALL.into_iter().find(|kind| *kind != Kind::SignIn && kind.name() == name);

@@ -168,6 +168,7 @@ impl TextChecker<'_> {
                 nearest.map_or("", String::as_str)
             ));
         };
+
         let mut known = placeholders(english);
         if key.starts_with("mail.") {
             known.extend(
@@ -177,6 +178,7 @@ impl TextChecker<'_> {
         if let Some(unknown) = placeholders(text).difference(&known).next() {
             return Err(format!("{key:?} has no placeholder {unknown:?}; its English text is {english:?}"));
         }
+
         match key {
             _ if text.trim().is_empty() || text.len() > TEXT_BYTES_MAX => Err(format!(
                 "{key:?} must have 1 to {TEXT_BYTES_MAX} bytes; remove it to keep the built-in text"

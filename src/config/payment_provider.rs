@@ -53,6 +53,7 @@ pub(super) fn read_payment_config(
     if !settings.is_set("payment") {
         return Ok(None);
     }
+
     let section: PaymentSection = settings.parse_section("payment")?;
     let webhook_secret = |account, secret| WebhookSecret { account, secret: to_payment_secret(secret) };
     let mut webhook_secrets: Vec<_> =
@@ -77,6 +78,7 @@ pub(super) fn read_payment_config(
     }
     let accounts = Accounts::new(accounts)
         .map_err(|error| settings.error_at("payment", format!("[payment]: {error}")))?;
+
     let base_url = BaseUrl::new(&section.base_url, allows_plain_http).map_err(|error| {
         let value_description = settings.describe_value("payment.base_url").unwrap_or_default();
         settings.error_at(
@@ -89,6 +91,7 @@ pub(super) fn read_payment_config(
                        add at least one";
         return Err(settings.error_at("payment", message));
     }
+
     Ok(Some(Config {
         base_url,
         accounts,

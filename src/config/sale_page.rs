@@ -89,6 +89,7 @@ pub(super) fn read_shop(settings: &RawSettings) -> Result<ShopConfig, Error> {
         url,
         language,
     } = settings.parse_section("shop")?;
+
     // The page's scripts and API calls use absolute paths.
     let origin = |url: String| {
         Url::parse(&url)
@@ -102,6 +103,7 @@ pub(super) fn read_shop(settings: &RawSettings) -> Result<ShopConfig, Error> {
     if terms_url.as_ref().is_some_and(|url| url.len() > METADATA_VALUE_CHARS_MAX) {
         return Err(settings.invalid_value_error("shop.terms_url"));
     }
+
     let messages = messages::read(settings)?;
     let language = messages::parse_language(&language).filter(|language| messages.contains_key(language));
     Ok(ShopConfig {
@@ -132,6 +134,7 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Sal
     if !enabled {
         return Ok(None);
     }
+
     if matches!(config.auth.buyers, BuyerAuthConfig::Service) {
         let message = "`shop.enabled` is true, but with `auth.buyers` = \"service\" a browser cannot buy; set \
                        `auth.buyers` = \"jwt\" and configure [auth.jwt] or [auth.email]";
@@ -147,6 +150,7 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Sal
     if captcha.is_some() && config.limits.captcha.is_none() {
         return Err(settings.missing_key_error("limits.verifier.url", "shop.captcha"));
     }
+
     Ok(Some(SalePageConfig {
         product_groups,
         mails: config

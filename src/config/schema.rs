@@ -397,6 +397,7 @@ pub(super) fn nearest_key(key: &str) -> String {
         let same_depth = known.split('.').count() == depth;
         (strsim::damerau_levenshtein(known, &key_pattern), usize::from(!same_depth))
     };
+
     let is_list_item_section = |known: &str| SECTION_LISTS.iter().any(|list| list.item_key("*") == known);
     // For a key in a list such as `[[node]]`, suggest only settings of the same list.
     let list = SECTION_LISTS.iter().find(|list| list.split_key(key).is_some());
@@ -405,6 +406,7 @@ pub(super) fn nearest_key(key: &str) -> String {
         .filter(|known| !is_list_item_section(known) && is_in_list(known))
         .min_by_key(|known| distance(known))
         .unwrap_or_default();
+
     match SECTION_LISTS.iter().find_map(|list| list.split_key(key)) {
         Some((name, _)) => closest.replace('*', name),
         None => closest.to_owned(),

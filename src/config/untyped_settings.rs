@@ -81,6 +81,7 @@ impl RawSettings {
         let Some((value, _)) = self.explicit_settings.get(key) else {
             return Ok(setting.kind.normalize(setting.default_value()));
         };
+
         let read_secret = if matches!(setting.kind, SettingType::SecretText) {
             Secret::resolve_free_text
         } else {
@@ -91,6 +92,7 @@ impl RawSettings {
                 Ok(secret) => Ok(Json::from(secret.expose())),
                 Err(source) => Err(self.secret_error(key, source)),
             };
+
         match (setting.kind, value) {
             (SettingType::Secret | SettingType::SecretText, _) => resolve_secret(value),
             (SettingType::SecretList, Json::Array(items)) => items.iter().map(resolve_secret).collect(),

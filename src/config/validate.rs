@@ -61,6 +61,7 @@ fn check_addresses(config: &Config, settings: &RawSettings) -> Result<(), Error>
             format!("`{key}` is {address}, the same as `{other_key}`; each listener needs its own address");
         Err(settings.error_at(&key, message))
     };
+
     let mut keys_by_advertised_address = BTreeMap::new();
     for node in &config.nodes {
         let mut keys_by_listen_address = BTreeMap::new();
@@ -104,6 +105,7 @@ fn check_tokens(config: &Config, settings: &RawSettings) -> Result<(), Error> {
             return Err(settings.error_at(key, message));
         }
     }
+
     let auth = &config.auth;
     if matches!(auth.buyers, BuyerAuthConfig::Service) && auth.service.is_empty() && auth.admin.is_empty() {
         let message = "`auth.buyers` = \"service\", but `auth.tokens.service` and `auth.tokens.admin` are empty, \

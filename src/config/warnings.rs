@@ -86,6 +86,7 @@ let publishable = account.publishable_key_mode()?;
             )
         })
     });
+
     let find_active =
         |mode| accounts.iter().find(|account| !account.is_retired && account.secret_key_mode() == Some(mode));
     let mixed_accounts_warning = find_active(ApiKeyMode::Test).zip(find_active(ApiKeyMode::Live)).map(|(test, live)| {
@@ -95,6 +96,7 @@ let publishable = account.publishable_key_mode()?;
             test.name, live.name
         )
     });
+
     mismatched_key_warnings.chain(mixed_accounts_warning)
 }
 
@@ -110,6 +112,7 @@ fn plain_password_warning(sink: &SinkConfig) -> Option<String> {
 
 fn single_node_warnings(config: &Config) -> Vec<String> {
     let [node] = config.nodes.as_slice() else { return Vec::new() };
+
     // Warn if another node's data directory is next to this node's. That happens when the id of a single node
     // is changed: the node has no peers to tell it about the old data, so it silently starts empty.
     let siblings =
@@ -125,6 +128,7 @@ fn single_node_warnings(config: &Config) -> Vec<String> {
             node.id
         )
     });
+
     let closed_port_warning = config.peer_port_error.as_ref().map(|problem| {
         format!("node {} does not open its peer port, so no node can be added to it: {problem}", node.id)
     });

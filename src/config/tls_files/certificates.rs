@@ -46,6 +46,7 @@ impl NodeCertificates {
         let expiry_metric = ExpiryMetric::default();
         let cluster_name = config.cluster.name.clone();
         let TlsPaths { ca, peer: CertKeyPaths { certificate, key }, http } = paths.clone();
+
         let metric = expiry_metric.clone();
         let peer = config.nodes.iter().any(|node| node.peer.is_some()).then(|| {
             FileReloader::open("the peer certificates", vec![ca, certificate, key], move || {
@@ -54,6 +55,7 @@ impl NodeCertificates {
                 Ok(Arc::new(credentials))
             })
         });
+
         let metric = expiry_metric.clone();
         let http = http.map(|cert_key_paths| {
             let files = vec![cert_key_paths.certificate.clone(), cert_key_paths.key.clone()];
@@ -63,6 +65,7 @@ impl NodeCertificates {
                 Ok(Arc::new(certified_key))
             })
         });
+
         Ok(Some(NodeCertificates {
             peer_reloader: peer.transpose()?,
             https_reloader: http.transpose()?,
@@ -102,6 +105,7 @@ impl NodeCertificates {
                 }
                 () = stop.cancelled() => return,
             }
+
             let task = tokio::task::spawn_blocking(move || {
                 if let Some(reloader) = &mut self.peer_reloader {
                     reloader.reload_if_changed();

@@ -31,6 +31,7 @@ pub fn summarize_certificates(
     let mut summaries = Vec::new();
     let mut warnings = Vec::new();
     let Some(tls) = &config.tls else { return Ok((summaries, warnings)) };
+
     for node in nodes {
         let paths = tls.paths(node.id);
         let peer_cert_paths = node.peer.as_ref().map(|_| &paths.peer);
@@ -39,6 +40,7 @@ pub fn summarize_certificates(
         {
             continue;
         }
+
         let separate_http_cert_paths = paths.http.as_ref().filter(|&http| Some(http) != peer_cert_paths);
         let mut add_summary = |shown_to, path: &Path, certificate: CertificateInfo| {
             warnings.extend(expiry_warning(&certificate, path));
@@ -58,6 +60,7 @@ pub fn summarize_certificates(
                 expires,
             });
         };
+
         if let Some(peer_cert_paths) = peer_cert_paths {
             let (_, certificate) = load_peer_credentials(&paths, &config.cluster.name, node.id)?;
             let is_also_http_certificate = paths.http.is_some() && separate_http_cert_paths.is_none();
@@ -72,6 +75,7 @@ pub fn summarize_certificates(
             add_summary("clients", &http_cert_paths.certificate, certificate);
         }
     }
+
     if summaries.is_empty() {
         let directory = tls.directory.display();
         warnings

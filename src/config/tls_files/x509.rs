@@ -36,6 +36,7 @@ impl CertificateInfo {
         let subject_alt_names =
             names.iter().flat_map(|names| &names.value.general_names).filter_map(format_name).collect();
         let not_after = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0);
+
         let mut subject_key_id = None;
         let mut authority_key_id = None;
         for extension in parsed.extensions() {
@@ -47,6 +48,7 @@ impl CertificateInfo {
                 _ => {}
             }
         }
+
         Ok(CertificateInfo {
             subject_alt_names,
             not_after: Duration::from_secs(not_after),
