@@ -147,6 +147,7 @@ impl CommandLine {
             tracing::warn!(%error, "cannot raise the open file limit");
         }
         signals::ignore_sigxfsz()?;
+
         match self.command {
             Command::Demo(args) => block_on(demo::run(&args)),
             Command::Up(args) => block_on(up::run(&args, BUILD_WARNING)),

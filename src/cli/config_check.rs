@@ -99,6 +99,7 @@ async fn run_checks(config: &Config, mail_to: Option<&str>) -> Vec<Check> {
             checks.push(check(format!("payment.account.{}", account.name), attempt).await);
         }
     }
+
     if let Some(mail) = &config.mail
         && let MailDestination::Server(server) = &mail.destination
     {
@@ -107,6 +108,7 @@ async fn run_checks(config: &Config, mail_to: Option<&str>) -> Vec<Check> {
         let detail = "there is no server to send the test mail through; set `mail.url`".to_owned();
         checks.push(Check { name: "mail".to_owned(), ok: false, detail });
     }
+
     if let Some(backup) = &config.backup {
         let location = backup.location.clone();
         let attempt = tokio::task::spawn_blocking(move || try_backup_location(&location));
@@ -114,6 +116,7 @@ async fn run_checks(config: &Config, mail_to: Option<&str>) -> Vec<Check> {
             check("backup".to_owned(), async { attempt.await.map_err(|error| error.to_string())? }).await,
         );
     }
+
     for sink in &config.event_sinks {
         checks.push(check(format!("sink.{}", sink.name), try_sink(&sink.name, &sink.kind)).await);
     }
@@ -143,6 +146,7 @@ async fn try_mail(config: &MailConfig, server: &Server, to: Option<&str>) -> Res
              a sender only then, so try --mail-to ADDRESS"
         ));
     };
+
     let content = Content {
         kind: Kind::Confirmation,
         subject: "Test mail from flashsale".to_owned(),

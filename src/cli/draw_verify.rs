@@ -212,6 +212,7 @@ impl fmt::Display for DrawVerificationReport {
             winners,
             ..
         } = self;
+
         writeln!(f, "The proof of the draw for group {group} is valid.")?;
         writeln!(f, "entries     {entries}, closed at {closes_at}")?;
         writeln!(f, "winners     {winners}")?;
@@ -233,6 +234,7 @@ impl fmt::Display for DrawVerificationReport {
                 "ticket      {result}: rank {rank} of {entries}, product {product_id}, quantity {quantity}"
             )?;
         }
+
         if self.timing_checked {
             write!(f, "The commitment matches yours. It was on time if you saved it before {round_due_at}.")
         } else {

@@ -91,6 +91,7 @@ async fn serve(args: &Args) -> Result<(), Error> {
         args.virtual_clock.map_or(ClockMode::Real, |start| ClockMode::Virtual(start.map(unix_millis)));
     let ca_file = args.ca.as_deref().map(write_ascii_ca_copy).transpose()?;
     let ca = ca_file.as_ref().map(|file| file.path().to_owned());
+
     let running_simulator = Simulator::start(Options {
         listen: listen_address,
         faults,
@@ -101,6 +102,7 @@ async fn serve(args: &Args) -> Result<(), Error> {
     })
     .await?;
     print_ready(args, &running_simulator);
+
     signals.recv().await;
     running_simulator.shutdown().await;
     Ok(())
@@ -147,6 +149,7 @@ fn print_ready(args: &Args, running_simulator: &simulator::RunningSimulator) {
         );
         return;
     }
+
     for account in running_simulator.accounts() {
         let id = &account.id;
         let secret = &account.secret_key;
@@ -160,6 +163,7 @@ fn print_ready(args: &Args, running_simulator: &simulator::RunningSimulator) {
             "the clock is frozen at {now}; advance it with /_simulator/clock/advance"
         ));
     }
+
     output::print_line(running_simulator.url());
     output::print_line("ready");
 }

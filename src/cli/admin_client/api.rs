@@ -151,11 +151,13 @@ impl ApiClient {
         if node_urls.is_empty() {
             return Err(Error::InvalidUrl { url: String::new(), reason: "no URL given".to_owned() });
         }
+
         let bearer = token.and_then(|token| HeaderValue::try_from(format!("Bearer {}", token.expose())).ok());
         let auth_header = bearer.map(|mut bearer| {
             bearer.set_sensitive(true);
             bearer
         });
+
         let tls = tls_setup::tls_config(&node_urls, ca_file)?;
         let http = outbound_http::base_client_builder(tls.clone())
             .build()
@@ -202,6 +204,7 @@ impl ApiClient {
                     }
                 }
             }
+
             if furthest_failure == FailureKind::NotConnected || start.elapsed() > RETRY_TIMEOUT {
                 let reasons = reasons.join("; ");
                 return Err(match furthest_failure {
@@ -257,6 +260,7 @@ impl ApiClient {
             Ok(Err(error)) => return Ok(Err(describe_root_cause(&error))),
             Err(_) => return Ok(Err(timeout_message(DOWNLOAD_START_TIMEOUT))),
         };
+
         if !response.status().is_success() {
             let reply = match timeout(REQUEST_TIMEOUT, ApiResponse::receive(node, response)).await {
                 Ok(Ok(reply)) => reply,
@@ -268,6 +272,7 @@ impl ApiClient {
             }
             return reply.error_for_status(&api_request.describe_resource()).map(|_| Ok(()));
         }
+
         match timeout(DOWNLOAD_TIMEOUT, save_body(response, path)).await {
             Ok(saved) => saved,
             Err(_) => Ok(Err(format!("took longer than {} s", DOWNLOAD_TIMEOUT.as_secs()))),
@@ -318,6 +323,7 @@ impl ApiClient {
                 .extend_pairs(&api_request.query)
                 .finish();
         }
+
         let mut request = self.http.request(api_request.method.clone(), &url);
         if let Some(auth_header) = &self.auth_header {
             request = request.header(AUTHORIZATION, auth_header.clone());
@@ -331,6 +337,7 @@ impl ApiClient {
         if let Some(body) = &api_request.body {
             request = request.json(body);
         }
+
         // Refuse `.` and `..` segments. URL parsing removes them, which would address another resource.
         if api_request.path.split('/').any(|segment| matches!(segment, "." | "..")) {
             return Err(Error::Usage(

@@ -90,6 +90,7 @@ fn format_nodes(ids: &[u64]) -> String {
 fn format_payments(report: &AuditReport) -> Option<String> {
     let with_payments = || report.products.iter().filter(|product| has_payments(&product.payments));
     with_payments().next()?;
+
     let mut table = Table::new([
         "product",
         "node",
@@ -115,6 +116,7 @@ fn format_payments(report: &AuditReport) -> Option<String> {
             &alarm_count(alarms),
         ]);
     }
+
     let mut lines = vec![String::new(), "provider payments".to_owned(), table.render()];
     lines.extend(report.payments.counts.takings.iter().map(format_totals));
     lines.extend(format_alarms(&report.payments));

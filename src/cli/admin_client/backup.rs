@@ -43,6 +43,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if !sources.from_data.is_empty() {
         return run_blocking(move || from_data::run(&sources, &out, connection.json)).await;
     }
+
     let status_response = connection.api_client()?.call(ApiRequest::get("/v1/cluster")).await?;
     // Each download tries the nodes in order. Put the node that just responded first, because another may
     // hang.
@@ -51,15 +52,18 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     node_urls.sort_by_key(|url| url.trim_end_matches('/') != status_response.url.trim_end_matches('/'));
     let api = connection.api_client_for(&node_urls)?;
     let status = status_response.json::<ClusterStatus>()?;
+
     backup::private_files::ensure_empty_dir(&out)?;
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let dir = out.clone();
     let download = move || backups::download::to_dir(&ApiSource { api, out_dir: &dir }, &dir, shard_count);
     let manifest_shards = run_blocking(download).await?;
+
     let nodes =
         status.nodes.iter().map(|node| manifest::ManifestNode { id: node.id, http: node.http.clone() });
     let manifest = Manifest::new(status.name, nodes.collect(), manifest_shards);
     manifest.clone().write(&out)?;
+
     if connection.json {
         output::print_json(&json!({ "out": out.display().to_string(), "manifest": manifest }));
     } else {

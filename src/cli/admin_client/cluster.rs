@@ -101,6 +101,7 @@ pub(super) async fn fetch_healthiest_status(
         .iter()
         .map(|(url, api)| async move { (url, timeout(CHECK_TIMEOUT, fetch_node_status(api)).await) })
         .collect();
+
     let mut degraded_status = None;
     let mut last_error = None;
     let mut failures = Vec::new();
@@ -116,6 +117,7 @@ pub(super) async fn fetch_healthiest_status(
             Err(_) => failures.push(format!("{url}: no response within {} s", CHECK_TIMEOUT.as_secs())),
         }
     }
+
     degraded_status.ok_or_else(|| last_error.unwrap_or(Error::NoResponse { reasons: failures.join("; ") }))
 }
 
@@ -168,6 +170,7 @@ fn format_status(cluster: ClusterStatus) -> String {
             &longest_round_trip(node).map_or("-".to_owned(), |trip| format_micros(trip.micros)),
         ]);
     }
+
     let mut shard_table = Table::new(["shard", "members", "leader", "term", "applied by node"]);
     for shard in &cluster.shards {
         shard_table.push_row([
@@ -178,6 +181,7 @@ fn format_status(cluster: ClusterStatus) -> String {
             &format_replicas(shard),
         ]);
     }
+
     let heading = format!("cluster {}, as seen by node {}", cluster.name, cluster.answered_by);
     let mut sections = vec![heading, node_table.render(), shard_table.render()];
     if let Some(change) = &cluster.change {
@@ -191,6 +195,7 @@ fn format_status(cluster: ClusterStatus) -> String {
              again, or end it with `flashsale cluster abort`"
         ));
     }
+
     if cluster.paused {
         sections.push(PAUSED_WARNING.to_owned());
         let selling = cluster.shards.iter().filter(|shard| shard.leader.is_some());
@@ -203,6 +208,7 @@ fn format_status(cluster: ClusterStatus) -> String {
             )
         }));
     }
+
     sections.extend(accept_loss::describe_wait(&cluster).map(|wait| format!("warning: {wait}")));
     sections.extend(cluster_warnings(&cluster));
     sections.extend(cluster.nodes.iter().flat_map(|node| health_warnings(node, &cluster)));
@@ -305,6 +311,7 @@ fn zone_warning(cluster: &ClusterStatus) -> Option<String> {
     if zones.len() < 2 {
         return None;
     }
+
     let is_replicated_and_stable = |shard: &&ShardStatus| {
         shard.members.len() > 1 && shard.members.iter().all(|member| member.role == MemberRole::Voter)
     };
@@ -316,6 +323,7 @@ fn zone_warning(cluster: &ClusterStatus) -> Option<String> {
         };
         Some((shard.id, zones.iter().copied().find(has_majority)?))
     })?;
+
     Some(format!(
         "warning: zone {zone} holds a majority of the replicas of shard {shard}, so its loss would stop that shard; \
          spread the storage nodes evenly over at least three zones, then run `flashsale cluster rebalance`"

@@ -151,6 +151,7 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
             .call_and_print(request(&body), |change: ClusterChangeStatus| format_plan(&change))
             .await;
     }
+
     let api = connection.api_client()?;
     let started_at = Instant::now();
     let mut last_progress = None;
@@ -165,6 +166,7 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
         };
         let raw_body = reply.raw_body.clone();
         let change: ClusterChangeStatus = reply.json()?;
+
         if change.done {
             output::print_line(if connection.json {
                 raw_body
@@ -180,12 +182,14 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
             }
             return Ok(());
         }
+
         match change.started {
             // A dry run also reports the progress, and cannot restart a change that was aborted meanwhile.
             Some(true) => body["dry_run"] = true.into(),
             Some(false) => return Err(Error::ChangeEnded),
             None => {}
         }
+
         if last_progress.is_none() {
             for warning in change_warnings(&change) {
                 output::print_note(warning);
@@ -195,6 +199,7 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
         if last_progress.as_ref() != Some(&progress) {
             output::print_note(format!("{:>6.1} s  {progress}", started_at.elapsed().as_secs_f64()));
         }
+
         if started_at.elapsed() > within {
             return Err(Error::ChangeIncomplete { status: progress });
         }

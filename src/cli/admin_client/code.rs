@@ -174,12 +174,14 @@ impl SetArgs {
             ("valid_from", time("--valid-from", &self.valid_from, "now")?),
             ("valid_until", time("--valid-until", &self.valid_until, "never")?),
         ];
+
         let api = self.group.connection.api_client()?;
         let sets = api.call(ApiRequest::get(self.group.api_path("/code-sets"))).await?.body;
         let stored = sets["data"].as_array().into_iter().flatten().find(|set| set["name"] == self.set);
         if stored.is_none() && self.skip_queue != Some(true) && self.unlock.is_empty() {
             return Err(Error::Usage("a new set needs --skip-queue, --unlock or both".to_owned()));
         }
+
         let mut terms = stored.cloned().unwrap_or(json!({}));
         for (name, value) in changes.into_iter().filter_map(|(name, value)| Some((name, value?))) {
             terms[name] = value;
@@ -196,6 +198,7 @@ impl SetArgs {
                 "{set} has other terms ({changed}); use a new set, or change all its codes with `code create {group} {set} --count 0`"
             )));
         }
+
         let saved: CodeSetJson = api.call(ApiRequest::put(&path, terms)).await?.json()?;
         if parse_time(saved.valid_until.as_deref()).is_some_and(|until| until <= jiff::Timestamp::now()) {
             output::print_note("warning: --valid-until is in the past, so the codes do not work");

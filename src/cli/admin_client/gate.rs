@@ -191,6 +191,7 @@ impl SettingArgs {
                 _ => value.clone(),
             };
         }
+
         // `off` is null, like a flag that is absent.
         if let Some(rate) = &self.admit_per_minute {
             changes["admit_per_minute"] = rate.clone();
@@ -257,6 +258,7 @@ async fn change(GateArgs { name, connection }: GateArgs, changes: Value) -> Resu
         }
         reply => reply?.json()?,
     };
+
     let mut new = old.clone();
     for (field, value) in changes.as_object().into_iter().flatten() {
         new[field] = value.clone();

@@ -121,6 +121,7 @@ impl Changes {
                 Some(json!({"country": country, "instructions": instructions}))
             }
         };
+
         let fields = [
             ("title", self.title.map(Value::from)),
             ("description", self.description.map(Value::from)),
@@ -139,6 +140,7 @@ impl Changes {
             ("limit_per_article", self.limit_per_article.map(Value::from)),
             ("buyers_cancel_free_orders", self.buyers_cancel_free_orders.map(Value::from)),
         ];
+
         let patch: Map<_, _> =
             fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
         if patch.is_empty() {
@@ -175,6 +177,7 @@ fn by_country(
         [list] if is_none(list) => return Ok(Some(Value::Null)),
         _ => {}
     }
+
     let mut entries: Vec<String> = Vec::new();
     for part in lists.iter().flat_map(|list| list.split(',')).filter(|part| !part.trim().is_empty()) {
         // A comma before a digit is a decimal comma.
@@ -183,6 +186,7 @@ fn by_country(
             None => entries.push(part.to_owned()),
         }
     }
+
     let mut values = Map::new();
     for entry in &entries {
         let invalid = |cause: &str| format!("{flag} {entry:?}: {cause}");
@@ -205,6 +209,7 @@ fn format_settings(settings: SaleJson) -> String {
         "shipping",
         settings.shipping.iter().map(|(country, &amount)| (country, money(amount))),
     );
+
     let mode = if settings.tax_included == Some(true) { "included" } else { "added" };
     let tax = group_countries(
         "tax",
@@ -215,6 +220,7 @@ fn format_settings(settings: SaleJson) -> String {
     let served = settings.shipping.keys().chain(settings.pickup.as_ref().map(|pickup| &pickup.country));
     let untaxed = served.filter(|country| !settings.tax_rates.is_empty() && !is_taxed(country));
     let untaxed = group_countries("tax", untaxed.map(|country| (country, "none".to_owned())));
+
     let fields = [
         ("group", Some(settings.group.clone())),
         ("page", settings.page_url.clone()),
@@ -238,6 +244,7 @@ fn format_settings(settings: SaleJson) -> String {
         ("taxed in", settings.tax_country.clone()),
         ("free shipping", settings.free_shipping_from.map(|amount| format!("from {}", money(amount)))),
     ];
+
     let fields = fields.into_iter().filter_map(|(label, value)| Some((label, value?)));
     table::render_labeled_values(fields.chain(shipping).chain(tax).chain(untaxed))
 }

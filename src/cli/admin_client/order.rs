@@ -192,6 +192,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                     connection.api_client()?.call(ApiRequest::get(order_path(&id, ""))).await?.json()?;
                 body["lines"] = refund_lines(&lines, &restocked_lines, &order)?;
             }
+
             connection
                 .call_and_print(ApiRequest::post(order_path(&id, "/refunds"), Some(body)), format_refund)
                 .await?;
@@ -354,6 +355,7 @@ fn format_list(orders: ListPageJson<OrderJson>) -> String {
             &order.number.as_deref().unwrap_or_default(),
             &to_ship,
         ]);
+
         for (index, line) in lines.iter().enumerate().skip(1) {
             let OrderLineJson { product_id, sku, quantity, returned_quantity, .. } = line;
             let sku = sku.as_deref().unwrap_or_default();
@@ -375,6 +377,7 @@ fn format_list(orders: ListPageJson<OrderJson>) -> String {
             ]);
         }
     }
+
     table::with_next_page_hint(table.render(), orders.next_cursor.filter(|_| orders.has_more))
 }
 
@@ -396,6 +399,7 @@ async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
     let reply = api.call(ApiRequest::get(order_path(id, ""))).await?;
     let mut json = reply.body.clone();
     let order = reply.json()?;
+
     let (refunds, refunds_json) = match list_refunds(&api, id).await {
         // Older servers cannot list refunds and respond with 405. Then show the order without its refunds.
         Err(Error::Refused { status: 405, .. }) => None,
@@ -411,6 +415,7 @@ async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {
         Err(Error::Refused { status: 404, .. }) => Value::Null,
         result => result?.body["note"].take(),
     };
+
     if connection_args.json {
         json["note"] = note;
         json["refunds"] = refunds_json.into();
@@ -470,6 +475,7 @@ fn format_details(order: OrderJson) -> String {
         tax_rate,
         code_set,
     } = order;
+
     let shows_lines = lines.len() > 1 || lines.iter().any(|line| line.refunded_quantity > 0);
     let fields = [
         ("number", number),
@@ -496,6 +502,7 @@ fn format_details(order: OrderJson) -> String {
         ("code set", code_set),
         ("reservation", Some(reservation_id)),
     ];
+
     let fields = fields
         .into_iter()
         .filter(|(name, _)| !shows_lines || !["product", "sku", "units", "returned"].contains(name));
@@ -503,6 +510,7 @@ fn format_details(order: OrderJson) -> String {
         lines.into_iter().filter(|_| shows_lines).map(|line| ("line", Some(format_line(line, currency))));
     let fields = fields.chain(lines).filter_map(|(name, value)| Some((name.to_owned(), value?)));
     let metadata = metadata.into_iter().map(|(key, value)| (format!("metadata.{key}"), value));
+
     let mut table = Table::new(["order", &id]);
     for (name, value) in fields.chain(metadata) {
         table.push_row([&name, &value]);
@@ -554,6 +562,7 @@ fn format_refunds(refunds: Vec<RefundJson>) -> String {
     if refunds.is_empty() {
         return "no refunds".to_owned();
     }
+
     let mut table =
         Table::new(["refund", "status", "amount", "source", "restock", "created", "failure", "lines"]);
     for RefundJson {

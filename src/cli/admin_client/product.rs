@@ -194,6 +194,7 @@ impl ProductOrGroupArgs {
                     Err(error) => return Err(error),
                 }
             }
+
             cursor = page.next_cursor.filter(|_| page.has_more);
             if cursor.is_none() {
                 crate::output::print_note(format_args!("cancelled holds: {cancelled_count}"));

@@ -57,6 +57,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 products =
                     existing.ok_or_else(|| Error::Usage("a new quota needs --products".to_owned()))?.products;
             }
+
             let body = json!({"capacity": capacity, "products": products});
             let reply = api.call(ApiRequest::put(path(&group, &quota), body)).await?;
             output::print_line(if group.connection.json {

@@ -56,6 +56,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let transport = outbound_http::payment_provider_transport(&payment_config, proxy.as_ref());
     let provider =
         Provider::new(transport.map_err(|source| Error::PaymentProviderClient { source })?, &payment_config);
+
     if let Some(text) = &args.since {
         crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref());
     }
@@ -63,6 +64,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
     let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));
     let fetch_since_secs = since.saturating_sub(LOOKBACK_SECS);
+
     let api = args.connection.api_client()?;
     let paid_orders = order_source::list_paid_orders(&api, fetch_since_secs, since).await?;
     let is_paused = order_source::is_paused(&api).await?;
@@ -71,6 +73,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         .iter()
         .map(|order| (order.intent.to_string(), order.paid_amount.currency.to_string()))
         .collect();
+
     let orders = order_source::ClusterOrders { api, is_paused };
     let result = payment::reconcile::reconcile(&provider, paid_orders, &orders, period).await;
     if let Ok(result) = &result
@@ -83,6 +86,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         ReconcileError::ReadProviderLedger(source) => Error::ListProviderPayments { source },
         ReconcileError::ReadClusterOrders(error) => error,
     })?;
+
     // The payments stay listed after the review, and the commands would subtract them again.
     let Corrections { commands, notes } =
         if is_paused { corrections::plan(&orders.api, &result).await? } else { Corrections::default() };
@@ -91,6 +95,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     } else {
         crate::output::print_line(report::to_text(&result, &commands, &currency_by_intent));
     }
+
     for note in &notes {
         crate::output::print_note(note);
     }
@@ -114,6 +119,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
              the shop's records (docs/operate/recovery.md#review-and-resume)",
         );
     }
+
     match result.is_clean() {
         true => Ok(()),
         false => Err(Error::ReconcileDifferences {

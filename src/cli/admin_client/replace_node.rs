@@ -52,6 +52,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let api = connection.api_client()?;
     let request =
         ApiRequest::put(format!("/v1/cluster/nodes/{old}/replacement"), json!({ "new": new, "peer": peer }));
+
     let started_at = Instant::now();
     let mut last_progress_line = String::new();
     let mut has_warned = false;
@@ -59,6 +60,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         let reply = api.call(request.clone()).await?;
         let response_body = reply.raw_body.clone();
         let progress: ReplacementStatus = reply.json()?;
+
         if !has_warned {
             for warning in progress.warnings.iter() {
                 output::print_note(format!("warning: {warning}"));
@@ -70,6 +72,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
             output::print_note(format!("{:>6.1} s  {status}", started_at.elapsed().as_secs_f64()));
             last_progress_line.clone_from(&status);
         }
+
         if progress.done {
             let message = format!("node {new} has replaced node {old} in every shard");
             output::print_line(if connection.json { response_body } else { message });

@@ -93,6 +93,7 @@ fn format_status(SinkList { sinks }: SinkList) -> String {
     if sinks.is_empty() {
         return "no webhooks or sinks are configured".to_owned();
     }
+
     let mut summary_table = Table::new(["name", "type", "state", "events behind", "time behind", "missed"]);
     let mut problem_table = Table::new(["name", "shard", "failures", "error"]);
     let mut has_problems = false;
@@ -113,6 +114,7 @@ fn format_status(SinkList { sinks }: SinkList) -> String {
             missed_events,
         ]);
     }
+
     if has_problems {
         format!("{}\n\n{}", summary_table.render(), problem_table.render())
     } else {

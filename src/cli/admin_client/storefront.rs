@@ -92,6 +92,7 @@ async fn set_photos(
     let path = product_path(&product, "/photos");
     let old: PhotosJson = api.call(ApiRequest::get(&path)).await?.json()?;
     let mut ids = Vec::from_iter(old.photos.into_iter().filter(|_| keeps_old).map(|photo| photo.id));
+
     let mut uploads = Vec::new();
     for file in &files {
         let Image { id, original_id, bytes } = read_image(file, Purpose::Photo)?;
@@ -109,6 +110,7 @@ async fn set_photos(
             )));
         }
     }
+
     for bytes in uploads {
         upload(&api, bytes).await?;
     }
@@ -130,6 +132,7 @@ pub(super) async fn run_brand(BrandArgs { logo, color, connection }: BrandArgs) 
         }
         None => {}
     }
+
     let request =
         if patch == json!({}) { ApiRequest::get("/v1/brand") } else { ApiRequest::patch("/v1/brand", patch) };
     let render = |brand: BrandJson| {

@@ -38,6 +38,7 @@ pub fn run(args: &SourceArgs, out: &Path, is_json: bool) -> Result<(), Error> {
         output::print_note(format!("warning: {warning}"));
         warnings.push(warning);
     };
+
     let (sources, _downloads) = open_sources(args, out, warn)?;
     private_files::ensure_empty_dir(out)?;
     let (manifest, shards) = write(&sources, out, warn).inspect_err(|_| {
@@ -47,6 +48,7 @@ pub fn run(args: &SourceArgs, out: &Path, is_json: bool) -> Result<(), Error> {
         }
     })?;
     warn(CAVEAT.to_owned());
+
     let mut rows = Vec::new();
     for (id, (shard, ManifestShard { log_index, .. })) in shards.iter().zip(&manifest.shards).enumerate() {
         let SalvagedShard { source, term, unknown_entry_count, last_write_at, .. } = shard;
@@ -63,6 +65,7 @@ pub fn run(args: &SourceArgs, out: &Path, is_json: bool) -> Result<(), Error> {
             ));
         }
     }
+
     let out = out.display().to_string();
     if is_json {
         output::print_json(
@@ -100,6 +103,7 @@ fn open_sources(
     let mut sources = Vec::new();
     let mut other_paths = Vec::new();
     let mut backups = Vec::new();
+
     for path in &args.from_data {
         let count = sources.len();
         let mut dirs = children(path);
@@ -118,6 +122,7 @@ fn open_sources(
         }
         other_paths.extend((sources.len() == count).then_some(path));
     }
+
     if args.backup.is_some() && other_paths.is_empty() {
         return Err(Error::Usage(
             "--backup selects a scheduled backup; add their directory or URL to --from-data".to_owned(),
@@ -141,6 +146,7 @@ fn open_sources(
         ));
         backups.push(backup);
     }
+
     for source in &sources {
         sources.iter().try_for_each(|other| source.check_same_cluster(other)).map_err(salvage_error)?;
     }
@@ -163,6 +169,7 @@ fn write(
         files.push(ManifestShard::from_dir(out, shard, &snapshot)?);
         snapshots.push(snapshot);
     }
+
     while let Err(Error::InconsistentLanes { product, .. }) =
         stock_consistency::check_lanes_consistent(&snapshots)
     {
@@ -174,6 +181,7 @@ fn write(
             snapshot.stock_lanes.retain(|(id, _)| *id != product);
         }
     }
+
     // Logs have only peer addresses. They serve as well for `restore` to detect that an old node still runs.
     let nodes = BTreeMap::from_iter(shards.iter().flat_map(|shard| shard.peer_addresses.clone()));
     let nodes = nodes.into_iter().map(|(id, http)| ManifestNode { id, http }).collect();

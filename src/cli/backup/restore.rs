@@ -54,11 +54,13 @@ pub fn run(args: &Args) -> Result<(), Error> {
         Some(id) => vec![config.node(id).map_err(Box::new)?],
         None => config.nodes.iter().collect(),
     };
+
     let location = Location::from_args(Some(&args.from), Some(&args.config)).map_err(Error::Usage)?;
     // Download to the data directory's volume, because the system's temporary directory may be small or read-only.
     let temp_dir = nodes[0].data_dir.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
     let VerifiedBackup { id, manifest, files: shard_files, _download } =
         stored::open(&location, args.backup.as_deref(), temp_dir)?;
+
     let is_paused = args.paused || (manifest.origin.is_some() && !args.no_paused);
     if config.cluster.name == manifest.cluster {
         return Err(Error::SameClusterName { path: args.config.clone(), name: manifest.cluster });
@@ -71,6 +73,7 @@ pub fn run(args: &Args) -> Result<(), Error> {
     if config.payment.is_some() {
         ensure_old_cluster_stopped(&manifest)?;
     }
+
     let mut reset_products = Vec::new();
     for node in &nodes {
         let node_config = node_config::build_node_config(&config, node);
@@ -80,6 +83,7 @@ pub fn run(args: &Args) -> Result<(), Error> {
             output::print_line(format!("node {}: {}", node.id, node.data_dir.display()));
         }
     }
+
     if args.json {
         let restored: Vec<_> = nodes
             .iter()

@@ -80,6 +80,7 @@ fn list(location: &Location, is_json: bool) -> Result<(), Error> {
             dir.display()
         )));
     }
+
     let (store, only_series) = open_store(location)?;
     let mut rows = Vec::new();
     for (series, ids) in find_series(&*store, only_series.as_deref())? {
@@ -103,6 +104,7 @@ fn list(location: &Location, is_json: bool) -> Result<(), Error> {
             });
         }
     }
+
     if is_json {
         output::print_json(&json!({ "backups": rows }));
     } else if rows.is_empty() {
@@ -201,6 +203,7 @@ fn choose<'a>(
         ids.into_iter().rfind(is_chosen).map(|id| (series, id))
     });
     let mut candidates = Vec::from_iter(candidates);
+
     let location = store.describe("");
     if candidates.len() > 1 {
         let newest: Vec<_> =

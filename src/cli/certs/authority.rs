@@ -53,6 +53,7 @@ impl CertificateAuthority {
             (false, true) => return Err(incomplete(key, bundle)),
             (true, true) => {}
         }
+
         let trusted_certificates = pem::read_certificates(bundle)?;
         let private_key = pem::read_private_key(key)?;
         // `CertifiedKey::from_der` fails if the key does not match the certificate.
@@ -64,6 +65,7 @@ impl CertificateAuthority {
         let signing_certificate = trusted_certificates.iter().find(matches_key).cloned();
         let signing_certificate = signing_certificate
             .ok_or_else(|| Error::KeyMismatch { key: key.clone(), certificates: bundle.clone() })?;
+
         let ca_error = |source| Error::CaSigning { path: key.clone(), source };
         let key_pair = KeyPair::try_from(&private_key).map_err(ca_error)?;
         let issuer = Issuer::from_ca_cert_der(&signing_certificate, key_pair).map_err(ca_error)?;
@@ -90,6 +92,7 @@ impl CertificateAuthority {
         (params.not_before, params.not_after) = validity_period(CA_LIFETIME);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+
         let key_pair = KeyPair::generate().map_err(ca_error)?;
         let signing_certificate = params.self_signed(&key_pair).map_err(ca_error)?.der().clone();
         let key_pem = key_pair.serialize_pem();
@@ -99,6 +102,7 @@ impl CertificateAuthority {
             trusted_certificates: [vec![signing_certificate.clone()], old_certificates].concat(),
             signing_certificate,
         };
+
         // Write the bundle before the key. After a crash between the two writes, the old key still matches a
         // certificate in the bundle.
         authority.write_bundle()?;

@@ -83,6 +83,7 @@ fn prepare_ca(
         }
         (Some(existing), IssuanceMode::CreateMissing | IssuanceMode::Renew) => (existing, false),
     };
+
     let certificates = authority.trusted_certificates.iter();
     let trusted = certificates.map(|certificate| CertificateInfo::parse(certificate, &paths.bundle));
     let expires = trusted.map(|parsed| Ok(parsed?.expiry_date())).collect::<Result<_, Error>>()?;
@@ -124,6 +125,7 @@ fn issue_for_node(
         write_atomically(&peer_paths.key, &key, KEY_FILE_MODE)?;
         write_atomically(&peer_paths.certificate, &certificate, CERTIFICATE_FILE_MODE)?;
     }
+
     let info = read_certificate(&peer_paths.certificate)?;
     let expires = info.expiry_date();
     let names = info.subject_alt_names;
@@ -133,6 +135,7 @@ fn issue_for_node(
     if let Some(name) = required_names.find(|name| !is_new && !contains_name(name, &names)) {
         return Err(Error::MissingHostName { path: peer_paths.certificate, name: name.clone() });
     }
+
     Ok(NodeCertificateReport {
         node: node.id,
         is_new,
@@ -225,6 +228,7 @@ impl Display for IssuanceReport {
         let bundle_status = if *mode == IssuanceMode::DropOldCa { "changed" } else { action(ca.is_new) };
         writeln!(f, "{bundle_status:<7} {ca_bundle_path}, valid until {}", ca.expires.join(" and "))?;
         writeln!(f, "{:<7} {ca_key}, keep it safe and do not copy it to any node", action(ca.is_new))?;
+
         for NodeCertificateReport { is_new, certificate, key, names, expires, .. } in nodes {
             let files = format!("{} and {}", certificate.display(), key.display());
             writeln!(f, "{:<7} {files}, valid until {expires}, for {}", action(*is_new), names.join(", "))?;
@@ -232,6 +236,7 @@ impl Display for IssuanceReport {
         for NodeCertificateReport { node, ca, certificate, key, .. } in nodes {
             writeln!(f, "copy to node {node}: {} {} {}", ca.display(), certificate.display(), key.display())?;
         }
+
         let next_step = format!("next: replace the CA file on all nodes and clients with {ca_bundle_path}");
         match mode {
             IssuanceMode::NewCa => write!(f, "{next_step}, then run --renew"),

@@ -68,6 +68,7 @@ pub fn run(args: &Args) -> Result<(), Error> {
         Args { drop_old_ca: true, .. } => IssuanceMode::DropOldCa,
         _ => IssuanceMode::CreateMissing,
     };
+
     let report = issue_certificates(&IssuanceRequest {
         cluster_name: &topology.cluster_name,
         nodes: topology.select_nodes(&args.nodes)?,

@@ -111,6 +111,7 @@ impl Answers {
             answer(flag, given, is_interactive.then_some(question), default, parse)
         };
         let optional = Some("");
+
         let url = ask("domain", args.domain, "The shop's domain, such as shop.example", None, parse_domain)?;
         let name = ask("name", args.name, "The shop's name", None, |text| Ok(text.to_owned()))?;
         let seller = ask("seller", args.seller, "The seller's legal name and address", optional, |text| {
@@ -129,6 +130,7 @@ impl Answers {
         let language = ask("language", args.language, "The language, en or de", Some("en"), parse_language)?;
         let timezone =
             ask("timezone", args.timezone, "The time zone, such as Europe/Berlin", Some("UTC"), parse_zone)?;
+
         let smtp_url = ask(
             "smtp-url",
             args.smtp_url,
@@ -137,6 +139,7 @@ impl Answers {
             parse_smtp_url,
         )?;
         let from = ask("from", args.from, "The address that mail comes from", None, parse_sender)?;
+
         let has_other_keys = args.stripe_publishable_key.is_some() || args.stripe_webhook_secret.is_some();
         let secret_key = ask(
             "stripe-secret-key",
@@ -165,6 +168,7 @@ impl Answers {
                 )?,
             }),
         };
+
         let data =
             std::path::absolute(&args.data).map_err(|error| Error::Usage(format!("--data: {error}")))?;
         let default_backup = data.join("backups");
@@ -175,6 +179,7 @@ impl Answers {
             default_backup.to_str(),
             parse_backup,
         )?;
+
         let from = if from.contains('<') { from } else { format!("{name} <{from}>") };
         let Args { http_port, admin_port, .. } = args;
         Ok(Answers {
@@ -214,12 +219,14 @@ fn answer(
         return parse_or_default(&given.unwrap_or_default())
             .map_err(|cause| Error::Usage(format!("--{flag}: {cause}; see --help")));
     };
+
     let is_secret = flag.contains("secret") || flag == "smtp-url";
     let hint = match default {
         Some("") => " (optional)".to_owned(),
         Some(default) => format!(" [{default}]"),
         None => String::new(),
     };
+
     let terminal = Term::stderr();
     // A closed terminal gives empty answers forever.
     for _ in 0..10 {

@@ -40,9 +40,11 @@ pub fn run(args: Args) -> Result<(), Error> {
             path.display()
         )));
     }
+
     let answers = Answers::collect(args)?;
     let secrets = secrets(&answers);
     check(&answers, &secrets)?;
+
     let backup_dir = Some(Path::new(&answers.backup)).filter(|_| !answers.backup.starts_with("s3://"));
     for path in backup_dir.into_iter().chain([&*answers.data]) {
         private_files::create_dir(path).map_err(write_error(path))?;
@@ -51,6 +53,7 @@ pub fn run(args: Args) -> Result<(), Error> {
     write_new(&dir.join(SECRETS_FILE), 0o600, &render_secrets(&answers, &secrets))?;
     write_new(&dir.join(CONFIG_FILE), 0o644, &render_config(&answers, &|name| format!("env:{name}")))?;
     write_new(&dir.join(CADDY_FILE), 0o644, &render_caddyfile(&answers))?;
+
     print_next_steps(&dir, &answers);
     Ok(())
 }
@@ -101,6 +104,7 @@ fn render_config(answers: &Answers, secret: &dyn Fn(&str) -> String) -> String {
         ..
     } = answers;
     let quote = |text: &str| Value::from(text).to_string();
+
     let optional = [
         ("seller", seller),
         ("terms_url", terms_url),
@@ -118,6 +122,7 @@ fn render_config(answers: &Answers, secret: &dyn Fn(&str) -> String) -> String {
             quote(&stripe.publishable_key)
         )
     });
+
     format!(
         include_str!("cluster.toml.in"),
         data = quote(&answers.data.to_string_lossy()),
@@ -174,6 +179,7 @@ fn print_next_steps(dir: &Path, answers: &Answers) {
         answers.url,
         answers.admin_port
     ));
+
     if Path::new(&answers.backup).starts_with(&answers.data) {
         output::print_note(
             "warning: backups are on the same disk as the data; set `backup.url` to another disk or to S3",

@@ -68,14 +68,17 @@ impl LocalCluster {
         if options.webhook_url.is_some() {
             cluster_config::ensure_webhook_key(&cluster_dir)?;
         }
+
         let uses_tls = options.uses_tls;
         let ca_path = uses_tls.then(|| cluster_config::issue_certificates(&cluster_dir)).transpose()?;
         let running_simulator =
             payment_simulator::start(&cluster_dir, ports, &payment_simulator_options, ca_path.clone())
                 .await?;
+
         let admin_token = cluster_dir.ensure_token("admin.token", env_var("FLASHSALE_ADMIN_TOKEN"))?;
         cluster_dir.ensure_token("service.token", None)?;
         let viewer_token = cluster_dir.ensure_token("viewer.token", None)?;
+
         // Load the configuration here, so that an invalid environment override is reported once instead of in
         // every node's log.
         let config = Config::load(&cluster_dir.config_path()).or_else(|sale_page_error| {
@@ -98,6 +101,7 @@ impl LocalCluster {
         if let Err(error) = platform::current().use_batch_scheduling() {
             tracing::warn!(%error, "cannot set the scheduling policy; nodes will preempt each other and use more CPU time");
         }
+
         let nodes = (1..=ports.node_count)
             .map(|id| NodeProcess::start(&cluster_dir, id, ports.http_address(id), uses_tls));
         let nodes = nodes.collect::<Result<_, _>>()?;

@@ -64,6 +64,7 @@ pub(super) fn render_cluster_toml(
     let webhook = options.webhook_url.as_ref().map(webhook_section).unwrap_or_default();
     let replicas = options.replica_count.map(|count| format!("replicas = {count}\n")).unwrap_or_default();
     let nodes: String = (1..=ports.node_count).map(|node| node_section(ports, node)).collect();
+
     format!(
         "# Written by `flashsale up` each time it starts.\n\n\
          [cluster]\nname = \"local\"\n{replicas}\n\

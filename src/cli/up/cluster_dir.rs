@@ -78,6 +78,7 @@ impl ClusterDir {
             }
             return Ok((node_count, replica_count));
         };
+
         if let Some(requested) = requested_node_count.filter(|&nodes| nodes != stored_node_count) {
             return Err(Error::NodeCountMismatch {
                 path: self.path.clone(),

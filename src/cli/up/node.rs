@@ -34,6 +34,7 @@ impl NodeProcess {
         let log_path = directory.log_path(id);
         let stderr = OpenOptions::new().create(true).append(true).open(&log_path);
         let stderr = stderr.map_err(Error::file(&log_path))?;
+
         let mut child = Command::new(std::env::current_exe().map_err(spawn_error)?)
             .arg("serve")
             .arg("--config")

@@ -66,6 +66,7 @@ pub(super) async fn start(
     };
     let running_simulator =
         Simulator::start(options).await.map_err(|source| Error::PaymentSimulatorStart { source })?;
+
     for (number, account) in (1..).zip(running_simulator.accounts()) {
         let node = u64::from(number - 1) % ports.node_count + 1;
         let url = format!("{scheme}://{}/v1/webhooks/stripe", ports.http_address(node));
@@ -86,6 +87,7 @@ pub(super) fn config_section(ports: ClusterPorts, provider_options: &PaymentSimu
         "\n[payment]\nbase_url = \"http://{}\"\nevent_poll = \"5s\"\n",
         ports.payment_simulator_address()
     );
+
     for number in 1..=ACCOUNT_COUNT {
         let account = Account::numbered(number);
         let secret = account.secret_key;

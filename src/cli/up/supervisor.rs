@@ -86,6 +86,7 @@ pub async fn run(args: &Args, build_warning: Option<&str>) -> Result<(), Error> 
     if ports.node_count == 1 {
         output::print_note(format_args!("warning: {NO_FAILOVER_WARNING}"));
     }
+
     let options = LocalClusterOptions {
         applies_limits: args.limits,
         uses_tls: args.tls,
@@ -99,12 +100,14 @@ pub async fn run(args: &Args, build_warning: Option<&str>) -> Result<(), Error> 
     if let Some(warning) = build_warning {
         output::print_note(format_args!("warning: {warning}"));
     }
+
     let outbox = Outbox(cluster.cluster_dir.file_path(OUTBOX_DIR));
     let result = tokio::select! {
         () = print_new_mail(&outbox), if args.mail => Ok(()),
         result = supervise(&mut cluster, replica_count, args.json) => result,
         () = signals.recv() => Ok(()),
     };
+
     stop(cluster, &mut signals).await;
     result
 }
@@ -178,6 +181,7 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
     let url = cluster.nodes.first().map(NodeProcess::url).unwrap_or_default();
     let console_url = format!("{url}/console");
     let sale_page_url = cluster.has_sale_page.then(|| format!("{url}/shop/{SAMPLE_PRODUCT_ID}"));
+
     if as_json {
         let node_json = |node: &NodeProcess| json!({"id": node.id, "http": node.url(), "pid": node.pid(), "log": node.log_path});
         let nodes: Vec<_> = cluster.nodes.iter().map(node_json).collect();
@@ -187,6 +191,7 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
             "shop_url": sale_page_url, "ready": true,
         }));
     }
+
     for node in &cluster.nodes {
         let pid = node.pid().unwrap_or_default();
         output::print_line(format_args!(
@@ -196,6 +201,7 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
             node.log_path.display()
         ));
     }
+
     output::print_line(format_args!(
         "admin token in {0}: export FLASHSALE_TOKEN=$(cat {0})",
         admin_token_path.display()

@@ -131,6 +131,7 @@ async fn download_proof(group_args: &GroupArgs, out_path: Option<PathBuf>) -> Re
         .api_client()?
         .download(&ApiRequest::get(group_args.api_path("/draw/proof")), proof_file.path())
         .await?;
+
     let Some(path) = out_path else {
         // The user may be a participant who does not trust the server, so escape the text on a terminal.
         let printed = match io::stdout().is_terminal() {
@@ -144,6 +145,7 @@ async fn download_proof(group_args: &GroupArgs, out_path: Option<PathBuf>) -> Re
     };
     let copy_result = File::create(&path).and_then(|mut file| io::copy(&mut proof_file, &mut file));
     let byte_count = copy_result.map_err(write_error(path.clone()))?;
+
     let path = path.to_string_lossy();
     if group_args.connection.json {
         output::print_json(&json!({ "group": group_args.name, "path": path, "bytes": byte_count }));

@@ -53,12 +53,14 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if let Some(warning) = buyers::decimal_ids_warning(&buyer_ids) {
         output::print_note(format_args!("warning: {warning}"));
     }
+
     let buyer_count = buyer_ids.len();
     if args.dry_run {
         let json = || json!({ "group": group.name, "admitted": 0, "buyer_ids": buyer_ids }).to_string();
         output::print_line(if group.connection.json { json() } else { buyer_ids.join("\n") });
         return Ok(());
     }
+
     let api = group.connection.api_client()?;
     let mut admitted_count = 0;
     for chunk in buyer_ids.chunks(ADMIT_BUYERS_MAX) {
@@ -75,6 +77,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
             }
         }
     }
+
     if group.connection.json {
         output::print_json(&json!({ "group": group.name, "admitted": buyer_count }));
     } else {

@@ -78,6 +78,7 @@ pub(super) async fn run(Args { proxy, name, site, nodes, connection }: Args) -> 
         Some(name) => api.call(ApiRequest::get(super::path(&name))).await?.json()?,
         None => only_gate(api.call(ApiRequest::get("/v1/gates")).await?.json()?)?,
     };
+
     let nodes = Address::parse_all(&if nodes.is_empty() { connection.urls() } else { nodes })?;
     if nodes.iter().any(|node| node.scheme != nodes[0].scheme) {
         return Err(Error::Usage("--nodes mixes http and https; use one for all nodes".to_owned()));
@@ -88,6 +89,7 @@ pub(super) async fn run(Args { proxy, name, site, nodes, connection }: Args) -> 
         ));
     }
     try_join_all(nodes.iter().map(|node| probe(node, &gate.name, &connection))).await?;
+
     let context = json!({
         "gate": gate.name,
         "fail_open": gate.fail_open,
@@ -102,6 +104,7 @@ pub(super) async fn run(Args { proxy, name, site, nodes, connection }: Args) -> 
         Proxy::Traefik => include_str!("traefik.yml.jinja"),
     };
     let config = Environment::new().render_str(template, Serde(&context)).expect("the templates are tested");
+
     if connection.json {
         output::print_json(&json!({ "config": config }));
     } else {

@@ -57,11 +57,13 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if let Some(message) = misuse {
         return Err(Error::Usage(message.to_owned()));
     }
+
     if let Some(text) = &args.since {
         crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref());
     }
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
+
     let skipped_shards = if args.partial { unavailable_shards(&args.connection).await? } else { None };
     let api = args.connection.api_client()?;
     let export = OrderExport { api, filter: args.filter, created_since: since, skipped_shards };
@@ -69,6 +71,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if export.skipped_shards.is_none() {
         export.check_group_has_products().await?;
     }
+
     let result = match format {
         Format::Jsonl => export.write_jsonl().await,
         Format::Csv => export.write_csv(args.columns, &args.csv, args.timezone).await,
@@ -80,6 +83,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
             output::print_note("--partial exports the shards that have a quorum");
         }
     })?;
+
     output::print_note(format_args!("exported {count} {}", if count == 1 { "order" } else { "orders" }));
     if let Some(shards) = export.skipped_shards {
         output::print_note(format_args!(
@@ -171,6 +175,7 @@ impl OrderExport {
             })
             .await?;
         }
+
         let mut layout = options.into_layout(key_counts.most_frequent_keys());
         if layout.needs_product_names() {
             let request = ApiRequest::get("/v1/products").query("group", self.filter.group.as_ref());
@@ -208,6 +213,7 @@ impl OrderExport {
         let request = self.filter.list_request().query("consistent", Some("true"));
         let mut paginator =
             Paginator::new(&self.api, request.query("skip_shards", self.skipped_shards.as_ref()));
+
         let mut count = 0;
         while let Some(page) = paginator.next_page::<OrderJson>().await? {
             for (details, json) in page {

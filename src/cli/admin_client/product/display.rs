@@ -53,6 +53,7 @@ pub(super) fn format_product(product: ProductJson) -> String {
         ("closes", product.closes_at.unwrap_or_else(|| "never".to_owned())),
         ("revision", product.revision.to_string()),
     ];
+
     let optional_rows = [
         ("shortfall", (shortfall > 0).then(|| format!("{shortfall} of the held and sold units"))),
         ("per group", product.max_per_buyer_in_group.map(|units| units.to_string())),
@@ -69,6 +70,7 @@ pub(super) fn format_product(product: ProductJson) -> String {
         ("image", product.image_url),
         ("description", product.description.as_deref().map(catalog::text::abbreviate)),
     ];
+
     let present_optional_rows = optional_rows.into_iter().filter_map(|(name, value)| Some((name, value?)));
     let metadata = product.metadata.iter().map(|(key, value)| ("metadata", format!("{key}={value}")));
     table::render_labeled_values(rows.into_iter().chain(present_optional_rows).chain(metadata))

@@ -92,6 +92,7 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     if let Some(fields) = body.as_object_mut() {
         fields.retain(|name, _| !product::READ_ONLY_FIELDS.contains(&name.as_str()));
     }
+
     if let Some(stock) = args.stock {
         body["stock"] = stock.into();
     }
@@ -101,6 +102,7 @@ pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
     if args.paused || (input["status"] == "paused" && body.get("paused").is_none()) {
         body["paused"] = true.into();
     }
+
     let request = ApiRequest::put(product_path(&args.id, ""), body);
     let is_show_output = input.get("id").or(input.get("revision")).is_some();
     let conditional_request = if is_show_output && args.precondition.if_match.as_deref() != Some("*") {
@@ -127,6 +129,7 @@ async fn add_overwrite_precondition(
             request.header("If-None-Match", "*")
         });
     };
+
     let usage_error = |cause: String| {
         Error::Usage(format!(
             "{cause}; edit the output of `flashsale product show {id} --json`, or pass --if-match '*' to overwrite it"
@@ -141,12 +144,14 @@ async fn add_overwrite_precondition(
     if has_if_match {
         return Ok(args.precondition.add_if_match_header(request));
     }
+
     let revision = &current_product["revision"];
     if let Some(stale_revision) = input.get("revision").filter(|&input| input != revision) {
         return Err(usage_error(format!(
             "the file has revision {stale_revision}, but {id} is at {revision}"
         )));
     }
+
     if current_product["status"] == "paused" && input["status"] != "paused" && input["paused"] != false {
         output::print_note(format_args!(
             "warning: {id} stays paused; run `flashsale product resume {id}` to resume it"
@@ -207,6 +212,7 @@ pub(super) async fn write_and_print(
     let reply = api.call(request).await?;
     let new_product = &reply.body;
     let summary = old_product.as_ref().map_or("created".to_owned(), |old| describe_changes(old, new_product));
+
     if let Some(currency) = new_product["price"]["currency"]
         .as_str()
         .filter(|code| catalog::money::decimal_places(code).is_none())
@@ -215,6 +221,7 @@ pub(super) async fn write_and_print(
             "warning: {currency} is not an ISO 4217 currency; correct it with `flashsale product update {id} --currency CODE`"
         ));
     }
+
     let future_opening = |product: &Value| {
         product["opens_at"].as_str()?.parse::<jiff::Timestamp>().ok().filter(|time| *time > fields::now())
     };
@@ -227,6 +234,7 @@ pub(super) async fn write_and_print(
     if old_product.is_some_and(|old| old["opens_at"] != new_product["opens_at"]) {
         warn_about_schedule(&api, id).await;
     }
+
     if connection.json {
         output::print_note(summary);
         output::print_line(&reply.raw_body);

@@ -138,6 +138,7 @@ impl ProductFieldArgs {
             ("requires_code", json!(self.requires_code)),
         ]);
         self.schedule.apply_to_body(&mut body)?;
+
         for field in self.clear.iter().filter_map(ClearableField::to_possible_value) {
             let flag = field.get_name();
             // Indexing `body` mutably inserts a null for a missing key. The API clears a field that is null.

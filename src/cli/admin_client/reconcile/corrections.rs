@@ -30,6 +30,7 @@ pub(super) async fn plan(api: &ApiClient, report: &ReconciliationReport) -> Resu
     let mut blocked_products = BTreeSet::new();
     let mut blocked_commands = Vec::new();
     let mut units_by_group = BTreeMap::<String, BTreeMap<&str, u64>>::new();
+
     for (id, payments) in report.without_order_by_product.iter().filter(|(_, it)| it.units > 0) {
         // Anyone with access to the provider's dashboard can edit the id, and it goes to a shell.
         let Ok(valid_id) = ProductId::new(id) else { continue };
@@ -44,6 +45,7 @@ pub(super) async fn plan(api: &ApiClient, report: &ReconciliationReport) -> Resu
         if product.status == ProductStatus::Archived {
             continue;
         }
+
         let stock = product.current_stock;
         let adjustment = command(
             "product adjust",
@@ -59,6 +61,7 @@ pub(super) async fn plan(api: &ApiClient, report: &ReconciliationReport) -> Resu
         let unsold = (stock.available + stock.held).saturating_sub(stock.shortfall);
         notes.extend(shortfall_note(&format!("product {id}"), unsold, units));
     }
+
     for (group, units_by_product) in units_by_group {
         let quotas = get_optional::<QuotaListJson>(api, format!("/v1/groups/{group}/quotas")).await?;
         for QuotaJson { name, capacity, products, usage } in quotas.into_iter().flat_map(|quotas| quotas.data)
@@ -82,6 +85,7 @@ pub(super) async fn plan(api: &ApiClient, report: &ReconciliationReport) -> Resu
             ));
         }
     }
+
     for id in &blocked_products {
         let Some(product) = read_product(id).await?.filter(|it| it.status != ProductStatus::Archived) else {
             continue;

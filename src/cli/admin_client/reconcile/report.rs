@@ -22,6 +22,7 @@ pub(super) fn to_text(
     if report.unlisted_difference_count > 0 {
         lines.push(format!("and {} more", report.unlisted_difference_count));
     }
+
     for (product, payments) in &report.without_order_by_product {
         let PaymentsWithoutOrder { count, units, unknown_quantity_count, listed } = payments;
         let units = match unknown_quantity_count {
@@ -41,12 +42,14 @@ pub(super) fn to_text(
             "payment {intent} may have more lines than are counted; correct them by hand: {description}"
         )));
     }
+
     if !commands.is_empty() {
         lines.push(
             "to honor these payments, run these commands once, in order, and stop if one fails:".to_owned(),
         );
         lines.extend(commands.iter().map(|command| escape_for_terminal(&format!("  {command}"))));
     }
+
     if report.refunded_elsewhere_count > 0 {
         lines.push(format!(
             "{} fully refunded orders have no payment under these keys, as is usual for a sandbox's test orders",
@@ -132,6 +135,7 @@ pub(super) fn to_json(report: &ReconciliationReport, commands: &[String]) -> Val
         .payments_with_hidden_lines
         .iter()
         .map(|(id, text)| json!({"payment_id": id, "description": text}));
+
     json!({
         "commands": commands,
         "hidden_lines": Value::from_iter(hidden_lines),

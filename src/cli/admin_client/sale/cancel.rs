@@ -72,11 +72,13 @@ pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: 
         }
         Ok::<_, Error>((json, cancellation))
     };
+
     let (mut json, mut cancellation) = call(ApiRequest::get(&path)).await?;
     if yes {
         (json, cancellation) =
             call(ApiRequest::post(&path, None).query("retry_failed", retry_failed.then_some("true"))).await?;
     }
+
     let (listed, listed_json) = loop {
         let waits = yes && !no_wait;
         if !waits || cancellation.status != CancellationStatus::Running {
@@ -91,12 +93,14 @@ pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: 
         tokio::time::sleep(POLL_INTERVAL).await;
         (json, cancellation) = call(ApiRequest::get(&path)).await?;
     };
+
     if connection.json {
         json["listed_orders"] = listed_json.into();
         output::print_json(&json);
     } else if !listed.is_empty() {
         output::print_line(format_args!("\n{}", format_orders(listed)));
     }
+
     match cancellation.needs_attention {
         _ if cancellation.status == CancellationStatus::NotCancelled => Err(Error::Usage(
             "nothing was changed; add --yes to cancel the sale, which cannot be undone".to_owned(),

@@ -18,6 +18,7 @@ pub(super) fn format_report(report: ReportJson) -> String {
         0..60 => format!(", after {:.1}s", time.as_secs_f64()),
         seconds => format!(", after {}", humantime::format_duration(Duration::from_secs(seconds))),
     });
+
     let fields = [
         ("group", Some(report.group)),
         ("opened", report.opened_at),
@@ -50,6 +51,7 @@ pub(super) fn format_report(report: ReportJson) -> String {
                 .map(|amount| format_with_currency(amount, currency));
         revenue.push_row([&amount, &refunded, &net, &tax, &refunded_tax]);
     }
+
     let mut products = Table::new(["product", "name", "sold", "left", "refused", "waitlisted", "sold out"]);
     for ProductReportJson {
         product_id,
@@ -72,6 +74,7 @@ pub(super) fn format_report(report: ReportJson) -> String {
             &sold_out_at,
         ]);
     }
+
     let mut timeline = Table::new(["totals at", "refused", "holds", "ordered", "expired"]);
     let step = report.timeline.len().div_ceil(TIMELINE_ROWS_MAX).max(1);
     for TimelinePointJson { at, refused, held, ordered, expired, .. } in
@@ -79,5 +82,6 @@ pub(super) fn format_report(report: ReportJson) -> String {
     {
         timeline.push_row([at, refused, held, ordered, expired]);
     }
+
     [fields, revenue.render(), products.render(), timeline.render()].join("\n\n")
 }

@@ -73,9 +73,11 @@ pub(super) async fn run(
             message: error.to_string(),
         });
     }
+
     if !is_stopped.get() {
         warn_about_schedules(api, planned_products).await;
     }
+
     outcome.failed.sort_by_key(|failure| failure.row);
     match planned_products.len() - outcome.created - outcome.updated - outcome.unchanged {
         0 => Ok(()),

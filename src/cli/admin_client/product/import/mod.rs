@@ -103,6 +103,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         skips_invalid: args.skip_invalid,
         limits: SizeLimits::default(),
     };
+
     let file = args.file;
     let import_error =
         |reason: &dyn std::fmt::Display| Error::Usage(format!("cannot import {}: {reason}", file.display()));
@@ -121,12 +122,14 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let provider_limits = has_provider.then_some(provider_charge_limits as fn(&str) -> _);
     let shard_count =
         u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
+
     let plan = catalog.plan(ClusterState {
         shard_count,
         products: &list_products(&api).await?,
         charge_limits: provider_limits,
         has_carts: has_carts(&api, args.group.as_deref()).await?,
     });
+
     let abort_reason = match (plan.products.len(), plan.report.invalid.len()) {
         (0, _) => Some("it has no valid product rows; nothing was written".to_owned()),
         (valid, invalid) if invalid > 0 && !args.skip_invalid => Some(format!(
@@ -137,6 +140,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     if !args.connection.json {
         summary::print_parse_report(&plan.report);
     }
+
     let mut outcome = execute::ImportOutcome::default();
     let mut result = abort_reason.map_or(Ok(()), |reason| Err(import_error(&reason)));
     if args.dry_run {
@@ -146,6 +150,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     } else if result.is_ok() {
         result = execute::run(&api, &plan.products, &mut outcome).await;
     }
+
     let summary = summary::ImportSummary { dry_run: args.dry_run, outcome, plan };
     if args.connection.json {
         output::print_json(&summary);

@@ -66,6 +66,7 @@ pub(super) fn print_parse_report(report: &ImportReport) {
             escape_for_terminal(&report.ignored_columns.join(", "))
         ));
     }
+
     for (message, rows) in &report.warnings {
         output::print_note(format_args!(
             "warning: {}: {}",
@@ -73,6 +74,7 @@ pub(super) fn print_parse_report(report: &ImportReport) {
             escape_for_terminal(&message.to_string())
         ));
     }
+
     let issues = report.invalid.iter().map(|issue| {
         let column = issue.column.as_ref().map(|column| format!(", column {column:?}")).unwrap_or_default();
         (issue.row, format!("{column}: {}", issue.message))
