@@ -61,6 +61,7 @@ pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
         }
         generator.stats.borrow_mut().end_arrival_phase();
     }
+
     send_returning_buyers(generator, started_at + plan.sale_timeout()).await;
 }
 
@@ -75,6 +76,7 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
     let mut last_tick = started_at;
     let mut next_buyer = 0;
     let mut warming_up = true;
+
     while next_buyer < plan.buyer_count {
         ticks.tick().await;
         let now = Instant::now();
@@ -83,6 +85,7 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         if plan.arrivals_per_sec.is_some() && !(warming_up && plan.kills_leader) {
             break;
         }
+
         // Pause arrivals while checkout requests are backlogged. Otherwise reservations would expire before
         // they are paid.
         let capacity =
@@ -94,6 +97,7 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
             None => rate.arrivals_in(now - last_tick, warming_up),
         };
         last_tick = now;
+
         for _ in 0..due_arrivals.min(capacity) {
             if next_buyer < plan.buyer_count {
                 generator.progress.arrived_buyers.add(1);
@@ -126,6 +130,7 @@ async fn send_returning_buyers(generator: &Rc<LoadGenerator>, deadline: Instant)
         if generator.is_idle() && (is_sold_out || has_no_buyers) {
             return;
         }
+
         let available = generator.progress.available_units(generator.workload.initial_stock);
         let limit =
             usize::try_from(available.max(0) * 2).unwrap_or(0).min(free_request_queue_slots(generator));

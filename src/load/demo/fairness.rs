@@ -55,6 +55,7 @@ pub(super) async fn verify(
     });
     let mut violations: Vec<_> =
         unauthorized_buyers.iter().map(|id| format!("{id} got a unit without admission")).collect();
+
     if mode == AccessMode::Draw {
         let path = cluster.cluster_dir.file_path("proof.json");
         api.download(&ApiRequest::get(product_group_path("/draw/proof")), &path).await?;
@@ -65,6 +66,7 @@ pub(super) async fn verify(
             check_proof(&proof, &beacon_info_json, entrant_stats).err().map(|error| format!("draw: {error}")),
         );
     }
+
     violations.extend(entrant_stats.violations.iter().cloned());
     violations.truncate(VIOLATIONS_MAX);
     Ok(FairnessReport {
@@ -93,6 +95,7 @@ fn check_proof(
         &BeaconChain::from_info_json(beacon_info_json)?,
         &VerifyOptions { ticket: None, commitment },
     )?;
+
     let ranking = proof.draw_winners(proof.signature.ok_or("the proof has no signature")?)?;
     let ranked_tickets: Vec<_> =
         ranking.iter().map(|&index| hex::encode(proof.entries[index as usize].ticket)).collect();
@@ -101,6 +104,7 @@ fn check_proof(
     let tickets_of_buyers = |filter: fn(&EntrantRecord) -> bool| -> BTreeSet<&String> {
         entrant_stats.buyers.values().filter(|buyer| filter(buyer)).flat_map(|buyer| &buyer.ticket).collect()
     };
+
     let offered_tickets = tickets_of_buyers(|buyer| buyer.has_waitlist_reservation);
     if tickets_of_buyers(|_| true) != ranked_tickets.iter().collect() {
         Err("the proof's tickets differ from those that the buyers got".into())

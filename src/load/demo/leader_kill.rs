@@ -45,11 +45,13 @@ pub(super) async fn kill_and_restart(
         return Ok(None);
     }
     let Some(node) = cluster.node(leader) else { return Ok(None) };
+
     outage_tracker.record_kill();
     node.send_signal(Signal::KILL);
     // Fails only if the process was already reaped.
     let _ = node.wait().await;
     outage_tracker.record_exit();
+
     wait_until(plan, || outage_tracker.is_over()).await;
     tokio::time::sleep(plan.watch_delay(WatchPace::leader_downtime)).await;
     cluster.restart(leader)?;

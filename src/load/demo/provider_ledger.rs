@@ -63,6 +63,7 @@ fn compare_orders_with_payments(orders: &[OrderJson], intents: &[AuditedIntent])
                 .push(format!("reservation {reservation} has an uncaptured authorization: {}", intent.id));
         }
     }
+
     for order in orders {
         let payments = payments_by_reservation.remove(order.reservation_id.as_str()).unwrap_or_default();
         let amounts: Vec<i64> = payments.iter().map(|intent| intent.captured - intent.refunded).collect();
@@ -78,6 +79,7 @@ fn compare_orders_with_payments(orders: &[OrderJson], intents: &[AuditedIntent])
             violations.push(format!("the capture of order {} is {}", order.id, order.capture));
         }
     }
+
     let payments_without_order = payments_by_reservation.into_iter();
     violations.extend(payments_without_order.map(|(reservation, payments)| {
         format!("reservation {reservation} has no order but was charged {} times", payments.len())

@@ -74,6 +74,7 @@ pub(super) async fn run_buyers(
             }
         });
     }
+
     let started_at = generator.stats.borrow().started_at;
     let has_time_left = || started_at.elapsed() < plan.sale_timeout();
     // These extra buyers bypass the queue or draw, and must all be refused. The demo also uses their requests
@@ -90,6 +91,7 @@ pub(super) async fn run_buyers(
         }
         sleep(BYPASS_ATTEMPT_INTERVAL).await;
     }
+
     generator.sale_ended.cancel();
     draw_done.cancel();
     buyers.join_all().await;

@@ -62,6 +62,7 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     let options = LocalClusterOptions::default();
     let mut cluster =
         LocalCluster::start(cluster_dir, ports, plan.payment_simulator_options()?, &options).await?;
+
     let mut prompts = plan.watch_pace.map(WatchPrompts::new);
     let result = tokio::select! {
         result = sell_and_verify(&plan, &mut cluster, prompts.as_mut(), args.json) => result,
@@ -73,10 +74,12 @@ pub async fn run(args: &Args) -> Result<(), Error> {
             () = signals.recv() => {}
         }
     }
+
     tokio::select! {
         _killed = cluster.stop() => {}
         () = signals.recv() => {}
     }
+
     match result {
         Ok(violations) if violations.is_empty() => Ok(()),
         Ok(violations) => {
@@ -108,9 +111,11 @@ async fn sell_and_verify(
     if let Some(mode) = plan.access_mode {
         queue_or_draw::set_access_mode(plan, mode, &cluster.api_client()?).await?;
     }
+
     let outage_tracker = Arc::default();
     let (stats, killed_node) = run_sale(plan, cluster, &outage_tracker, console_node).await?;
     loadgen::warn_if_behind_schedule(&stats);
+
     let ledger_check =
         provider_ledger::verify_ledger(&cluster.payment_simulator, &cluster.api_client()?).await?;
     cluster.wait_ready().await?;
@@ -119,6 +124,7 @@ async fn sell_and_verify(
     let unreachable_errors = verification.unreachable_errors.clone();
     let verification =
         verification.with_violations(&ledger_check.violations).with_violations(&unreachable_errors);
+
     let sold = loadgen::fetch_stock(&cluster.api_client()?, DemoPlan::PRODUCT_ID).await?.sold;
     let totals = SalesTotals {
         sold,
@@ -138,6 +144,7 @@ async fn sell_and_verify(
     };
     let build = if cfg!(debug_assertions) { "dev" } else { "release" };
     output::print_report(&DemoReport { load: &report, access: fairness.as_ref(), build }, as_json);
+
     let mut violations = report.violations();
     violations.extend(fairness.into_iter().flat_map(|fairness| fairness.violations));
     if sold != workload.initial_stock {
@@ -199,6 +206,7 @@ async fn run_sale(
             Some(mode) => queue_or_draw::run_buyers(owned_plan, mode, &api, generator).await,
             None => arrivals::run_buyers(owned_plan, generator).await,
         })?;
+
     let sale = async {
         let (stats, killed_node) = tokio::join!(
             stats_future,

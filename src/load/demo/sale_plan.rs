@@ -173,6 +173,7 @@ impl DemoPlan {
             (None, Some(_)) => stock.saturating_mul(BUYERS_PER_UNIT_MIN).max(5_000),
             (None, None) => 100_000,
         });
+
         if access_mode.is_some()
             && (stock > QUEUE_OR_DRAW_STOCK_MAX || buyer_count > QUEUE_OR_DRAW_BUYERS_MAX)
         {
@@ -191,6 +192,7 @@ impl DemoPlan {
                 return Err(Error::RateTooLow { rate, buyers: buyer_count });
             }
         }
+
         // Six digits, so that the seed is easy to retype.
         let seed = args.seed.unwrap_or_else(|| RandomState::new().hash_one(buyer_count) % 1_000_000);
         Ok(DemoPlan {

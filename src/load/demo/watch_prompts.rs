@@ -35,6 +35,7 @@ impl WatchPrompts {
         // demo.
         let token = cluster.viewer_token.expose();
         output::print_note(format_args!("open the console: {}/console#token={token}", node.url()));
+
         if self.enter_presses.is_some() {
             self.prompt("press Enter to start the sale").await;
         } else {

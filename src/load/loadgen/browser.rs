@@ -102,6 +102,7 @@ impl BrowserPlan {
             connections,
             report: RefCell::default(),
         });
+
         let mut browsers = JoinSet::new();
         let visits = async {
             for number in 0..count {
@@ -115,6 +116,7 @@ impl BrowserPlan {
             while browsers.join_next().await.is_some() {}
         };
         crowd.plan.stop.run_until_cancelled(visits).await;
+
         // An attempt that is under way finishes, so that its hold is not left behind.
         while browsers.join_next().await.is_some() {}
         generator.stats.borrow_mut().browsers = Some(crowd.report.take());
@@ -143,10 +145,12 @@ pub(crate) async fn check_page(
             response.str_field("detail").unwrap_or_default()
         ))
     };
+
     if let Some(signer) = signer {
         let headers = format!("authorization: Bearer {}\r\n", signer.sign("rehearsal-check"));
         get(&nodes[0], format!("/v1/orders?group={group}"), headers).await?;
     }
+
     // A node can show the earlier mode for a moment, and a browser that saw it would never join the queue.
     for node in nodes.iter().filter(|_| has_queue) {
         for _ in 0..50 {
@@ -157,6 +161,7 @@ pub(crate) async fn check_page(
             sleep(Duration::from_millis(50)).await;
         }
     }
+
     let html = get(&nodes[0], format!("/shop/{group}"), String::new()).await?;
     Ok(html.split('"').filter(|text| text.starts_with("/assets/")).map(str::to_owned).collect())
 }

@@ -70,6 +70,7 @@ impl BuyerAttempt {
         let think_time = think_time_max * u32::try_from(random.next_below(100)).unwrap_or(0) / 100;
         let auth_time = Duration::from_millis(40 + random.next_below(260));
         let roll = random.next_below(100);
+
         match behavior {
             _ if !self.has_valid_card => {
                 HoldAction::Pay { think_time, auth_time, cards: [TestCard::Declined; 3] }

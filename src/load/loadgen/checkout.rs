@@ -50,6 +50,7 @@ pub(super) async fn run_checkout(
             active_hold.pay(cards, auth_time).await
         }
     };
+
     let hold = HoldRecord { reservation: reservation_id, buyer, outcome };
     generator.progress.held_units.add(-1);
     match hold.outcome {
@@ -94,6 +95,7 @@ impl ActiveHold<'_> {
                 response => Some(outcome_of_failure(response)),
             };
             self.generator.progress.units_in_payment.add(-1);
+
             if let Some(outcome) = outcome {
                 return outcome;
             }
@@ -112,6 +114,7 @@ impl ActiveHold<'_> {
             let Some(ReservationSummary { status, order_id, payment, .. }) = self.poll().await else {
                 continue;
             };
+
             match (status.known(), payment) {
                 (Some(ReservationStatus::Paid), _) => {
                     return Some(HoldOutcome::Paid { order: order_id.unwrap_or_default() });

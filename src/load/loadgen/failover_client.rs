@@ -114,6 +114,7 @@ impl FailoverClient {
                     Ok(_) | Err(NoResponse) => failure = RetriesExhausted::OutcomeUnknown,
                 }
             }
+
             // Close the connection on failover, so that a client does not keep a connection to every node.
             self.connections[node] = None;
             if first_sent_at.elapsed() > RETRY_TIMEOUT {
@@ -123,6 +124,7 @@ impl FailoverClient {
             node = self.next_node(node);
             last_sent_at = Instant::now();
         };
+
         RetryOutcome {
             response,
             first_sent_at,

@@ -126,6 +126,7 @@ async fn run(
         stats: RefCell::new(ClientStats::new()),
     });
     reservation_batch::spawn_senders(&generator, &nodes);
+
     generator.stats.borrow_mut().started_at = Instant::now();
     run_buyers(&generator).await;
     let mut stats = generator.stats.replace(ClientStats::new());

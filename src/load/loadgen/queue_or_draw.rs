@@ -66,6 +66,7 @@ impl QueueOrDrawBuyer {
         let path = format!("/v1/groups/{}/queue", self.generator.workload.product);
         let mut place: QueuePlaceJson = self.join(&path, "{}").await?;
         self.record_join(None);
+
         while place.status == EntryWord::Waiting {
             let is_sale_on =
                 self.sleep_unless_sale_ends(Duration::from_secs(place.poll_after_seconds?)).await;
@@ -74,6 +75,7 @@ impl QueueOrDrawBuyer {
         }
         (place.status == EntryWord::Admitted)
             .then(|| self.update_entrant_record(|buyer| buyer.was_admitted_or_won = true))?;
+
         loop {
             let response = reservation::reserve(&self.generator, self.attempt).await?;
             (response.str_field("code") == Some("sold_out")).then_some(())?;
@@ -91,6 +93,7 @@ impl QueueOrDrawBuyer {
         let path = format!("/v1/groups/{product}/draw/entries");
         let mut entry: DrawEntryJson = self.join(&path, &format!("{{\"product_id\":\"{product}\"}}")).await?;
         self.record_join(Some(entry.ticket));
+
         draw_done.await;
         entry = self.poll(&path).await?;
         // Keep polling, because the node that responds may lag behind the node that reported the draw's end.
@@ -102,6 +105,7 @@ impl QueueOrDrawBuyer {
             self.attempt = self.attempt.next_attempt()?;
             return self.await_waitlist_reservation().await;
         }
+
         self.update_entrant_record(|buyer| buyer.was_admitted_or_won = true);
         {
             let winner_count = &mut self.generator.stats.borrow_mut().queue_or_draw_stats.winner_count;

@@ -220,6 +220,7 @@ impl fmt::Display for LoadReport {
         if let Some(BatchReport { size, requests }) = self.batch {
             writeln!(f, "batches    {requests} of up to {size} attempts")?;
         }
+
         write!(f, "granted    {}", self.granted)?;
         match self.granted.saturating_sub(sold) {
             // If nothing was sold, every reservation is unpaid, so the unpaid count is omitted.
@@ -232,12 +233,14 @@ impl fmt::Display for LoadReport {
         writeln!(f, "unknown    {}", self.unknown)?;
         write!(f, "sold       {sold} of {}, {oversold} oversold, {captured} captured, ", self.stock)?;
         writeln!(f, "{refunded} refunded, {} cards declined", self.declined)?;
+
         if let Some(faults) = self.provider_faults {
             writeln!(f, "provider   {faults} faults injected")?;
         }
         if let Some(node) = self.killed_node {
             self.write_outage(f, node)?;
         }
+
         match self.measured {
             0 => writeln!(f, "latency    not measured")?,
             measured => writeln!(f, "latency    {}, of {measured} attempts", self.latency_ms)?,
@@ -248,6 +251,7 @@ impl fmt::Display for LoadReport {
         if self.refused.contains_key(NOT_SENT) {
             writeln!(f, "           an attempt that was not sent counts as a minute")?;
         }
+
         let VerificationReport { nodes, holds, orders, .. } = &self.audit;
         let result = if self.audit.ok { "passed" } else { "FAILED" };
         let plural = if *nodes == 1 { "" } else { "s" };

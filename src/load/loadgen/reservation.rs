@@ -118,6 +118,7 @@ pub(super) fn record_result(
     } else {
         generator.outage_tracker.record_response(timing.last_sent_at, timing.done_at);
     }
+
     match result {
         Err(RetriesExhausted::OutcomeUnknown) => generator.stats.borrow_mut().unknown_outcome_count += 1,
         Err(RetriesExhausted::NotExecuted) => record_refusal(generator, "unavailable"),

@@ -161,12 +161,14 @@ fn record_results(
     let mut delay = RETRY_DELAY;
     let mut index = 0;
     let should_retry_rejected = generator.workload.behavior == BuyerBehavior::Realistic;
+
     batch.retain_mut(|pending| {
         let mut result = results.as_ref().map(|results| results[index]).map_err(|timeout| **timeout);
         index += 1;
         let first_sent_at = *pending.first_sent_at.get_or_insert(outcome.first_sent_at);
         pending.may_have_applied |=
             outcome.may_have_applied || result.is_ok_and(|result| result.status == 504);
+
         // If an earlier send may have taken effect, a 429 or 503 for a later send leaves the outcome unknown.
         // Such an attempt is therefore retried even if `should_retry_rejected` is false.
         let is_final = match result {
@@ -183,6 +185,7 @@ fn record_results(
         if !is_final && pending.may_have_applied {
             result = Err(RetriesExhausted::OutcomeUnknown);
         }
+
         let timing =
             AttemptTiming { started_at: pending.arrived_at, last_sent_at: outcome.last_sent_at, done_at };
         reservation::record_result(generator, pending.attempt, timing, result);
@@ -215,6 +218,7 @@ pub(crate) async fn check_batch_route(workload: &Workload, nodes: &[NodeEndpoint
     let requests = RequestFactory::new(workload);
     let bytes = requests.estimate_batch_bytes(workload.batch_size_max.unwrap_or(1));
     let request = requests.batch_request_with_body(&format!(r#"{{"attempts":[{{}}]}}{}"#, " ".repeat(bytes)));
+
     for endpoint in nodes {
         let Ok(mut connection) = Connection::open(endpoint).await else { continue };
         let Ok(response) = connection.send(&request).await else { continue };

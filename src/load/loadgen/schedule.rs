@@ -74,6 +74,7 @@ impl ArrivalSchedule {
     async fn send_attempts(&self, generator: &Rc<LoadGenerator>, started_at: Instant) -> (u64, Duration) {
         let mut ticks = interval(TICK_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         let mut arrival_count = 0;
         let mut lag = Duration::ZERO;
         let mut due_at = started_at;
@@ -82,6 +83,7 @@ impl ArrivalSchedule {
                 _ = ticks.tick() => {}
                 () = self.stop.cancelled() => break,
             }
+
             let now = Instant::now();
             lag = lag.max(now.saturating_duration_since(due_at));
             while arrival_count < self.attempt_count && due_at <= now {

@@ -59,6 +59,7 @@ pub(crate) async fn verify_nodes(
 ) -> Result<VerificationReport, Error> {
     let holds = &stats.holds;
     let mut report = VerificationReport { holds: holds.len(), ..VerificationReport::default() };
+
     let mut reachable_nodes = Vec::new();
     for node in nodes {
         match retry_until_no_violations(CATCH_UP_TIMEOUT, async || {
@@ -81,6 +82,7 @@ pub(crate) async fn verify_nodes(
         return Err(admin_client::Error::NoResponse { reasons: report.unreachable_errors.join("; ") }.into());
     }
     report.nodes = reachable_nodes.len();
+
     report.violations.extend(check_holds(&reachable_nodes, holds).await?);
     for NodeToVerify { name, api } in &reachable_nodes {
         let violations = retry_until_no_violations(CATCH_UP_TIMEOUT, async || {
@@ -92,6 +94,7 @@ pub(crate) async fn verify_nodes(
         let violations = violations.await?;
         report.violations.extend(violations.into_iter().map(|violation| format!("{name}: {violation}")));
     }
+
     report.ok = report.violations.is_empty();
     Ok(report)
 }

@@ -37,6 +37,7 @@ impl ProductCopy {
                 payment_mode: payment_mode.to_owned(),
             });
         }
+
         let closes_at = SystemTime::now() + duration + CLOSE_MARGIN;
         // No SKU or metadata, so that a warehouse cannot mistake the copy for the real product.
         let create_request_body = json!({
@@ -74,6 +75,7 @@ impl ProductCopy {
         let queue = &access["queue"];
         let body = &self.create_request_body;
         let opens_at = humantime::format_rfc3339_millis(opens_at).to_string();
+
         if queue.is_null() {
             let change = json!({ "opens_at": opens_at });
             return api
@@ -81,6 +83,7 @@ impl ProductCopy {
                 .await
                 .map(|_| false);
         }
+
         // A buyer who does not pay keeps their slot, so every unit then needs one.
         let slots_min = body["stock"].as_u64().filter(|_| body["payment"] != "provider").min(Some(1_000_000));
         let settings = json!({

@@ -97,6 +97,7 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     let crowd = args.page.browsers.map(|count| Ok::<_, Error>((count, args.page.signer()?))).transpose()?;
     let mut signals = ShutdownSignals::install()?;
     let api = args.connection.api_client()?;
+
     buyer_api(args)?;
     if !args.allow_sinks {
         tokio::select! {
@@ -105,9 +106,11 @@ pub async fn run(args: &Args) -> Result<(), Error> {
         }
     }
     warn_if_queue_or_draw(&api, args).await;
+
     if !args.copy && crowd.is_none() {
         return run_load_test(args, &args.product, &api, &mut signals).await;
     }
+
     let copy = tokio::select! {
         copy = ProductCopy::prepare(&api, &args.product, Duration::from_secs(args.duration), args.pay) => copy?,
         () = signals.recv() => return Err(Error::Interrupted),
@@ -122,6 +125,7 @@ pub async fn run(args: &Args) -> Result<(), Error> {
         Err(refused @ admin_client::Error::Refused { status: 400..500, .. }) => return Err(refused.into()),
         Err(error) => Err(error.into()),
     };
+
     let archived = tokio::select! {
         archived = copy.archive(&api) => archived.map_err(Error::from),
         () = signals.recv() => Err(Error::Interrupted),
@@ -143,6 +147,7 @@ async fn warn_if_queue_or_draw(api: &ApiClient, args: &Args) {
     let Ok(Ok(reply)) = tokio::time::timeout(Duration::from_secs(2), response_future).await else { return };
     let access: serde_json::Value = reply.json().unwrap_or_default();
     let Some(mode @ ("queue" | "draw")) = access["mode"].as_str() else { return };
+
     if args.page.browsers.is_some() && mode == "queue" {
         return;
     }
@@ -202,6 +207,7 @@ async fn run_browsers(
         prepared = prepare => prepared?,
         () = signals.recv() => return Err(Error::Interrupted),
     };
+
     let count = plan.count;
     let stop = plan.stop.clone();
     let stock = workload.initial_stock;
@@ -214,6 +220,7 @@ async fn run_browsers(
     if let Some(browsers) = &stats.browsers {
         browsers.print_warnings();
     }
+
     tokio::select! {
         result = verify_and_report(args, &workload, api, &stats, count) => result,
         () = signals.recv() => Err(Error::Interrupted),
@@ -231,6 +238,7 @@ async fn run_load_test(
         workload = prepare_workload(args, product, api, &buyer_api) => workload?,
         () = signals.recv() => return Err(Error::Interrupted),
     };
+
     let attempt_count = u64::from(args.rate) * args.duration;
     let buyer_count = args.buyers.unwrap_or(attempt_count).min(attempt_count);
     let schedule = ArrivalSchedule {
@@ -239,6 +247,7 @@ async fn run_load_test(
         buyer_numbers: 0..buyer_count,
         stop: CancellationToken::new(),
     };
+
     output::print_note(format_args!(
         "{} units of {}, {} attempts per second for {} s by {buyer_count} buyers",
         workload.initial_stock, workload.product, args.rate, args.duration
@@ -247,6 +256,7 @@ async fn run_load_test(
     let run = async move |generator: &Rc<LoadGenerator>| schedule.run_to_completion(generator).await;
     let stats =
         generate_load_with_progress(&workload, &buyer_api, (attempt_count, stop), run, signals).await?;
+
     tokio::select! {
         result = verify_and_report(args, &workload, api, &stats, buyer_count) => result,
         () = signals.recv() => Err(Error::Interrupted),
@@ -277,6 +287,7 @@ async fn prepare_workload(
             product.status
         ));
     }
+
     let workload = build_workload(args, &product)?;
     // Fail now if the token lacks the role that the audit after the test needs.
     api.call(ApiRequest::get("/v1/cluster")).await?;
@@ -289,6 +300,7 @@ async fn prepare_workload(
         }
         Err(error) => return Err(error.into()),
     }
+
     if workload.batch_size_max.is_some() {
         loadgen::check_batch_route(&workload, &buyer_api.endpoints().await?).await?;
     }
@@ -316,11 +328,13 @@ async fn verify_and_report(
     for failure in &verification.unreachable_errors {
         output::print_note(format_args!("unreachable node excluded from the audit: {failure}"));
     }
+
     let totals = fetch_sales_totals(workload, api).await?;
     let conditions = RunConditions { buyer_count, ..RunConditions::default() };
     let report =
         LoadReport::new(workload, conditions, stats, &LeaderOutageTracker::default(), totals, verification);
     output::print_report(&report, args.connection.json);
+
     match report.violations() {
         violations if violations.is_empty() => Ok(()),
         violations => Err(Error::VerificationFailed { reasons: violations.join("; ") }),
@@ -368,6 +382,7 @@ async fn generate_load_with_progress(
         outage_tracker: Arc::clone(&outage_tracker),
     };
     let stats = loadgen::spawn_load_generator(config, run)?;
+
     let interrupted = async {
         signals.recv().await;
         stop.cancel();
@@ -378,6 +393,7 @@ async fn generate_load_with_progress(
         never = loadgen::show_progress(arrival_count, &progress, &outage_tracker) => match never {},
         () = interrupted => return Err(Error::HoldsAbandoned { hold_duration: workload.hold_duration }),
     };
+
     loadgen::warn_if_behind_schedule(&stats);
     Ok(stats)
 }
@@ -395,6 +411,7 @@ async fn fetch_sales_totals(workload: &Workload, api: &ApiClient) -> Result<Sale
     if pending_count > 0 {
         output::print_note(format_args!("{pending_count} orders are still awaiting capture"));
     }
+
     let stock = loadgen::fetch_stock(api, &workload.product).await?;
     let count = |predicate: fn(&&OrderJson) -> bool| orders.iter().filter(predicate).count() as u64;
     Ok(SalesTotals {
