@@ -5,6 +5,7 @@
 //! hash map order. The same command batches therefore produce the same state on every replica.
 //! `engine/clippy.toml` enforces this.
 
+mod containers;
 pub mod lanes;
 pub mod record_lists;
 mod shard;

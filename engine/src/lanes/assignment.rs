@@ -1,7 +1,7 @@
 //! A product's stock can be split across several shards, and each shard's share is called a lane. This module
 //! assigns lanes to shards and buyers to lanes.
 
-use crate::state::hashing;
+use crate::containers::hashing;
 use crate::types::{BuyerId, ProductId, ShardId};
 
 /// Returns the shard of a product's lane. Lane 0 is on the shard that the product's id maps to, and the other

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::cursor::ListCursor;
 use super::record::{IndexKeys, ListFilter, ListedRecord};
+use crate::containers::{StorageSlot, hashing};
 use crate::snapshot::StateSnapshot;
-use crate::state::{StorageSlot, hashing};
 use crate::types::ProductId;
 
 /// Indexes each record by product, by buyer and by its optional reference (an id that the merchant assigns).

@@ -8,9 +8,9 @@ use super::cursor::ListCursor;
 use super::index::{BucketKey, IndexEntry, scan_bucket, short_hash};
 use super::record::ListedRecord;
 use super::search::{OrderSearch, SearchedFields};
+use crate::containers::{StorageSlot, hashing};
 use crate::snapshot::StateSnapshot;
 use crate::state::order::Order;
-use crate::state::{StorageSlot, hashing};
 
 pub(super) struct SearchIndex {
     /// Order numbers and payment ids. Every order has them, so the entries omit the sort key.

@@ -2,7 +2,7 @@
 
 use super::Shard;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::StorageSlot;
+use crate::containers::StorageSlot;
 use crate::state::access_codes::{Code, CodeSetId, CodeUse};
 use crate::state::product::Product;
 use crate::types::access_code::{

@@ -4,7 +4,7 @@
 use super::Shard;
 use super::commands::claims::Availability;
 use super::commands::reservation_checks;
-use crate::state::StorageSlot;
+use crate::containers::StorageSlot;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::product::Product;
 use crate::types::command::{Command, ReservationAttempt};

@@ -6,7 +6,8 @@ use smallvec::SmallVec;
 use super::context::ApplyContext;
 use super::prefetch::PREFETCH_LOOKUP_COUNT;
 use super::{Shard, recovery};
-use crate::state::{InvariantViolation, StorageSlot};
+use crate::containers::StorageSlot;
+use crate::state::InvariantViolation;
 use crate::types::limits::{DUE_TIMERS_MAX, RECORD_RETENTION};
 use crate::types::{Batch, Command, Event, Feature, UnixMillis};
 

@@ -2,9 +2,9 @@
 //! hide the personal data of erased buyers.
 
 use super::Shard;
+use crate::containers::hashing;
 use crate::state::archive::ArchiveManifest;
 use crate::state::buyer_erasures::ErasedBuyers;
-use crate::state::hashing;
 use crate::types::view::OrderView;
 use crate::types::{BuyerId, IntentId, ReservationId, UnixMillis};
 

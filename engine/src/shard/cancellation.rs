@@ -9,7 +9,7 @@ use std::ops::Bound;
 use super::Shard;
 use super::commands::{change_status, refund};
 use super::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::StorageSlot;
+use crate::containers::StorageSlot;
 use crate::state::cancellations::{Cancellation, RecordId};
 use crate::state::order::Order;
 use crate::state::saga::Saga;

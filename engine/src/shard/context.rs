@@ -1,8 +1,9 @@
 //! The context in which a shard applies a command or timer.
 
 use super::Shard;
+use crate::containers::{NO_SLOT, StorageSlot};
+use crate::state::InvariantViolation;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
-use crate::state::{InvariantViolation, NO_SLOT, StorageSlot};
 use crate::types::command::Reserve;
 use crate::types::limits::{OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD, RECORD_RETENTION};
 use crate::types::{

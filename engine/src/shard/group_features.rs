@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Shard;
-use crate::state::StorageSlot;
+use crate::containers::StorageSlot;
 use crate::types::{ConflictingStatus, GroupFeature, InvalidField, ProductId, Refusal};
 
 impl Shard {

@@ -1,8 +1,9 @@
 //! State transitions of holds, and the stock changes that they cause.
 
 use super::context::{ApplyContext, IdempotencyTarget};
+use crate::containers::{NO_SLOT, StorageSlot};
+use crate::state::InvariantViolation;
 use crate::state::stock::StockCounter;
-use crate::state::{InvariantViolation, NO_SLOT, StorageSlot};
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::view::ReservationStatus;
 use crate::types::{CommandSuccess, ConflictingStatus, Refusal};

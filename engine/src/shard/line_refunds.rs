@@ -7,7 +7,7 @@
 
 use super::Shard;
 use super::context::ApplyContext;
-use crate::state::StorageSlot;
+use crate::containers::StorageSlot;
 use crate::types::command::{Refund, RefundLines, RestockOptions};
 use crate::types::money::nearest_share;
 use crate::types::view::{OrderStatus, OrderView, RefundStatus, RefundView};

@@ -4,10 +4,11 @@ use smallvec::{SmallVec, smallvec};
 
 use super::Shard;
 use super::context::ApplyContext;
+use crate::containers::StorageSlot;
+use crate::state::InvariantViolation;
 use crate::state::order::Order;
 use crate::state::reservation::Reservation;
 use crate::state::stock::{self, StockCounter};
-use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::Feature;
 
 /// The product and the units of each line.

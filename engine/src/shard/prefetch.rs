@@ -7,8 +7,8 @@
 use smallvec::SmallVec;
 
 use super::Shard;
-pub use crate::state::hash_index::PREFETCH_LOOKUP_COUNT;
-use crate::state::{StorageSlot, hashing};
+pub use crate::containers::hash_index::PREFETCH_LOOKUP_COUNT;
+use crate::containers::{StorageSlot, hashing};
 use crate::types::command::Command;
 use crate::types::{ApplyOutcome, CommandSuccess, OrderId, ReservationId};
 

@@ -2,6 +2,7 @@
 //! updates the state hash (`digest`), the sales statistics and the index of pending payment provider calls.
 
 use super::Shard;
+use crate::containers::{NO_SLOT, StorageSlot};
 use crate::state::archive::ArchivedPurchaseUnits;
 use crate::state::cancellations::RecordId;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind, ResultObjectKind, digest_of_result};
@@ -11,8 +12,8 @@ use crate::state::purchase_limit_usage::UsageKey;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::{PaymentAttempt, Saga};
+use crate::state::state_hash;
 use crate::state::state_hash::cas_value_digest;
-use crate::state::{NO_SLOT, StorageSlot, state_hash};
 use crate::types::command::CasRegister;
 use crate::types::{AccountName, ReservationId, UnixMillis};
 

@@ -2,7 +2,7 @@
 
 use super::Shard;
 use super::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::StorageSlot;
+use crate::containers::StorageSlot;
 use crate::types::limits::REPORT_PRODUCTS_PER_PAGE;
 use crate::types::report::{Funnel, ProductReport, ReportView, TaxTotal};
 use crate::types::view::ReservationStatus;

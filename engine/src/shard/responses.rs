@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::Shard;
 use super::commands::erase_buyer;
-use crate::state::StorageSlot;
+use crate::containers::StorageSlot;
 use crate::state::saga::Saga;
 use crate::types::sign_in::SignInOutcome;
 use crate::types::view::{Grant, PaymentView, RefundStatus, RefundView, ReservationStatus};

@@ -2,8 +2,8 @@
 
 use super::Shard;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::StorageSlot;
-use crate::state::hashing;
+use crate::containers::StorageSlot;
+use crate::containers::hashing;
 use crate::types::idempotency::keyed_hash;
 use crate::types::limits::LISTED_SALES_MAX;
 use crate::types::sale::{AddressProblem, CardHash, Quote, SaleSettings, SaleView, SetSale};

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use std::str::FromStr;
 
 use super::Shard;
-use crate::state::{NO_SLOT, StorageSlot};
+use crate::containers::{NO_SLOT, StorageSlot};
 use crate::types::command::{
     AbandonCheckout, AdjustStock, Cancel, Checkout, Command, Confirm, InitShard, Purchase, PutProduct,
     Refund, Reserve,

@@ -2,7 +2,7 @@
 //! share of a product's stock.
 
 use super::Shard;
-use crate::state::StorageSlot;
+use crate::containers::StorageSlot;
 use crate::state::product::Product;
 use crate::state::reservation::Reservation;
 use crate::types::lane::{LaneTransfer, LaneView, SharedProductState};

@@ -10,10 +10,10 @@ use super::format::{Footer, Header, RecordCounts, SnapshotSection};
 use super::records_to_rows::{self, RankMaps};
 use super::state_snapshot::StateSnapshot;
 use crate::codec;
-use crate::state::StorageSlot;
+use crate::containers::StorageSlot;
+use crate::containers::page::RECORDS_PER_PAGE;
+use crate::containers::paged_slab::SlabSnapshot;
 use crate::state::outbox::{JournalState, OutboxPage};
-use crate::state::page::RECORDS_PER_PAGE;
-use crate::state::paged_slab::SlabSnapshot;
 use crate::types::archive::ArchiveFile;
 use crate::types::{CommandSuccess, Recovery};
 

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::StateSnapshot;
 use crate::codec;
+use crate::containers::StorageSlot;
 use crate::record_lists::ListCursor;
-use crate::state::StorageSlot;
 use crate::state::archive::ArchiveManifest;
 use crate::state::archived_order::{ArchivedOrder, can_archive_order};
 use crate::state::buyer_erasures::ErasedBuyers;

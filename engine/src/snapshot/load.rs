@@ -3,9 +3,9 @@
 use super::error::Error;
 use super::format::{Footer, Header, RecordCounts, SnapshotSection};
 use crate::codec;
+use crate::containers::hash_index::DuplicateKey;
+use crate::containers::{NO_SLOT, StorageSlot};
 use crate::shard::Shard;
-use crate::state::hash_index::DuplicateKey;
-use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::ShardId;
 use crate::types::view::ReservationStatus;
 

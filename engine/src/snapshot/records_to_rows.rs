@@ -6,14 +6,14 @@ use super::format::{
     RefundRow, ReservationRow,
 };
 use crate::codec::OmittedIfDefault;
+use crate::containers::paged_slab::SlotRanks;
+use crate::containers::{NO_SLOT, StorageSlot};
 use crate::state::archive::ArchivedPurchaseUnits;
 use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind};
 use crate::state::order::Order;
-use crate::state::paged_slab::SlotRanks;
 use crate::state::product::Product;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
-use crate::state::{NO_SLOT, StorageSlot};
 
 /// Slot-to-rank maps for every kind of record that others refer to.
 pub(super) struct RankMaps {

@@ -12,11 +12,12 @@ use super::format::{
     RefundRow, ReservationRow,
 };
 use super::load::SnapshotLoader;
+use crate::containers::hash_index::PREFETCH_LOOKUP_COUNT;
+use crate::containers::{NO_SLOT, StorageSlot, hashing};
 use crate::shard::Shard;
 use crate::state::access_codes::{Code, CodeSetId};
 use crate::state::access_list::{AccessEntry, AccessKind, AccessList};
 use crate::state::buyer_erasures::Tombstone;
-use crate::state::hash_index::PREFETCH_LOOKUP_COUNT;
 use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind};
 use crate::state::optional_fields::OptionalFields;
 use crate::state::order::Order;
@@ -26,7 +27,6 @@ use crate::state::quotas::Quota;
 use crate::state::refund::Refund;
 use crate::state::reservation::Reservation;
 use crate::state::saga::Saga;
-use crate::state::{NO_SLOT, StorageSlot, hashing};
 use crate::types::access::EntryStatus;
 use crate::types::access_code::CodeSetView;
 use crate::types::archive::ArchiveFile;

@@ -3,16 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::containers::paged_slab::SlabSnapshot;
+use crate::containers::{NO_SLOT, StorageSlot, hashing};
 use crate::shard::{Shard, scalar_fields_digest};
 use crate::state::access_codes::CodesSnapshot;
 use crate::state::access_store::AccessSnapshot;
+use crate::state::activity;
 use crate::state::archive::{ArchiveManifest, ArchivedPurchaseUnits};
 use crate::state::buyer_erasures::Tombstones;
 use crate::state::cancellations::CancellationRecords;
 use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind, digest_of_result};
 use crate::state::order::Order;
 use crate::state::outbox::{Outbox, digest_of_consumer};
-use crate::state::paged_slab::SlabSnapshot;
 use crate::state::payment_provider_events::digest_of_cursor;
 use crate::state::product::{Product, digest_of_catalog_data};
 use crate::state::quotas::Quota;
@@ -26,7 +28,6 @@ use crate::state::sign_ins::{self, SignIn};
 use crate::state::staff_tokens::StaffTokens;
 use crate::state::state_hash::{self, DigestSum};
 use crate::state::storefront::Storefront;
-use crate::state::{NO_SLOT, StorageSlot, activity, hashing};
 use crate::types::command::CasRegister;
 use crate::types::operator::Activity;
 use crate::types::view::{OrderView, ReservationStatus, ReservationView};

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::hash_index::HashIndex;
-use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
-use super::{StorageSlot, hashing};
+use crate::containers::hash_index::HashIndex;
+use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::containers::{StorageSlot, hashing};
 use crate::types::access_code::{CodeHash, CodeSetView};
 use crate::types::{CodeSetName, GroupId};
 

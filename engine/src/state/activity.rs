@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::StorageSlot;
-use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
+use crate::containers::StorageSlot;
+use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::record_lists::fold_text;
 use crate::types::limits::ACTIVITIES_PER_SHARD;
 use crate::types::operator::{Activity, ActivityQuery};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use super::hashing::hash_random_bits;
+use crate::containers::hashing::hash_random_bits;
 
 const COUNTER_COUNT: usize = 1 << 18;
 

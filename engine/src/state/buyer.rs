@@ -4,12 +4,12 @@
 
 use std::hint::black_box;
 
-use super::chunked_vec::ChunkedVec;
-use super::hash_index::{DuplicateKey, HashIndex};
-use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::purchase_limit_usage::{BuyerUsage, ProductUsage, UsageKey};
-use super::slot_lists::SlotLists;
-use super::{NO_SLOT, StorageSlot, hashing};
+use crate::containers::chunked_vec::ChunkedVec;
+use crate::containers::hash_index::{DuplicateKey, HashIndex};
+use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::containers::slot_lists::SlotLists;
+use crate::containers::{NO_SLOT, StorageSlot, hashing};
 use crate::types::BuyerId;
 
 /// A buyer's counters, derived from the records (such as reservations and orders) that refer to the buyer.

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::StorageSlot;
 use super::access_list::AccessEntry;
+use crate::containers::StorageSlot;
 use crate::types::UnixMillis;
 use crate::types::access::EntryStatus;
 use crate::types::gate::{AddressUsage, VisitorAddress};

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::hash_index::{DuplicateKey, HashIndex};
-use super::paged_queue::PagedQueue;
-use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::state_hash::{DigestKind, DigestMixer};
-use super::{NO_SLOT, StorageSlot, hashing};
+use crate::containers::hash_index::{DuplicateKey, HashIndex};
+use crate::containers::paged_queue::PagedQueue;
+use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::containers::{NO_SLOT, StorageSlot, hashing};
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::{CommandSuccess, IdempotencyFingerprint, UnixMillis};
 

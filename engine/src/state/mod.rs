@@ -2,8 +2,7 @@
 //!
 //! Records live in copy-on-write pages and refer to each other by slot: an index into those pages. Slots can
 //! differ between replicas, so observable behaviour must not depend on them. Indexes, timers and per-buyer
-//! counters are derived from the records and are not part of snapshots. All structures grow in small steps,
-//! so that a large reallocation never stalls the shard.
+//! counters are derived from the records and are not part of snapshots.
 
 pub(crate) mod access_codes;
 pub(crate) mod access_list;
@@ -15,19 +14,12 @@ pub(crate) mod archived_order;
 pub(crate) mod buyer;
 pub(crate) mod buyer_erasures;
 pub(crate) mod cancellations;
-pub(crate) mod chunked_vec;
 pub(crate) mod gate_visitors;
-pub(crate) mod hash_index;
-pub(crate) mod hashing;
 pub(crate) mod idempotency;
 pub(crate) mod optional_fields;
 pub(crate) mod order;
 pub(crate) mod order_store;
 pub(crate) mod outbox;
-pub(crate) mod page;
-pub(crate) mod page_directory;
-pub(crate) mod paged_queue;
-pub(crate) mod paged_slab;
 pub(crate) mod payment_provider_events;
 pub(crate) mod pending_tasks;
 pub(crate) mod product;
@@ -41,7 +33,6 @@ pub(crate) mod saga;
 pub(crate) mod sale_settings;
 pub(crate) mod sales_stats;
 pub(crate) mod sign_ins;
-pub(crate) mod slot_lists;
 pub(crate) mod staff_tokens;
 pub(crate) mod state_hash;
 pub(crate) mod stock;
@@ -49,11 +40,6 @@ pub(crate) mod stock_lane;
 pub(crate) mod storefront;
 pub(crate) mod timers;
 pub(crate) mod waiting_buyers;
-
-/// A record's index in its [`paged_slab::PagedSlab`].
-pub(crate) type StorageSlot = u32;
-
-pub(crate) const NO_SLOT: StorageSlot = StorageSlot::MAX;
 
 /// The error for a broken stock invariant. The command that detects it leaves the stock unchanged and freezes
 /// the product, which stops the product's sale.

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use super::chunked_vec::ChunkedVec;
-use super::hash_index::{DuplicateKey, HashIndex};
 use super::order::Order;
-use super::paged_slab::{PagedSlab, SlabSnapshot};
-use super::slot_lists::SlotLists;
-use super::{NO_SLOT, StorageSlot, hashing};
+use crate::containers::chunked_vec::ChunkedVec;
+use crate::containers::hash_index::{DuplicateKey, HashIndex};
+use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::containers::slot_lists::SlotLists;
+use crate::containers::{NO_SLOT, StorageSlot, hashing};
 use crate::types::sale::CardHash;
 use crate::types::view::OrderStatus;
 use crate::types::{Currency, IntentId, OrderId, ReservationId};

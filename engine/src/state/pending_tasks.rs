@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use super::StorageSlot;
+use crate::containers::StorageSlot;
 use crate::types::{ReservationId, UnixMillis};
 
 #[derive(Default)]

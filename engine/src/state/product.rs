@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::hash_index::HashIndex;
-use super::paged_slab::{PagedSlab, SlabSnapshot};
+use super::InvariantViolation;
 use super::reports::Demand;
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::stock::{self, StockCounter};
 use super::stock_lane::Lane;
-use super::{InvariantViolation, StorageSlot, hashing};
 use crate::codec::OmittedIfDefault;
+use crate::containers::hash_index::HashIndex;
+use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::containers::{StorageSlot, hashing};
 use crate::lanes::whole_product_view;
 use crate::types::quota::QuotaRoom;
 use crate::types::view::ProductView;

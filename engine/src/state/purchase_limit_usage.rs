@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{NO_SLOT, StorageSlot};
+use crate::containers::{NO_SLOT, StorageSlot};
 
 /// Identifies a product by its product group and its storage slot. Sorts by group first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use bincode::{Decode, Encode};
 use smallvec::SmallVec;
 
-use super::StorageSlot;
-use super::chunked_vec::ChunkedVec;
-use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::product::Products;
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::stock::StockCounter;
+use crate::containers::StorageSlot;
+use crate::containers::chunked_vec::ChunkedVec;
+use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::types::quota::QuotaRoom;
 use crate::types::{GroupId, QuotaName};
 

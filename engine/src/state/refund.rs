@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use bincode::{Decode, Encode};
 
-use super::hash_index::HashIndex;
-use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
 use super::state_hash::{DigestKind, DigestMixer};
-use super::{StorageSlot, hashing};
 use crate::codec::OmittedIfDefault;
+use crate::containers::hash_index::HashIndex;
+use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::containers::{StorageSlot, hashing};
 use crate::types::command::RestockOptions;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
 use crate::types::view::{RefundStatus, RefundView};

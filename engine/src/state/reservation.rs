@@ -3,12 +3,12 @@
 
 use std::borrow::Cow;
 
-use super::hash_index::{DuplicateKey, HashIndex};
 use super::optional_fields::{OptionalFields, OriginalHold, PurchaseDetails};
-use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::state_hash::{DigestKind, DigestMixer};
-use super::{StorageSlot, hashing};
 use crate::codec::OmittedIfDefault;
+use crate::containers::hash_index::{DuplicateKey, HashIndex};
+use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::containers::{StorageSlot, hashing};
 use crate::types::limits::{EXTERNAL_PAYMENT_GRACE, PROVIDER_PAYMENT_GRACE};
 use crate::types::view::{PaymentView, ReservationStatus, ReservationView};
 use crate::types::{BuyerId, Currency, DurationMillis, Money, OrderId, ProductId, ReservationId, UnixMillis};

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
 
-use super::StorageSlot;
-use super::paged_slab::{PagedSlab, SlabSnapshot};
 use super::state_hash::{DigestKind, DigestMixer, DigestSum};
+use crate::containers::StorageSlot;
+use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::types::sign_in::SignInRequest;
 use crate::types::{BuyerId, SignInId, UnixMillis};
 

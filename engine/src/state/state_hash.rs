@@ -4,18 +4,12 @@
 use bincode::Encode;
 
 use crate::codec;
+use crate::containers::hashing::folded_multiply;
 use crate::types::Recovery;
 use crate::types::command::CasRegister;
 
 /// 2^64 divided by the golden ratio: an odd constant that mixes bits well.
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
-
-/// Multiplies to 128 bits and XORs the two halves.
-#[expect(clippy::cast_possible_truncation, reason = "each cast selects one half of the product")]
-pub(crate) fn folded_multiply(a: u64, b: u64) -> u64 {
-    let product = u128::from(a) * u128::from(b);
-    (product as u64) ^ ((product >> 64) as u64)
-}
 
 /// A domain separator, so that objects of different kinds hash differently.
 #[derive(Clone, Copy)]

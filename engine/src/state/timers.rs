@@ -7,8 +7,9 @@
 
 use std::collections::BTreeMap;
 
-use super::slot_lists::SlotLists;
-use super::{InvariantViolation, NO_SLOT, StorageSlot};
+use super::InvariantViolation;
+use crate::containers::slot_lists::SlotLists;
+use crate::containers::{NO_SLOT, StorageSlot};
 use crate::types::UnixMillis;
 
 /// A deadline, and the time at which the reservation was created.

@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use super::StorageSlot;
+use crate::containers::StorageSlot;
 
 const CHUNK_LEN_MAX: usize = 1_024;
 
@@ -173,7 +173,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::state::hashing::hash_random_bits;
+    use crate::containers::hashing::hash_random_bits;
 
     #[test]
     fn waiters_match_btree_map_after_inserts_and_removals() {

@@ -4,8 +4,8 @@
 //! the group when it builds the response.
 
 use super::conflict_refusal;
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
-use crate::state::StorageSlot;
 use crate::state::access_list::{AccessKind, DrawRecord, QueueRecord};
 use crate::state::product::Product;
 use crate::types::access::{

@@ -2,9 +2,9 @@
 //! buyer's request to join or leave a list.
 
 use super::{access_mode, conflict_refusal, draw, draw_entrants, gate, queue, waitlist};
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
-use crate::state::StorageSlot;
 use crate::state::access_list::{AccessEntry, AccessKind, EntryDetails, PriorityTier};
 use crate::types::access::{
     AccessCommand, AccessConflict, AccessListId, AccessListName, EntryStatus, JoinRequest,

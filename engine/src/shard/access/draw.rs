@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 
 use super::commands::{EntryPosition, JoinPlan};
 use super::{IMMEDIATELY, conflict_refusal, draw_entrants};
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
-use crate::state::StorageSlot;
 use crate::state::access_list::{AccessEntry, AccessKind, DrawRecord, PriorityTier};
 use crate::state::access_store::{AccessIndex, ListSchedule};
 use crate::types::access::{AccessConflict, AccessListId, DrawPhase, EntryStatus};

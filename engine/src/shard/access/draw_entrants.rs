@@ -3,8 +3,8 @@
 //! An excluded entry stays in its list, so that it is stored, erased and purged like any other.
 
 use super::{conflict_refusal, draw};
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
-use crate::state::StorageSlot;
 use crate::state::access_list::{AccessEntry, DrawRecord};
 use crate::types::access::{AccessConflict, AccessField, AccessListId, EntryStatus};
 use crate::types::limits::ADMIT_BUYERS_MAX;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
-use crate::state::StorageSlot;
 use crate::types::access::{AccessListName, EntryCursor, EntryView, ListedEntry, ListedEntryExtension};
 use crate::types::{Refusal, UnixMillis};
 

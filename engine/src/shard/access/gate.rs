@@ -2,6 +2,7 @@
 
 use super::commands::EntryPosition;
 use super::{access_mode, conflict_refusal, gate_presence, queue};
+use crate::containers::{NO_SLOT, StorageSlot};
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::state::access_codes::CodeUse;
@@ -9,7 +10,6 @@ use crate::state::access_list::{
     AccessKind, EntryDetails, GateRecord, PassRecord, PriorityTier, QueueRecord,
 };
 use crate::state::access_store::StockSupply;
-use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::access::{
     AccessConflict, AccessField, AccessListId, AccessModeKind, EntryStatus, QueueSettings,
 };

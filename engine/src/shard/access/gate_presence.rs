@@ -4,8 +4,8 @@
 //! sort key, so they return to their position.
 
 use super::{IMMEDIATELY, gate, queue};
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
-use crate::state::StorageSlot;
 use crate::state::access_list::{GateRecord, PriorityTier, QueueRecord, RollCall};
 use crate::state::access_store::AccessIndex;
 use crate::types::access::{AccessListId, EntryStatus};

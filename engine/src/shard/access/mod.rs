@@ -25,10 +25,10 @@ pub use views::DrawSnapshot;
 
 use super::Shard;
 use super::context::ApplyContext;
+use crate::containers::{NO_SLOT, StorageSlot};
 use crate::state::access_list::{AccessEntry, AccessKind, AccessList, DrawRecord, QueueRecord};
 use crate::state::access_store::{Access, ListSchedule, ProductGroupLists, StockSupply};
 use crate::state::admitted_filter::AdmittedFilter;
-use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::access::{
     AccessConflict, AccessEvent, AccessListId, AccessModeKind, DrawPhase, EntryStatus,
 };

@@ -5,12 +5,12 @@ use super::commands::{EntryPosition, JoinPlan};
 use super::gate_presence::{self, GateStep};
 use super::{IMMEDIATELY, conflict_refusal, gate};
 use crate::codec::OmittedIfDefault;
+use crate::containers::{StorageSlot, hashing};
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
 use crate::state::access_list::{AccessList, EntryDetails, PriorityTier, QueueRecord};
 use crate::state::access_store::{ListSchedule, StockSupply};
 use crate::state::reservation::Reservation;
-use crate::state::{StorageSlot, hashing};
 use crate::types::access::{
     AccessConflict, AccessField, AccessListId, EntryStatus, QueueSettings, QueueState,
 };

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::conflict_refusal;
 use crate::codec::OmittedIfDefault;
+use crate::containers::StorageSlot;
+use crate::containers::paged_slab::SlabSnapshot;
 use crate::shard::Shard;
-use crate::state::StorageSlot;
 use crate::state::access_list::{AccessEntry, AccessKind, AccessList, EntryDetails};
-use crate::state::paged_slab::SlabSnapshot;
 use crate::state::product::Product;
 use crate::types::access::{
     AccessConflict, AccessListId, AccessListName, AccessTask, AccessView, DrawContents, DrawEntry, DrawView,

@@ -6,13 +6,13 @@
 
 use super::commands::{EntryPosition, JoinPlan};
 use super::{IMMEDIATELY, conflict_refusal, draw_entrants, queue};
+use crate::containers::{StorageSlot, hashing};
 use crate::shard::Shard;
 use crate::shard::commands::{reservation_checks, reserve};
 use crate::shard::context::ApplyContext;
 use crate::state::access_list::{AccessList, PriorityTier};
 use crate::state::access_store::ListSchedule;
 use crate::state::waiting_buyers::Waiter;
-use crate::state::{StorageSlot, hashing};
 use crate::types::access::{
     AccessConflict, AccessListId, AccessModeKind, DrawPhase, EntryStatus, QueueState,
 };

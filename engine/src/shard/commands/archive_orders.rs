@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use itertools::Itertools;
 
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::StorageSlot;
 use crate::state::archived_order::{ArchivedOrder, can_archive_order};
 use crate::state::refund::Refund;
 use crate::types::archive::{ArchiveFile, ArchiveFileId, ArchiveOrders, ArchiveTotals, RestoreOrder};

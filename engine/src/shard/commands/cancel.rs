@@ -1,7 +1,7 @@
 //! Cancels a held reservation and puts its units back on sale immediately.
 
+use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::StorageSlot;
 use crate::types::command::Cancel;
 use crate::types::view::ReservationStatus;
 use crate::types::{CommandSuccess, Refusal};

@@ -4,9 +4,9 @@ use smallvec::smallvec;
 
 use super::claims::{Availability, Claims, LimitClaim, UncommittedStockClaim, add_claim, quota_claims};
 use super::reservation_checks::{self as checks, BuyerLookup};
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::lines::Lines;
-use crate::state::StorageSlot;
 use crate::state::access_codes::{CodeUse, index_hash};
 use crate::types::access::AccessModeKind;
 use crate::types::access_code::CodeProblem;

@@ -1,8 +1,8 @@
 //! Pauses, resumes or archives a product. Existing reservations are not affected.
 
 use super::product_edit;
+use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::StorageSlot;
 use crate::types::command::StatusChange;
 use crate::types::{Feature, ProductId};
 

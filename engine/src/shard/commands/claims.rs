@@ -2,8 +2,8 @@
 
 use smallvec::SmallVec;
 
+use crate::containers::{StorageSlot, hashing};
 use crate::shard::Shard;
-use crate::state::{StorageSlot, hashing};
 use crate::types::quota::QuotaRoom;
 
 impl Shard {

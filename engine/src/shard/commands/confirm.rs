@@ -4,9 +4,9 @@
 use super::order::{self, OrderPayment};
 use super::{edit_reservation, reservation_checks, reserve};
 use crate::codec::OmittedIfDefault;
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::StorageSlot;
 use crate::state::optional_fields::SaleExtension;
 use crate::state::order::Order;
 use crate::state::reservation::Reservation;

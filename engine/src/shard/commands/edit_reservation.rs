@@ -3,12 +3,13 @@
 
 use super::reservation_checks;
 use crate::codec::OmittedIfDefault;
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
+use crate::state::InvariantViolation;
 use crate::state::optional_fields::{OptionalFields, PurchaseDetails, SaleRecord};
 use crate::state::reservation::Reservation;
 use crate::state::stock::StockCounter;
-use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::limits::{BUYER_EDITS_MAX, EXTRA_CHARGES_MAX, QUANTITY_MAX};
 use crate::types::sale::{AddressProblem, Quote, Tax, TaxSource};
 use crate::types::view::ReservationStatus;

@@ -6,8 +6,9 @@
 //! that finds a pending transfer can resume it.
 
 use super::product_edit;
+use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::{StorageSlot, stock};
+use crate::state::stock;
 use crate::types::lane::{LaneTransfer, LaneTransferState};
 use crate::types::limits::STOCK_MAX;
 use crate::types::{ConflictingStatus, InvalidField, Refusal, Stock};

@@ -1,8 +1,8 @@
 //! Creates orders from reservations, and checks whether a reservation may be paid.
 
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
-use crate::state::StorageSlot;
 use crate::state::order::{Order, ProviderPayment};
 use crate::state::reservation::Reservation;
 use crate::types::sale::{AddressProblem, CardHash};

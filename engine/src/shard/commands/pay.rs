@@ -3,9 +3,9 @@
 
 use super::{order, reservation_checks};
 use crate::codec::OmittedIfDefault;
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::StorageSlot;
 use crate::state::reservation::Reservation;
 use crate::state::saga::{AttemptSettings, PaymentAttempt};
 use crate::types::ProductName;

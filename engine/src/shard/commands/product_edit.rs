@@ -1,7 +1,7 @@
 //! Steps shared by the operator commands that change products.
 
+use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::StorageSlot;
 use crate::types::{
     CommandSuccess, ConflictingStatus, InvalidField, ProductDetails, ProductId, Refusal, SaleTerms,
 };

@@ -1,8 +1,8 @@
 //! Records a webhook event from the payment provider. Each distinct event triggers a poll of the payment
 //! intent or refund that it names.
 
+use crate::containers::{StorageSlot, hashing};
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::{StorageSlot, hashing};
 use crate::types::Refusal;
 use crate::types::command::ProviderEvent;
 

@@ -2,9 +2,9 @@
 //! a lane. The shard that creates such a product holds lane 0, which starts with all the stock.
 
 use super::product_edit::{self, product_result};
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::StorageSlot;
 use crate::state::product::Product;
 use crate::state::stock_lane::Lane;
 use crate::types::access::AccessField;

@@ -3,9 +3,9 @@
 //! If the merchant collected the payment externally, the merchant also returns the money, and the refund is
 //! only recorded here. A refund through the payment provider starts here and completes in `saga/refund.rs`.
 
+use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::shard::{Shard, line_refunds};
-use crate::state::StorageSlot;
 use crate::state::order::Order;
 use crate::state::refund::{ProviderRefund, Refund as Record, RefundOrigin};
 use crate::types::command::Refund;

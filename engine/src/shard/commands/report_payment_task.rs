@@ -1,8 +1,8 @@
 //! Applies the reported result of a call to the payment provider. A report that does not match the payment
 //! saga's state is refused.
 
+use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::StorageSlot;
 use crate::types::saga::{ObservedPayment, PaymentTaskReport, ProviderResult};
 use crate::types::view::OrderStatus;
 use crate::types::{ConflictingStatus, RefundId, Refusal};

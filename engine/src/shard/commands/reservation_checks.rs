@@ -4,10 +4,10 @@
 use super::cart_checks;
 use super::claims::{Availability, UncommittedStockClaim, quota_claims};
 use crate::codec::OmittedIfDefault;
+use crate::containers::{StorageSlot, hashing};
 use crate::lanes::home_lane;
 use crate::shard::Shard;
 use crate::state::product::Product;
-use crate::state::{StorageSlot, hashing};
 use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::limits::{LISTED_HOLDS_MAX, QUANTITY_MAX};
 use crate::types::quota::QuotaRoom;

@@ -4,9 +4,9 @@
 //! report their counts of held and sold units to lane 0.
 
 use super::{product_edit, put_product};
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::StorageSlot;
 use crate::state::product::Product;
 use crate::state::stock_lane::Lane;
 use crate::types::lane::{LaneUsage, SharedProductState, SyncLane};

@@ -2,8 +2,8 @@
 //! provider, to find refunds and disputes that were made there. A later command applies the result. This
 //! module also records how far the provider's events have been handled.
 
+use crate::containers::hashing;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
-use crate::state::hashing;
 use crate::state::order::Order;
 use crate::types::command::PaymentChanged;
 use crate::types::limits::PROVIDER_CURSORS_MAX;

@@ -2,9 +2,9 @@
 
 use super::{InvalidTransition, TransitionResult};
 use crate::codec::OmittedIfDefault;
+use crate::containers::StorageSlot;
 use crate::shard::commands::order::{self, OrderPayment};
 use crate::shard::context::ApplyContext;
-use crate::state::StorageSlot;
 use crate::state::order::ProviderPayment;
 use crate::state::saga::PaymentStage;
 use crate::types::sale::{CARD_LIMIT_CODE, CardHash};

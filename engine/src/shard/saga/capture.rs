@@ -2,9 +2,9 @@
 //! reservation's index in storage, and `attempt` is the number of its payment attempt.
 
 use super::{InvalidTransition, TransitionResult};
+use crate::containers::{NO_SLOT, StorageSlot};
 use crate::shard::context::ApplyContext;
 use crate::state::saga::PaymentStage;
-use crate::state::{NO_SLOT, StorageSlot};
 use crate::types::ProviderErrorCode;
 use crate::types::view::{CaptureStatus, OrderStatus, PaymentError, RefundStatus};
 

@@ -2,8 +2,8 @@
 //! deadline. `slot` is the reservation's storage index, and `attempt` is the number of its payment attempt.
 
 use super::{InvalidTransition, TransitionResult};
+use crate::containers::StorageSlot;
 use crate::shard::context::ApplyContext;
-use crate::state::StorageSlot;
 use crate::state::saga::PaymentStage;
 use crate::types::{DurationMillis, ProviderRefundId};
 

@@ -14,9 +14,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{InvalidTransition, TransitionResult};
+use crate::containers::{StorageSlot, hashing};
 use crate::shard::context::ApplyContext;
 use crate::state::refund::{ProviderRefund, Refund, RefundOrigin};
-use crate::state::{StorageSlot, hashing};
 use crate::types::limits::DISPUTES_PER_ORDER_MAX;
 use crate::types::saga::{ObservedPayment, ObservedRefund};
 use crate::types::view::{CaptureStatus, Dispute, DisputeView, RefundStatus};

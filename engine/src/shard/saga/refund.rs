@@ -4,8 +4,8 @@
 //! so those units must not be sold again.
 
 use super::{InvalidTransition, TransitionResult};
+use crate::containers::StorageSlot;
 use crate::shard::context::ApplyContext;
-use crate::state::StorageSlot;
 use crate::state::refund::{ProviderRefund, RefundOrigin};
 use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{CaptureStatus, RefundStatus};

@@ -2,8 +2,8 @@
 //! reservation's payment attempts, and counts as open while it has a task.
 
 use crate::codec::OmittedIfDefault;
+use crate::containers::StorageSlot;
 use crate::shard::Shard;
-use crate::state::StorageSlot;
 use crate::state::order::Order;
 use crate::state::refund::RefundOrigin;
 use crate::state::reservation::Reservation;

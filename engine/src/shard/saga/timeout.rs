@@ -2,9 +2,10 @@
 //! final deadline, `release_by`, the reserved units are released even if the payment is still in progress.
 
 use super::{InvalidTransition, TransitionResult};
+use crate::containers::StorageSlot;
 use crate::shard::context::ApplyContext;
+use crate::state::InvariantViolation;
 use crate::state::saga::{PaymentAttempt, PaymentStage, Saga};
-use crate::state::{InvariantViolation, StorageSlot};
 use crate::types::UnixMillis;
 use crate::types::view::{PaymentError, ReservationStatus};
 

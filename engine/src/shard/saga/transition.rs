@@ -2,8 +2,8 @@
 //! module lists the valid transitions.
 
 use super::{InvalidTransition, TransitionResult};
+use crate::containers::StorageSlot;
 use crate::shard::context::ApplyContext;
-use crate::state::StorageSlot;
 use crate::state::saga::{PaymentAttempt, PaymentStage, Saga};
 use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{PaymentError, ReservationStatus};

@@ -3,7 +3,12 @@
 
 use siphasher::sip::SipHasher13;
 
-use super::state_hash::folded_multiply;
+/// Multiplies to 128 bits and XORs the two halves.
+#[expect(clippy::cast_possible_truncation, reason = "each cast selects one half of the product")]
+pub(crate) fn folded_multiply(a: u64, b: u64) -> u64 {
+    let product = u128::from(a) * u128::from(b);
+    (product as u64) ^ ((product >> 64) as u64)
+}
 
 /// Hashes a client-controlled string, such as a buyer or product id.
 pub(crate) fn hash_text(secret: &[u8; 16], text: &str) -> u64 {

@@ -313,7 +313,7 @@ impl Bucket {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::hashing;
+    use crate::containers::hashing;
 
     fn hash(slot: StorageSlot) -> u64 {
         hashing::hash_random_bits(u64::from(slot))
