@@ -22,9 +22,9 @@ pub use shard::{
     UncommittedStockClaim, line_refunds,
 };
 pub use snapshot::{PaymentAudit, PaymentTotals, ProductAudit, SnapshotLoader, StateSnapshot};
-pub use state::admitted_filter::{AdmittedFilter, unkeyed_hash};
-pub use state::archive::ArchiveManifest;
-pub use state::buyer_erasures::ErasedBuyers;
+pub use state::access::admitted_filter::{AdmittedFilter, unkeyed_hash};
+pub use state::buyers::buyer_erasures::ErasedBuyers;
+pub use state::orders::archive::ArchiveManifest;
 pub use types::{
     AccountName, ActivityId, ActivityText, AdjustmentId, AdjustmentReason, AmountLimits, ApplyOutcome,
     AttemptKey, Batch, BuyerId, CodeSetName, Command, CommandResult, CommandSuccess, ConflictingStatus,

@@ -9,7 +9,7 @@ use crate::containers::StorageSlot;
 use crate::containers::paged_slab::SlabSnapshot;
 use crate::snapshot::StateSnapshot;
 use crate::state::optional_fields::OptionalFields;
-use crate::state::order::Order;
+use crate::state::orders::order::Order;
 use crate::state::reservation::Reservation;
 use crate::types::cart::Line;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus};

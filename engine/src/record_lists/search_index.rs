@@ -10,7 +10,7 @@ use super::record::ListedRecord;
 use super::search::{OrderSearch, SearchedFields};
 use crate::containers::{StorageSlot, hashing};
 use crate::snapshot::StateSnapshot;
-use crate::state::order::Order;
+use crate::state::orders::order::Order;
 
 pub(super) struct SearchIndex {
     /// Order numbers and payment ids. Every order has them, so the entries omit the sort key.

@@ -14,7 +14,7 @@ use super::search_index::SearchIndex;
 use crate::containers::StorageSlot;
 use crate::containers::paged_slab::SlabSnapshot;
 use crate::snapshot::StateSnapshot;
-use crate::state::order::Order;
+use crate::state::orders::order::Order;
 use crate::state::reservation::Reservation;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use crate::types::{ProductId, ReservationId};

@@ -3,8 +3,8 @@
 use super::Shard;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::containers::StorageSlot;
-use crate::state::access_codes::{Code, CodeSetId, CodeUse};
-use crate::state::product::Product;
+use crate::state::access::access_codes::{Code, CodeSetId, CodeUse};
+use crate::state::products::product::Product;
 use crate::types::access_code::{
     CodeAction, CodeChange, CodeCommand, CodeHash, CodeProblem, CodeSetView, CodeTerms, CodeView,
 };

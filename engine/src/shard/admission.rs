@@ -6,7 +6,7 @@ use super::commands::claims::Availability;
 use super::commands::reservation_checks;
 use crate::containers::StorageSlot;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
-use crate::state::product::Product;
+use crate::state::products::product::Product;
 use crate::types::command::{Command, ReservationAttempt};
 use crate::types::command_policy::{PaymentStart, RequiredObject};
 use crate::types::limits::{IDEMPOTENCY_KEYS_PER_BUYER, PROVIDER_PAYMENT_GRACE};

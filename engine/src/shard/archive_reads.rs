@@ -3,8 +3,8 @@
 
 use super::Shard;
 use crate::containers::hashing;
-use crate::state::archive::ArchiveManifest;
-use crate::state::buyer_erasures::ErasedBuyers;
+use crate::state::buyers::buyer_erasures::ErasedBuyers;
+use crate::state::orders::archive::ArchiveManifest;
 use crate::types::view::OrderView;
 use crate::types::{BuyerId, IntentId, ReservationId, UnixMillis};
 

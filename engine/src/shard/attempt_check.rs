@@ -4,7 +4,7 @@
 use super::Shard;
 use super::commands::claims::Availability;
 use super::commands::reservation_checks::{self, BuyerLookup};
-use crate::state::admitted_filter::unkeyed_hash;
+use crate::state::access::admitted_filter::unkeyed_hash;
 use crate::types::Refusal;
 use crate::types::access::AccessModeKind;
 use crate::types::command::{ReservationAttempt, Reserve};

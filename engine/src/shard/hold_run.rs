@@ -11,12 +11,12 @@ use smallvec::SmallVec;
 use super::Shard;
 use super::context::ApplyContext;
 use crate::containers::{NO_SLOT, StorageSlot, hashing};
+use crate::state::buyers::purchase_limit_usage::UsageKey;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::optional_fields::OptionalFields;
-use crate::state::purchase_limit_usage::UsageKey;
+use crate::state::products::stock::StockCounter;
 use crate::state::reservation::Reservation;
 use crate::state::state_hash;
-use crate::state::stock::StockCounter;
 use crate::types::command::Reserve;
 use crate::types::view::ReservationStatus;
 use crate::types::{

@@ -3,7 +3,7 @@
 use super::context::{ApplyContext, IdempotencyTarget};
 use crate::containers::{NO_SLOT, StorageSlot};
 use crate::state::InvariantViolation;
-use crate::state::stock::StockCounter;
+use crate::state::products::stock::StockCounter;
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::view::ReservationStatus;
 use crate::types::{CommandSuccess, ConflictingStatus, Refusal};

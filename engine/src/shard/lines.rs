@@ -6,9 +6,9 @@ use super::Shard;
 use super::context::ApplyContext;
 use crate::containers::StorageSlot;
 use crate::state::InvariantViolation;
-use crate::state::order::Order;
+use crate::state::orders::order::Order;
+use crate::state::products::stock::{self, StockCounter};
 use crate::state::reservation::Reservation;
-use crate::state::stock::{self, StockCounter};
 use crate::types::Feature;
 
 /// The product and the units of each line.

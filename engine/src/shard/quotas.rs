@@ -3,7 +3,7 @@
 use super::Shard;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::containers::StorageSlot;
-use crate::state::quotas::Quota;
+use crate::state::products::quotas::Quota;
 use crate::types::limits::{LISTED_PRODUCTS_PER_GROUP, QUOTAS_PER_GROUP, STOCK_MAX};
 use crate::types::quota::{QuotaTerms, QuotaView, SetQuota};
 use crate::types::{CommandSuccess, GroupFeature, GroupId, InvalidField, QuotaName, Refusal};

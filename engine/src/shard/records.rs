@@ -3,15 +3,15 @@
 
 use super::Shard;
 use crate::containers::{NO_SLOT, StorageSlot};
-use crate::state::archive::ArchivedPurchaseUnits;
-use crate::state::cancellations::RecordId;
+use crate::state::buyers::purchase_limit_usage::UsageKey;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind, ResultObjectKind, digest_of_result};
-use crate::state::order::{Order, ProviderPayment};
-use crate::state::payment_provider_events::{RecentEventHashes, digest_of_cursor};
-use crate::state::purchase_limit_usage::UsageKey;
-use crate::state::refund::Refund;
+use crate::state::orders::archive::ArchivedPurchaseUnits;
+use crate::state::orders::order::{Order, ProviderPayment};
+use crate::state::orders::payment_provider_events::{RecentEventHashes, digest_of_cursor};
+use crate::state::orders::refund::Refund;
+use crate::state::orders::saga::{PaymentAttempt, Saga};
+use crate::state::products::cancellations::RecordId;
 use crate::state::reservation::Reservation;
-use crate::state::saga::{PaymentAttempt, Saga};
 use crate::state::state_hash;
 use crate::state::state_hash::cas_value_digest;
 use crate::types::command::CasRegister;

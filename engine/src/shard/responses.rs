@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Shard;
 use super::commands::erase_buyer;
 use crate::containers::StorageSlot;
-use crate::state::saga::Saga;
+use crate::state::orders::saga::Saga;
 use crate::types::sign_in::SignInOutcome;
 use crate::types::view::{Grant, PaymentView, RefundStatus, RefundView, ReservationStatus};
 use crate::types::{

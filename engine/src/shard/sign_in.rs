@@ -5,7 +5,7 @@
 
 use super::Shard;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
-use crate::state::sign_ins::SignIn;
+use crate::state::buyers::sign_ins::SignIn;
 use crate::types::idempotency::keyed_hash;
 use crate::types::limits::{
     DUE_TIMERS_MAX, GUESSES_PER_ADDRESS, GUESSES_PER_SIGN_IN, SIGN_IN_LIFETIME, SIGN_INS_MAX,

@@ -3,7 +3,7 @@
 
 use super::Shard;
 use crate::containers::StorageSlot;
-use crate::state::product::Product;
+use crate::state::products::product::Product;
 use crate::state::reservation::Reservation;
 use crate::types::lane::{LaneTransfer, LaneView, SharedProductState};
 use crate::types::view::{OrderView, PaymentView, RefundView, ReservationStatus, ReservationView};

@@ -8,11 +8,11 @@ use super::format::{
 use crate::codec::OmittedIfDefault;
 use crate::containers::paged_slab::SlotRanks;
 use crate::containers::{NO_SLOT, StorageSlot};
-use crate::state::archive::ArchivedPurchaseUnits;
 use crate::state::idempotency::{IdempotencyRecord, ResultObjectKind};
-use crate::state::order::Order;
-use crate::state::product::Product;
-use crate::state::refund::Refund;
+use crate::state::orders::archive::ArchivedPurchaseUnits;
+use crate::state::orders::order::Order;
+use crate::state::orders::refund::Refund;
+use crate::state::products::product::Product;
 use crate::state::reservation::Reservation;
 
 /// Slot-to-rank maps for every kind of record that others refer to.

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use bincode::{Decode, Encode};
 use triomphe::Arc;
 
-use super::access_codes::CodeUse;
+use super::access::access_codes::CodeUse;
 use super::state_hash::DigestMixer;
 use crate::codec::{AlsoOmitted, OmittedIfDefault};
 use crate::types::cart::Line;

@@ -16,7 +16,7 @@ use super::text::ProductId;
 use super::time::UnixMillis;
 use super::view::OrderStatus;
 use crate::codec::OmittedIfDefault;
-pub use crate::state::archived_order::ArchivedOrder;
+pub use crate::state::orders::archived_order::ArchivedOrder;
 
 /// Identifies one version of an archive file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

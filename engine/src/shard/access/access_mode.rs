@@ -6,8 +6,8 @@
 use super::conflict_refusal;
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
-use crate::state::access_list::{AccessKind, DrawRecord, QueueRecord};
-use crate::state::product::Product;
+use crate::state::access::access_list::{AccessKind, DrawRecord, QueueRecord};
+use crate::state::products::product::Product;
 use crate::types::access::{
     AccessCommand, AccessConflict, AccessField, AccessListId, AccessMode, DrawPhase, DrawProgress,
     DrawSettings, QueuePatch, QueueSettings,

@@ -5,7 +5,7 @@ use super::{access_mode, conflict_refusal, draw, draw_entrants, gate, queue, wai
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
-use crate::state::access_list::{AccessEntry, AccessKind, EntryDetails, PriorityTier};
+use crate::state::access::access_list::{AccessEntry, AccessKind, EntryDetails, PriorityTier};
 use crate::types::access::{
     AccessCommand, AccessConflict, AccessListId, AccessListName, EntryStatus, JoinRequest,
 };

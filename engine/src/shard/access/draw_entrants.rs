@@ -5,7 +5,7 @@
 use super::{conflict_refusal, draw};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
-use crate::state::access_list::{AccessEntry, DrawRecord};
+use crate::state::access::access_list::{AccessEntry, DrawRecord};
 use crate::types::access::{AccessConflict, AccessField, AccessListId, EntryStatus};
 use crate::types::limits::ADMIT_BUYERS_MAX;
 use crate::types::view::ReservationStatus;

@@ -5,11 +5,11 @@ use super::{access_mode, conflict_refusal, gate_presence, queue};
 use crate::containers::{NO_SLOT, StorageSlot};
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
-use crate::state::access_codes::CodeUse;
-use crate::state::access_list::{
+use crate::state::access::access_codes::CodeUse;
+use crate::state::access::access_list::{
     AccessKind, EntryDetails, GateRecord, PassRecord, PriorityTier, QueueRecord,
 };
-use crate::state::access_store::StockSupply;
+use crate::state::access::access_store::StockSupply;
 use crate::types::access::{
     AccessConflict, AccessField, AccessListId, AccessModeKind, EntryStatus, QueueSettings,
 };

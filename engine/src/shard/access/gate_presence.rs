@@ -6,8 +6,8 @@
 use super::{IMMEDIATELY, gate, queue};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
-use crate::state::access_list::{GateRecord, PriorityTier, QueueRecord, RollCall};
-use crate::state::access_store::AccessIndex;
+use crate::state::access::access_list::{GateRecord, PriorityTier, QueueRecord, RollCall};
+use crate::state::access::access_store::AccessIndex;
 use crate::types::access::{AccessListId, EntryStatus};
 use crate::types::gate::{LeaveRate, REPORT_DELAY_MAX};
 use crate::types::{DurationMillis, UnixMillis};

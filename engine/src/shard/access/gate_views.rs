@@ -2,7 +2,7 @@
 
 use super::gate_presence::leave_rate;
 use crate::shard::Shard;
-use crate::state::access_list::{AccessList, GateRecord, QueueRecord};
+use crate::state::access::access_list::{AccessList, GateRecord, QueueRecord};
 use crate::types::access::{AccessListId, EntryStatus};
 use crate::types::gate::{GatePlace, GatePlaceExtension, GateView, GateViewExtension, PassClock};
 use crate::types::{BuyerId, Feature, GroupId, ShardResponse, UnixMillis};

@@ -26,9 +26,9 @@ pub use views::DrawSnapshot;
 use super::Shard;
 use super::context::ApplyContext;
 use crate::containers::{NO_SLOT, StorageSlot};
-use crate::state::access_list::{AccessEntry, AccessKind, AccessList, DrawRecord, QueueRecord};
-use crate::state::access_store::{Access, ListSchedule, ProductGroupLists, StockSupply};
-use crate::state::admitted_filter::AdmittedFilter;
+use crate::state::access::access_list::{AccessEntry, AccessKind, AccessList, DrawRecord, QueueRecord};
+use crate::state::access::access_store::{Access, ListSchedule, ProductGroupLists, StockSupply};
+use crate::state::access::admitted_filter::AdmittedFilter;
 use crate::types::access::{
     AccessConflict, AccessEvent, AccessListId, AccessModeKind, DrawPhase, EntryStatus,
 };

@@ -8,8 +8,8 @@ use crate::codec::OmittedIfDefault;
 use crate::containers::{StorageSlot, hashing};
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
-use crate::state::access_list::{AccessList, EntryDetails, PriorityTier, QueueRecord};
-use crate::state::access_store::{ListSchedule, StockSupply};
+use crate::state::access::access_list::{AccessList, EntryDetails, PriorityTier, QueueRecord};
+use crate::state::access::access_store::{ListSchedule, StockSupply};
 use crate::state::reservation::Reservation;
 use crate::types::access::{
     AccessConflict, AccessField, AccessListId, EntryStatus, QueueSettings, QueueState,

@@ -7,8 +7,8 @@ use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
 use crate::containers::paged_slab::SlabSnapshot;
 use crate::shard::Shard;
-use crate::state::access_list::{AccessEntry, AccessKind, AccessList, EntryDetails};
-use crate::state::product::Product;
+use crate::state::access::access_list::{AccessEntry, AccessKind, AccessList, EntryDetails};
+use crate::state::products::product::Product;
 use crate::types::access::{
     AccessConflict, AccessListId, AccessListName, AccessTask, AccessView, DrawContents, DrawEntry, DrawView,
     EntryStatus, EntryView, QueueView,

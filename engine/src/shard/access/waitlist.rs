@@ -10,9 +10,9 @@ use crate::containers::{StorageSlot, hashing};
 use crate::shard::Shard;
 use crate::shard::commands::{reservation_checks, reserve};
 use crate::shard::context::ApplyContext;
-use crate::state::access_list::{AccessList, PriorityTier};
-use crate::state::access_store::ListSchedule;
-use crate::state::waiting_buyers::Waiter;
+use crate::state::access::access_list::{AccessList, PriorityTier};
+use crate::state::access::access_store::ListSchedule;
+use crate::state::access::waiting_buyers::Waiter;
 use crate::types::access::{
     AccessConflict, AccessListId, AccessModeKind, DrawPhase, EntryStatus, QueueState,
 };

@@ -2,7 +2,7 @@
 //! returns to the status `Held` once the payment provider confirms that the payment is cancelled.
 
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::saga::PaymentStage;
+use crate::state::orders::saga::PaymentStage;
 use crate::types::command::AbandonPayment;
 use crate::types::view::{PaymentError, ReservationStatus};
 use crate::types::{ConflictingStatus, Refusal};

@@ -6,7 +6,7 @@
 
 use super::product_edit;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::stock;
+use crate::state::products::stock;
 use crate::types::command::{AdjustStock, ChangeStock, RecountOptions, StockChange};
 use crate::types::limits::STOCK_MAX;
 use crate::types::view::Adjustment;

@@ -3,7 +3,7 @@
 use super::refund;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
-use crate::state::order::Order;
+use crate::state::orders::order::Order;
 use crate::types::command::{CancelFreeOrder, Refund};
 use crate::types::limits::CANCELLED_FREE_ORDERS_MAX;
 use crate::types::{CommandSuccess, ConflictingStatus, Feature, Refusal};

@@ -7,7 +7,7 @@ use super::reservation_checks::{self as checks, BuyerLookup};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::lines::Lines;
-use crate::state::access_codes::{CodeUse, index_hash};
+use crate::state::access::access_codes::{CodeUse, index_hash};
 use crate::types::access::AccessModeKind;
 use crate::types::access_code::CodeProblem;
 use crate::types::command::{ReservationAttempt, Reserve};

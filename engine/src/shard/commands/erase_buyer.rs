@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use crate::containers::{NO_SLOT, StorageSlot, hashing};
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::buyer_erasures::{self, Tombstone};
+use crate::state::buyers::buyer_erasures::{self, Tombstone};
+use crate::state::buyers::purchase_limit_usage::ProductUsage;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
-use crate::state::product::Product;
-use crate::state::purchase_limit_usage::ProductUsage;
+use crate::state::products::product::Product;
 use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{BuyerId, ConflictingStatus, EventPayload, InvalidField, Refusal, UnixMillis};
 

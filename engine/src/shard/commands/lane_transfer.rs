@@ -8,7 +8,7 @@
 use super::product_edit;
 use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::stock;
+use crate::state::products::stock;
 use crate::types::lane::{LaneTransfer, LaneTransferState};
 use crate::types::limits::STOCK_MAX;
 use crate::types::{ConflictingStatus, InvalidField, Refusal, Stock};

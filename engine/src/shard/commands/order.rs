@@ -3,7 +3,7 @@
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::ApplyContext;
-use crate::state::order::{Order, ProviderPayment};
+use crate::state::orders::order::{Order, ProviderPayment};
 use crate::state::reservation::Reservation;
 use crate::types::sale::{AddressProblem, CardHash};
 use crate::types::view::{OrderStatus, ReservationStatus};

@@ -6,8 +6,8 @@ use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::state::orders::saga::{AttemptSettings, PaymentAttempt};
 use crate::state::reservation::Reservation;
-use crate::state::saga::{AttemptSettings, PaymentAttempt};
 use crate::types::ProductName;
 use crate::types::command::Pay;
 

@@ -3,7 +3,7 @@
 
 use super::{pay, reserve};
 use crate::shard::context::{ApplyContext, HandlerResult};
-use crate::state::stock::StockCounter;
+use crate::state::products::stock::StockCounter;
 use crate::types::PaymentMode;
 use crate::types::command::{Purchase, ReservationAttempt};
 

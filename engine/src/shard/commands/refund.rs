@@ -6,8 +6,8 @@
 use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::shard::{Shard, line_refunds};
-use crate::state::order::Order;
-use crate::state::refund::{ProviderRefund, Refund as Record, RefundOrigin};
+use crate::state::orders::order::Order;
+use crate::state::orders::refund::{ProviderRefund, Refund as Record, RefundOrigin};
 use crate::types::command::Refund;
 use crate::types::view::{CaptureStatus, OrderStatus};
 use crate::types::{CommandSuccess, ConflictingStatus, Feature, InvalidField, Refusal};

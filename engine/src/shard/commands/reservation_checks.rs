@@ -7,7 +7,7 @@ use crate::codec::OmittedIfDefault;
 use crate::containers::{StorageSlot, hashing};
 use crate::lanes::home_lane;
 use crate::shard::Shard;
-use crate::state::product::Product;
+use crate::state::products::product::Product;
 use crate::types::command::{ReservationAttempt, Reserve};
 use crate::types::limits::{LISTED_HOLDS_MAX, QUANTITY_MAX};
 use crate::types::quota::QuotaRoom;

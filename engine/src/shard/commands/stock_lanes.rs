@@ -7,8 +7,8 @@ use super::{product_edit, put_product};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
-use crate::state::product::Product;
-use crate::state::stock_lane::Lane;
+use crate::state::products::product::Product;
+use crate::state::products::stock_lane::Lane;
 use crate::types::lane::{LaneUsage, SharedProductState, SyncLane};
 use crate::types::{InvalidField, ProductId, Refusal, Stock};
 

@@ -4,7 +4,7 @@
 
 use crate::containers::hashing;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
-use crate::state::order::Order;
+use crate::state::orders::order::Order;
 use crate::types::command::PaymentChanged;
 use crate::types::limits::PROVIDER_CURSORS_MAX;
 use crate::types::view::CaptureStatus;

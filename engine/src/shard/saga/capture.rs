@@ -4,7 +4,7 @@
 use super::{InvalidTransition, TransitionResult};
 use crate::containers::{NO_SLOT, StorageSlot};
 use crate::shard::context::ApplyContext;
-use crate::state::saga::PaymentStage;
+use crate::state::orders::saga::PaymentStage;
 use crate::types::ProviderErrorCode;
 use crate::types::view::{CaptureStatus, OrderStatus, PaymentError, RefundStatus};
 

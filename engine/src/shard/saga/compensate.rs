@@ -4,7 +4,7 @@
 use super::{InvalidTransition, TransitionResult};
 use crate::containers::StorageSlot;
 use crate::shard::context::ApplyContext;
-use crate::state::saga::PaymentStage;
+use crate::state::orders::saga::PaymentStage;
 use crate::types::{DurationMillis, ProviderRefundId};
 
 impl ApplyContext<'_> {

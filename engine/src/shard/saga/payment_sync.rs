@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{InvalidTransition, TransitionResult};
 use crate::containers::{StorageSlot, hashing};
 use crate::shard::context::ApplyContext;
-use crate::state::refund::{ProviderRefund, Refund, RefundOrigin};
+use crate::state::orders::refund::{ProviderRefund, Refund, RefundOrigin};
 use crate::types::limits::DISPUTES_PER_ORDER_MAX;
 use crate::types::saga::{ObservedPayment, ObservedRefund};
 use crate::types::view::{CaptureStatus, Dispute, DisputeView, RefundStatus};

@@ -6,7 +6,7 @@
 use super::{InvalidTransition, TransitionResult};
 use crate::containers::StorageSlot;
 use crate::shard::context::ApplyContext;
-use crate::state::refund::{ProviderRefund, RefundOrigin};
+use crate::state::orders::refund::{ProviderRefund, RefundOrigin};
 use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{CaptureStatus, RefundStatus};
 use crate::types::{Feature, ProviderErrorCode, ProviderRefundId};

@@ -4,10 +4,10 @@
 use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
-use crate::state::order::Order;
-use crate::state::refund::RefundOrigin;
+use crate::state::orders::order::Order;
+use crate::state::orders::refund::RefundOrigin;
+use crate::state::orders::saga::{PaymentAttempt, PaymentStage};
 use crate::state::reservation::Reservation;
-use crate::state::saga::{PaymentAttempt, PaymentStage};
 use crate::types::saga::{PaymentTask, PaymentTaskStep, SagaTasks};
 use crate::types::view::{AlarmCounts, CaptureStatus};
 use crate::types::{Money, ReservationId, UnixMillis};

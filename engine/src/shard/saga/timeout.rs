@@ -5,7 +5,7 @@ use super::{InvalidTransition, TransitionResult};
 use crate::containers::StorageSlot;
 use crate::shard::context::ApplyContext;
 use crate::state::InvariantViolation;
-use crate::state::saga::{PaymentAttempt, PaymentStage, Saga};
+use crate::state::orders::saga::{PaymentAttempt, PaymentStage, Saga};
 use crate::types::UnixMillis;
 use crate::types::view::{PaymentError, ReservationStatus};
 

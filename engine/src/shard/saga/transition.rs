@@ -4,7 +4,7 @@
 use super::{InvalidTransition, TransitionResult};
 use crate::containers::StorageSlot;
 use crate::shard::context::ApplyContext;
-use crate::state::saga::{PaymentAttempt, PaymentStage, Saga};
+use crate::state::orders::saga::{PaymentAttempt, PaymentStage, Saga};
 use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{PaymentError, ReservationStatus};
 use crate::types::{DurationMillis, IntentId};

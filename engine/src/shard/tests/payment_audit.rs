@@ -6,8 +6,8 @@
 
 use super::*;
 use crate::snapshot::{MismatchKind, PaymentAudit, PaymentMismatch};
-use crate::state::order::Order;
-use crate::state::saga::PaymentStage;
+use crate::state::orders::order::Order;
+use crate::state::orders::saga::PaymentStage;
 use crate::types::view::{AlarmCounts, CaptureStatus, OrderStatus};
 
 fn audit(shard: &Shard) -> PaymentAudit {
@@ -68,7 +68,8 @@ fn detects_authorization_without_order() {
 #[test]
 fn detects_second_captured_payment() {
     let duplicate_attempt = |shard: &mut Shard| {
-        let duplicate = |saga: &mut crate::state::saga::Saga| saga.attempts.push(saga.attempts[0].clone());
+        let duplicate =
+            |saga: &mut crate::state::orders::saga::Saga| saga.attempts.push(saga.attempts[0].clone());
         shard.sagas.update(reservation_id(4), duplicate).expect("the saga exists");
     };
     assert_mismatches(duplicate_attempt, 4, &[MismatchKind::MissingOrder]);

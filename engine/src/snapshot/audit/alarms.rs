@@ -4,8 +4,8 @@ use bincode::{Decode, Encode};
 
 use super::CappedList;
 use crate::codec::OmittedIfDefault;
-use crate::state::order::Order;
-use crate::state::saga::Saga;
+use crate::state::orders::order::Order;
+use crate::state::orders::saga::Saga;
 use crate::types::view::AlarmCounts;
 use crate::types::{IntentId, ProductId, ReservationId};
 

@@ -8,9 +8,9 @@ use bincode::{Decode, Encode};
 use super::{CappedList, OpenAlarms};
 use crate::containers::{NO_SLOT, StorageSlot};
 use crate::snapshot::StateSnapshot;
-use crate::state::order::{Order, ProviderPayment};
+use crate::state::orders::order::{Order, ProviderPayment};
+use crate::state::orders::saga::{PaymentAttempt, PaymentStage, Saga};
 use crate::state::reservation::Reservation;
-use crate::state::saga::{PaymentAttempt, PaymentStage, Saga};
 use crate::types::view::{CaptureStatus, OrderStatus, RefundStatus};
 use crate::types::{OrderId, ProductId, ReservationId};
 

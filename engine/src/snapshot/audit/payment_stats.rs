@@ -3,8 +3,8 @@
 use bincode::{Decode, Encode};
 
 use crate::snapshot::StateSnapshot;
-use crate::state::order::{Order, ProviderPayment};
-use crate::state::refund::ProviderRefund;
+use crate::state::orders::order::{Order, ProviderPayment};
+use crate::state::orders::refund::ProviderRefund;
 use crate::types::Currency;
 use crate::types::archive::ArchiveFile;
 use crate::types::view::{AlarmCounts, CaptureStatus, RefundStatus, ReservationStatus};

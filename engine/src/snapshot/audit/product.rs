@@ -33,7 +33,7 @@ pub struct ProductAudit {
 impl ProductAudit {
     /// Returns whether the counters add up and match the recount. A frozen product is never consistent.
     pub fn is_consistent(&self) -> bool {
-        crate::state::stock::check_invariant(&self.stock).is_ok()
+        crate::state::products::stock::check_invariant(&self.stock).is_ok()
             && self.counted_held == self.stock.held
             && self.counted_sold == self.stock.sold
             && !*self.is_over_quota

@@ -2,12 +2,12 @@
 
 use bincode::{Decode, Encode};
 
-use super::optional_fields::{LineRefunds, OptionalFields, SaleRecord};
 use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
-use super::product::Product;
-use super::state_hash::{DigestKind, DigestMixer};
 use crate::codec::{AlsoOmitted, OmittedIfDefault};
 use crate::containers::StorageSlot;
+use crate::state::optional_fields::{LineRefunds, OptionalFields, SaleRecord};
+use crate::state::products::product::Product;
+use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::cart::{self, Line, LineTotals};
 use crate::types::money::share;
 use crate::types::report::TaxTotal;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::storefront::{ImageId, ImagePart, StorefrontView};
 
 /// Shared copy-on-write with snapshots. The content of a part is never copied.

@@ -3,13 +3,13 @@
 
 use bincode::{Decode, Encode};
 
-use super::optional_fields::{OptionalFields, PurchaseDetails};
 use super::order::{Order, ProviderPayment};
-use super::product::Product;
 use super::refund::{ProviderRefund, Refund};
-use super::state_hash::{DigestKind, DigestMixer};
 use crate::codec::OmittedIfDefault;
 use crate::containers::{NO_SLOT, StorageSlot};
+use crate::state::optional_fields::{OptionalFields, PurchaseDetails};
+use crate::state::products::product::Product;
+use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::archive::ArchiveTotals;
 use crate::types::cart::LineTotals;
 use crate::types::command::RestockOptions;

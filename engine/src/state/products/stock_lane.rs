@@ -2,7 +2,7 @@
 
 use bincode::{Decode, Encode};
 
-use super::state_hash::DigestMixer;
+use crate::state::state_hash::DigestMixer;
 use crate::types::Stock;
 use crate::types::lane::{LaneTransferState, LaneUsage, LaneView, ProductViewLane};
 

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::containers::hash_index::HashIndex;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::containers::{StorageSlot, hashing};
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::archive::ArchiveFile;
 
 /// A shard's archive files. Cloning costs O(1).

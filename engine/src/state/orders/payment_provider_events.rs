@@ -6,7 +6,7 @@
 
 use bincode::{Decode, Encode};
 
-use super::state_hash::{DigestKind, DigestMixer};
+use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::limits::RECENT_PROVIDER_EVENTS_MAX;
 use crate::types::{AccountName, UnixMillis};
 

@@ -1,10 +1,10 @@
 //! Sales statistics for each product. They are updated whenever a reservation or order changes. They are not
 //! part of snapshots, or of the state hash that replicas compare.
 
-use super::order::Order;
 use super::product::Products;
 use crate::containers::StorageSlot;
 use crate::containers::paged_slab::PagedSlab;
+use crate::state::orders::order::Order;
 use crate::types::Currency;
 use crate::types::SalesStats;
 use crate::types::archive::ArchiveFile;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::UnixMillis;
 use crate::types::limits::REVOCATIONS_MAX;
 use crate::types::operator::{CredentialHash, Revocation};

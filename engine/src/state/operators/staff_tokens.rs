@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::operator::StaffToken;
 
 /// Oldest first, and shared copy-on-write with snapshots. A revoked token stays, so that a node need only read those

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::containers::StorageSlot;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::record_lists::fold_text;
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::limits::ACTIVITIES_PER_SHARD;
 use crate::types::operator::{Activity, ActivityQuery};
 use crate::types::{ActivityId, ActivityText};

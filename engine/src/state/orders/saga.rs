@@ -8,11 +8,11 @@
 use bincode::{Decode, Encode};
 
 use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
-use super::state_hash::{DigestKind, DigestMixer};
 use crate::codec::OmittedIfDefault;
 use crate::containers::hash_index::HashIndex;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::containers::{StorageSlot, hashing};
+use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::limits::{
     DEFAULT_PAYMENT_WINDOW, FINAL_PAYMENT_CHECK_GRACE, PAYMENT_ATTEMPTS_HARD_MAX, PAYMENT_ATTEMPTS_MAX,
     REFUND_RECHECK_PERIOD,

@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 
-use super::state_hash::{self, DigestKind, DigestMixer};
 use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
 use crate::extension;
+use crate::state::state_hash::{self, DigestKind, DigestMixer};
 use crate::types::access::{
     AccessListId, DrawExtension, DrawProgress, DrawSettings, DrawTicket, EntryStatus, QueueSettings,
 };

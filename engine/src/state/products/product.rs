@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::InvariantViolation;
 use super::reports::Demand;
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::stock::{self, StockCounter};
 use super::stock_lane::Lane;
 use crate::codec::OmittedIfDefault;
@@ -12,6 +10,8 @@ use crate::containers::hash_index::HashIndex;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::containers::{StorageSlot, hashing};
 use crate::lanes::whole_product_view;
+use crate::state::InvariantViolation;
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::quota::QuotaRoom;
 use crate::types::view::ProductView;
 use crate::types::{

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::archived_order::ArchivedOrder;
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
+use crate::state::orders::archived_order::ArchivedOrder;
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::idempotency::keyed_hash;
 use crate::types::limits::ERASED_BUYERS_MAX;
 use crate::types::{BuyerId, CommandSuccess, Event, EventPayload, Metadata};

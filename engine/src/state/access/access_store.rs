@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::access_list::{AccessEntry, AccessKind, AccessList, DrawRecord, GateRecord, QueueRecord};
 use super::admitted_filter::AdmittedFilter;
 use super::gate_visitors::VisitorIndex;
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::waiting_buyers::{SortedWaiters, Waiter};
 use crate::containers::hash_index::HashIndex;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::containers::{NO_SLOT, StorageSlot, hashing};
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::access::{AccessListId, EntryStatus};
 use crate::types::{BuyerId, GroupId, UnixMillis};
 

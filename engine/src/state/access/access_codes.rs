@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::containers::hash_index::HashIndex;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::containers::{StorageSlot, hashing};
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::access_code::{CodeHash, CodeSetView};
 use crate::types::{CodeSetName, GroupId};
 

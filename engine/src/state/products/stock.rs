@@ -1,6 +1,6 @@
 //! Moves a product's units between its available, held and sold counters, which must add up to its total.
 
-use super::InvariantViolation;
+use crate::state::InvariantViolation;
 use crate::types::Stock;
 use crate::types::limits::STOCK_MAX;
 

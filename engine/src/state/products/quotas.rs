@@ -10,11 +10,11 @@ use bincode::{Decode, Encode};
 use smallvec::SmallVec;
 
 use super::product::Products;
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use super::stock::StockCounter;
 use crate::containers::StorageSlot;
 use crate::containers::chunked_vec::ChunkedVec;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::quota::QuotaRoom;
 use crate::types::{GroupId, QuotaName};
 

@@ -8,9 +8,9 @@ use bincode::{Decode, Encode};
 use smol_str::SmolStr;
 
 use super::product::{Product, Products};
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::containers::StorageSlot;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::limits::TIMELINE_POINTS_MAX;
 use crate::types::report::{Funnel, TaxTotal, TimelinePoint};
 use crate::types::{ProductId, UnixMillis};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::cancellation::AttentionReason;
 use crate::types::limits::CANCELLATION_REFUNDS_MAX;
 use crate::types::operator::Activity;

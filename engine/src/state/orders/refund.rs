@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use bincode::{Decode, Encode};
 
 use super::payment_provider_events::{ProviderEventCounter, RecentEventHashes};
-use super::state_hash::{DigestKind, DigestMixer};
 use crate::codec::OmittedIfDefault;
 use crate::containers::hash_index::HashIndex;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::containers::{StorageSlot, hashing};
+use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::command::RestockOptions;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
 use crate::types::view::{RefundStatus, RefundView};

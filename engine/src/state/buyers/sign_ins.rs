@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
 
-use super::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::containers::StorageSlot;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::sign_in::SignInRequest;
 use crate::types::{BuyerId, SignInId, UnixMillis};
 

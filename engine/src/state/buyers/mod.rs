@@ -1,0 +1,6 @@
+//! Buyers, the units that count against their limits, their sign-ins and their erasures.
+
+pub(crate) mod buyer;
+pub(crate) mod buyer_erasures;
+pub(crate) mod purchase_limit_usage;
+pub(crate) mod sign_ins;
