@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::cursor::ListCursor;
 use super::record::{IndexKeys, ListFilter, ListedRecord};
 use crate::containers::{StorageSlot, hashing};
 use crate::snapshot::StateSnapshot;
 use crate::types::ProductId;
+use crate::types::list_cursor::ListCursor;
 
 /// Indexes each record by product, by buyer and by its optional reference (an id that the merchant assigns).
 pub(super) struct RecordIndex {

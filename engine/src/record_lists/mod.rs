@@ -4,14 +4,16 @@
 //! indexes it. The first snapshot is indexed in full. In later snapshots, only the changed pages of the
 //! copy-on-write storage are indexed. See `docs/adr/0022-lists.md`.
 
-mod cursor;
 mod index;
 mod record;
 mod search;
 mod search_index;
+mod shard_cursors;
 mod shard_lists;
 
-pub use cursor::ListCursor;
 pub use record::ListFilter;
-pub use search::{OrderSearch, fold_text};
+pub use search::OrderSearch;
 pub use shard_lists::{ListPage, ShardListIndex, list_orders, list_reservations};
+
+pub use crate::types::list_cursor::ListCursor;
+pub use crate::types::text_folding::fold_text;

@@ -2,7 +2,6 @@
 
 use bincode::{Decode, Encode};
 
-use super::cursor::ListCursor;
 use super::search::OrderSearch;
 use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
@@ -12,6 +11,7 @@ use crate::state::optional_fields::OptionalFields;
 use crate::state::orders::order::Order;
 use crate::state::reservation::Reservation;
 use crate::types::cart::Line;
+use crate::types::list_cursor::ListCursor;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus};
 use crate::types::{BuyerId, GroupId, MerchantReference, ProductId};
 

@@ -6,8 +6,8 @@
 use std::fmt;
 
 use bincode::{Decode, Encode};
-use icu_normalizer::DecomposingNormalizerBorrowed;
 
+use crate::types::text_folding::fold_text;
 use crate::types::view::OrderView;
 use crate::types::{BuyerId, Metadata, OrderId};
 
@@ -37,38 +37,6 @@ impl Metadata {
     }
 }
 
-/// Reduces text to a form that ignores letter case, accents, repeated spaces and invisible characters.
-pub fn fold_text(text: &str) -> String {
-    let folded = if text.is_ascii() {
-        text.to_ascii_lowercase()
-    } else {
-        let decomposed = DecomposingNormalizerBorrowed::new_nfkd().normalize(text);
-        // Accents go too, because upper-case Greek omits them and Turkish `İ` has one.
-        let is_ignored = |c: &char| {
-            matches!(c, '\u{ad}' | '\u{300}'..='\u{36f}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}')
-                || matches!(c, '\u{2060}'..='\u{2069}' | '\u{feff}')
-        };
-        let visible = decomposed.chars().filter(|c| !is_ignored(c));
-        // The round trip joins letters that have several forms in one case, such as `ß` and `ss`.
-        let upper = visible.flat_map(char::to_lowercase).flat_map(char::to_uppercase);
-        // Strokes are part of their letter, so decomposition keeps them.
-        let plain = |c| match c {
-            '’' => '\'',
-            'ø' => 'o',
-            'ł' => 'l',
-            'đ' => 'd',
-            'ħ' => 'h',
-            _ => c,
-        };
-        upper.flat_map(char::to_lowercase).map(plain).collect()
-    };
-    if folded.contains(char::is_whitespace) {
-        Vec::from_iter(folded.split_whitespace()).join(" ")
-    } else {
-        folded
-    }
-}
-
 /// The parts of an order that a search looks at.
 #[derive(PartialEq)]
 pub(super) struct SearchedFields<'a> {
@@ -85,7 +53,7 @@ impl SearchedFields<'_> {
     }
 
     pub(super) fn contact_terms(&self) -> impl Iterator<Item = String> {
-        let buyer = self.buyer.strip_prefix(crate::BuyerId::EMAIL_PREFIX).unwrap_or(self.buyer);
+        let buyer = self.buyer.strip_prefix(BuyerId::EMAIL_PREFIX).unwrap_or(self.buyer);
         let addresses = [self.metadata.get("email"), buyer.contains('@').then_some(buyer)];
         let names = Vec::from_iter(self.metadata.buyer_names().map(|name| fold_text(&name)));
         let words = Vec::from_iter(names.iter().flat_map(|name| words_of(name)).map(str::to_owned));

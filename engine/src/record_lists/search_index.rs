@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use itertools::Either;
 
-use super::cursor::ListCursor;
 use super::index::{BucketKey, IndexEntry, scan_bucket, short_hash};
 use super::record::ListedRecord;
 use super::search::{OrderSearch, SearchedFields};
 use crate::containers::{StorageSlot, hashing};
 use crate::snapshot::StateSnapshot;
 use crate::state::orders::order::Order;
+use crate::types::list_cursor::ListCursor;
 
 pub(super) struct SearchIndex {
     /// Order numbers and payment ids. Every order has them, so the entries omit the sort key.

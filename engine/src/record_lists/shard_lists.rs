@@ -7,7 +7,6 @@ use bincode::{Decode, Encode};
 use itertools::Itertools;
 use smallvec::SmallVec;
 
-use super::cursor::ListCursor;
 use super::index::{IndexEntry, RecordIndex};
 use super::record::{ListFilter, ListedRecord};
 use super::search_index::SearchIndex;
@@ -16,6 +15,7 @@ use crate::containers::paged_slab::SlabSnapshot;
 use crate::snapshot::StateSnapshot;
 use crate::state::orders::order::Order;
 use crate::state::reservation::Reservation;
+use crate::types::list_cursor::ListCursor;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use crate::types::{ProductId, ReservationId};
 

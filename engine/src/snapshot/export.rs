@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::StateSnapshot;
 use crate::codec;
 use crate::containers::StorageSlot;
-use crate::record_lists::ListCursor;
 use crate::state::buyers::buyer_erasures::ErasedBuyers;
 use crate::state::orders::archive::ArchiveManifest;
 use crate::state::orders::archived_order::{ArchivedOrder, can_archive_order};
 use crate::state::orders::refund::Refund;
 use crate::types::UnixMillis;
 use crate::types::limits::{ARCHIVE_FILE_BYTES, ARCHIVE_FILE_ORDERS_MAX};
+use crate::types::list_cursor::ListCursor;
 use crate::types::view::{OrderView, ProductView, RefundView, ReservationView};
 
 impl StateSnapshot {

@@ -122,7 +122,7 @@ impl StateSnapshot {
         self.state_hash
     }
 
-    /// Drops the data that is not needed to list reservations and orders (see [`crate::lists`]), so that the
+    /// Drops the data that is not needed to list reservations and orders (see [`crate::record_lists`]), so that the
     /// shard does not have to copy those pages on write.
     pub(crate) fn trim_for_listing(self) -> StateSnapshot {
         let refunds = SlabSnapshot::default();

@@ -18,6 +18,7 @@ pub mod id;
 pub mod idempotency;
 pub mod lane;
 pub mod limits;
+pub(crate) mod list_cursor;
 pub mod metadata;
 pub mod money;
 pub mod operator;
@@ -35,6 +36,7 @@ pub mod sign_in;
 pub mod stats;
 pub mod storefront;
 pub mod text;
+pub(crate) mod text_folding;
 pub mod time;
 pub mod view;
 

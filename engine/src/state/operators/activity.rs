@@ -5,10 +5,10 @@ use std::ops::Bound;
 
 use crate::containers::StorageSlot;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
-use crate::record_lists::fold_text;
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::limits::ACTIVITIES_PER_SHARD;
 use crate::types::operator::{Activity, ActivityQuery};
+use crate::types::text_folding::fold_text;
 use crate::types::{ActivityId, ActivityText};
 
 #[derive(Default)]

@@ -4,9 +4,8 @@ use std::cmp::Reverse;
 
 use bincode::{Decode, Encode};
 
-use crate::shard::Shard;
-use crate::types::view::{OrderView, ReservationView};
-use crate::types::{OrderId, ReservationId, UnixMillis};
+use super::time::UnixMillis;
+use super::view::{OrderView, ReservationView};
 
 /// The position of a reservation or order in a list. Lists are sorted newest first, and the random bits of
 /// the id break ties. A record's cursor never changes and is the same on every replica.
@@ -35,24 +34,9 @@ impl ListCursor {
 
     /// Returns the 48 bits of the time and the first 16 random bits. They sort like cursors, except for rare
     /// ties, and take half the space in an index.
-    pub(super) fn sort_key(self) -> u64 {
+    pub(crate) fn sort_key(self) -> u64 {
         let age = (u64::MAX >> 16).checked_sub(self.created_at().0);
         age.map_or(0, |age| age << 16 | self.id_random_bits >> 48)
-    }
-}
-
-impl Shard {
-    /// Returns a reservation's cursor in O(1). If the reservation has been deleted, the timestamp in its id
-    /// stands in for the creation time. The cursor is then approximate, because that timestamp comes from the
-    /// node that received the request, not from the shard's clock.
-    pub fn reservation_cursor(&self, id: ReservationId) -> ListCursor {
-        let created_at = self.reservations.find(id).map(|slot| self.reservations.at(slot).created_at);
-        ListCursor::new(created_at.unwrap_or(UnixMillis(id.timestamp_ms())), id.random_bits())
-    }
-
-    pub fn order_cursor(&self, id: OrderId) -> ListCursor {
-        let created_at = self.orders.find(id).map(|slot| self.orders.at(slot).created_at);
-        ListCursor::new(created_at.unwrap_or(UnixMillis(id.timestamp_ms())), id.random_bits())
     }
 }
 
