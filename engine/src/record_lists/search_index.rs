@@ -164,10 +164,12 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::command::{InitShard, PutProduct, Reserve, UpgradeStateMachine};
-    use crate::{
-        Batch, Command, DurationMillis, MAX_STATE_MACHINE_VERSION, Metadata, Money, OmittedIfDefault,
-        OrderId, PaymentMode, Proposal, ReservationId, SaleTerms, Shard, ShardId, UnixMillis,
+    use crate::codec::OmittedIfDefault;
+    use crate::shard::Shard;
+    use crate::types::command::{InitShard, PutProduct, Reserve, UpgradeStateMachine};
+    use crate::types::{
+        Batch, Command, DurationMillis, MAX_STATE_MACHINE_VERSION, Metadata, Money, OrderId, PaymentMode,
+        Proposal, ReservationId, SaleTerms, ShardId, UnixMillis,
     };
 
     fn apply(shard: &mut Shard, command: Command) -> StateSnapshot {

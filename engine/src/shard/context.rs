@@ -1,6 +1,7 @@
 //! The context in which a shard applies a command or timer.
 
 use super::Shard;
+use crate::codec::{self, OmittedIfDefault};
 use crate::containers::{NO_SLOT, StorageSlot};
 use crate::state::InvariantViolation;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
@@ -9,7 +10,6 @@ use crate::types::limits::{OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD, RECORD_RETENTION
 use crate::types::{
     CommandSuccess, Event, EventBlock, EventPayload, Feature, IdempotencyFingerprint, Refusal, UnixMillis,
 };
-use crate::{OmittedIfDefault, codec};
 
 pub(crate) struct ApplyContext<'a> {
     pub(crate) shard: &'a mut Shard,

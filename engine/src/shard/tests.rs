@@ -11,6 +11,7 @@ use crate::types::command::{
     AbandonCheckout, AdjustStock, Cancel, Checkout, Command, Confirm, InitShard, Purchase, PutProduct,
     Refund, Reserve,
 };
+use crate::types::limits::{EXTERNAL_PAYMENT_GRACE, PROVIDER_PAYMENT_GRACE};
 use crate::types::saga::{PaymentParams, PaymentTask, PaymentTaskReport, PaymentTaskStep, ProviderResult};
 use crate::types::view::ReservationStatus;
 use crate::types::{
@@ -226,10 +227,7 @@ fn holds_expire_without_changing_inconsistent_stock() {
         let slot = reservation_slot(&shard, number);
         assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Expired);
     }
-    assert_eq!(
-        shard.next_deadline(),
-        Some(START_TIME.after(HOLD_DURATION).after(crate::limits::EXTERNAL_PAYMENT_GRACE))
-    );
+    assert_eq!(shard.next_deadline(), Some(START_TIME.after(HOLD_DURATION).after(EXTERNAL_PAYMENT_GRACE)));
 }
 
 #[test]
@@ -344,7 +342,7 @@ fn payment_results_are_recorded_on_inconsistent_stock() {
     assert_freezes_with_payment_tasks(START_TIME, Some(failed), 3, is_cancelling);
     let succeeded = task_report(4, ProviderResult::RefundSucceeded(RefundId::new(ShardId(0), 0, 4)));
     assert_freezes_with_payment_tasks(START_TIME, Some(succeeded), 4, <[PaymentTask]>::is_empty);
-    let release_by = START_TIME.after(HOLD_DURATION).after(crate::limits::PROVIDER_PAYMENT_GRACE);
+    let release_by = START_TIME.after(HOLD_DURATION).after(PROVIDER_PAYMENT_GRACE);
     assert_freezes_with_payment_tasks(release_by, None, 1, is_cancelling);
 }
 
@@ -359,7 +357,7 @@ fn payment_without_timer_creates_no_order() {
     assert_eq!(product_status(&shard), ProductStatus::Frozen);
     assert_eq!(shard.reservations.at(slot).order_slot, NO_SLOT);
     assert!(shard.reservation_deadline(slot) > Some(deadline), "a cancelling payment still has a deadline");
-    apply(&mut shard, START_TIME.after(HOLD_DURATION).after(crate::limits::PROVIDER_PAYMENT_GRACE), vec![]);
+    apply(&mut shard, START_TIME.after(HOLD_DURATION).after(PROVIDER_PAYMENT_GRACE), vec![]);
     assert_eq!(shard.reservations.at(slot).status, ReservationStatus::Expired);
 }
 

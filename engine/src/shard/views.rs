@@ -2,6 +2,7 @@
 //! share of a product's stock.
 
 use super::Shard;
+use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
 use crate::state::products::product::Product;
 use crate::state::reservation::Reservation;
@@ -68,7 +69,7 @@ impl Shard {
             revision: product.revision,
             paused: product.paused,
             archived: product.archived,
-            cancellation_round: crate::OmittedIfDefault(
+            cancellation_round: OmittedIfDefault(
                 self.cancellations.get(product.group_number).map_or(0, |cancellation| cancellation.round),
             ),
             created_at: product.created_at,

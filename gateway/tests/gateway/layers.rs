@@ -1,10 +1,21 @@
-//! Checks that no import points up the layers of the gateway or the node.
+//! Checks that no import points up the layers of the gateway, the node or the engine.
 
 use std::fs;
 use std::path::Path;
 
 const NODE_LAYERS: [&str; 10] =
     ["base", "storage", "replica", "route", "cluster", "reads", "jobs", "backup", "assembly", "lib"];
+
+const ENGINE_LAYERS: [&str; 8] =
+    ["containers", "types", "lanes", "state", "shard", "snapshot", "record_lists", "lib"];
+
+/// The upward imports that are allowed, as the end of the file's path and the start of the import.
+const EXCEPTIONS: [(&str, &str); 2] = [
+    // A command carries an archived order, whose stored format is made of parts of the records.
+    ("engine/src/types/archive.rs", "state::orders::archived_order::ArchivedOrder;"),
+    // These tests corrupt a shard's private state, and check that the audit of its snapshot notices.
+    ("engine/src/shard/tests/payment_audit.rs", "snapshot::"),
+];
 
 fn gateway_layer(module: &str) -> usize {
     match module {
@@ -21,6 +32,16 @@ fn node_layer(module: &str) -> usize {
     layer.unwrap_or_else(|| panic!("`crate::{module}` is not a layer of the node"))
 }
 
+fn engine_layer(module: &str) -> usize {
+    // The engine re-exports these from `primitives`, which is below all of its layers.
+    if matches!(module, "codec" | "extension" | "injected_bugs") {
+        return 0;
+    }
+
+    let layer = ENGINE_LAYERS.iter().position(|&name| name == module);
+    layer.unwrap_or_else(|| panic!("`crate::{module}` is not a layer of the engine"))
+}
+
 fn check(path: &Path, layer: fn(&str) -> usize, own_layer: Option<usize>) {
     if path.is_dir() {
         for entry in fs::read_dir(path).expect("a directory") {
@@ -31,7 +52,11 @@ fn check(path: &Path, layer: fn(&str) -> usize, own_layer: Option<usize>) {
         let source = fs::read_to_string(path).expect("a file");
         let code = source.lines().filter(|line| !line.trim_start().starts_with("//"));
         for import in code.flat_map(|line| line.split("crate::").skip(1)) {
-            let module = import.split([':', ';']).next().expect("a name");
+            if EXCEPTIONS.iter().any(|&(file, start)| path.ends_with(file) && import.starts_with(start)) {
+                continue;
+            }
+
+            let module = import.split(|c: char| !c.is_alphanumeric() && c != '_').next().expect("a name");
             assert!(Some(layer(module)) <= own_layer, "{} imports {import}", path.display());
         }
     }
@@ -42,4 +67,5 @@ fn no_import_points_upward() {
     let gateway = Path::new(env!("CARGO_MANIFEST_DIR"));
     check(&gateway.join("src"), gateway_layer, None);
     check(&gateway.join("../node/src"), node_layer, None);
+    check(&gateway.join("../engine/src"), engine_layer, None);
 }
