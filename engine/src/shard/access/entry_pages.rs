@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
+use crate::state::access::access_store::EntryByDeadline;
 use crate::types::access::{AccessListName, EntryCursor, EntryView, ListedEntry, ListedEntryExtension};
 use crate::types::{Refusal, UnixMillis};
 
@@ -50,16 +51,19 @@ impl Shard {
 
 fn section_after(
     section: u8,
-    entries: &BTreeSet<(UnixMillis, u64, StorageSlot)>,
+    entries: &BTreeSet<EntryByDeadline>,
     after: Option<EntryCursor>,
 ) -> impl Iterator<Item = (EntryCursor, StorageSlot)> {
     let start = match after {
         Some(after) if after.section > section => None,
         Some(after) if after.section == section => {
-            Some(Bound::Excluded((after.deadline, after.sort_key, StorageSlot::MAX)))
+            let EntryCursor { deadline, sort_key, .. } = after;
+            Some(Bound::Excluded(EntryByDeadline { deadline, sort_key, slot: StorageSlot::MAX }))
         }
         _ => Some(Bound::Unbounded),
     };
     let entries = start.into_iter().flat_map(|start| entries.range((start, Bound::Unbounded)));
-    entries.map(move |&(deadline, sort_key, slot)| (EntryCursor { section, deadline, sort_key }, slot))
+    entries.map(move |&EntryByDeadline { deadline, sort_key, slot }| {
+        (EntryCursor { section, deadline, sort_key }, slot)
+    })
 }

@@ -3,7 +3,8 @@
 //! A visitor is away if they have stopped polling (`Expired`) or their pass went idle (`Done`). Their entry keeps its
 //! sort key, so they return to their position.
 
-use super::{IMMEDIATELY, gate, queue};
+use super::queue::{self, Scheduled};
+use super::{IMMEDIATELY, gate};
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::state::access::access_list::{GateRecord, PriorityTier, QueueRecord, RollCall};
@@ -35,45 +36,81 @@ pub(super) enum GateStep {
     FinishEviction,
 }
 
+/// Returns the gate's next step, or `None` if it has none or the queue is no gate.
 pub(super) fn next_step(
     shard: &Shard,
     queue: &QueueRecord,
     index: &AccessIndex,
-) -> Option<(UnixMillis, GateStep)> {
+) -> Option<Scheduled<GateStep>> {
     let gate = queue.gate.as_ref()?;
-    let RollCall { last_at, excused_until, .. } = gate.extension.roll_call;
-    let is_watching = gate.extension.options.keep_place_for.is_some();
-    let roll_call_at = match last_at {
-        Some(time) => Some(time.after(ROLL_CALL_INTERVAL)),
-        None => expects_polls(index).then_some(IMMEDIATELY),
-    };
-    let overdue =
-        index.visitors.present.first().filter(|&&(time, ..)| Some(time.max(excused_until)) <= last_at);
-    let evict =
-        |&address| index.visitors.first_of(address).map_or(GateStep::FinishEviction, GateStep::Remove);
-    let kept_until = queue
-        .settings
-        .opens_at
-        .filter(|_| !queue.has_opened)
-        .zip(gate.extension.options.keep_place_for)
-        .map(|(opening, duration)| opening.after(duration));
-    let kept_too_briefly = index.other_entries.first().filter(|&&(time, _, slot)| {
-        Some(time) < kept_until && shard.access.entry(slot).status == EntryStatus::Expired
-    });
 
+    // Of several due steps, the first is taken. A place is prolonged before the purge can remove it, and the roll call
+    // notices an outage before anyone is marked absent for it.
     let steps = [
-        kept_too_briefly
-            .zip(kept_until)
-            .map(|(&(.., slot), time)| (IMMEDIATELY, GateStep::Prolong(slot, time))),
-        roll_call_at.filter(|_| is_watching).map(|time| (time, GateStep::CallRoll)),
-        overdue.filter(|_| is_watching).map(|&(.., slot)| (IMMEDIATELY, GateStep::MarkAbsent(slot))),
-        gate.extension.evictions.last().map(|address| (IMMEDIATELY, evict(address))),
-        index
-            .other_entries
-            .first()
-            .map(|&(time, _, slot)| (time.after(PURGE_INTERVAL), GateStep::Remove(slot))),
+        next_prolongation(shard, queue, gate, index),
+        next_roll_call(gate, index),
+        next_absence(gate, index),
+        next_eviction(gate, index),
+        next_purge(index),
     ];
     queue::first_due(&steps, shard.now)
+}
+
+/// An absent visitor keeps their place for `keep_place_for` after the opening. If the operator postpones the opening,
+/// the deadlines that were computed from the old one are too early.
+fn next_prolongation(
+    shard: &Shard,
+    queue: &QueueRecord,
+    gate: &GateRecord,
+    index: &AccessIndex,
+) -> Option<Scheduled<GateStep>> {
+    let opens_at = queue.settings.opens_at.filter(|_| !queue.has_opened)?;
+    let kept_until = opens_at.after(gate.extension.options.keep_place_for?);
+
+    let first = index.other_entries.first()?;
+    let ends_too_early =
+        first.deadline < kept_until && shard.access.entry(first.slot).status == EntryStatus::Expired;
+    ends_too_early.then_some(Scheduled::immediately(GateStep::Prolong(first.slot, kept_until)))
+}
+
+fn next_roll_call(gate: &GateRecord, index: &AccessIndex) -> Option<Scheduled<GateStep>> {
+    if !watches_presence(gate) {
+        return None;
+    }
+
+    match gate.extension.roll_call.last_at {
+        Some(last_at) => Some(Scheduled::at(last_at.after(ROLL_CALL_INTERVAL), GateStep::CallRoll)),
+        None => expects_polls(index).then_some(Scheduled::immediately(GateStep::CallRoll)),
+    }
+}
+
+/// Absence is judged by the time of the last roll call instead of log time. Log time jumps after an outage, and
+/// everyone whose polls could not be logged meanwhile would be absent.
+fn next_absence(gate: &GateRecord, index: &AccessIndex) -> Option<Scheduled<GateStep>> {
+    if !watches_presence(gate) {
+        return None;
+    }
+
+    let RollCall { last_at, excused_until, .. } = gate.extension.roll_call;
+    let first = index.visitors.present.first()?;
+    let is_absent = first.until.max(excused_until) <= last_at?;
+    is_absent.then_some(Scheduled::immediately(GateStep::MarkAbsent(first.slot)))
+}
+
+/// Removes one entry in each step, so that an address with many visitors cannot exceed a batch's budget of steps.
+fn next_eviction(gate: &GateRecord, index: &AccessIndex) -> Option<Scheduled<GateStep>> {
+    let address = *gate.extension.evictions.last()?;
+    let step = index.visitors.first_of(address).map_or(GateStep::FinishEviction, GateStep::Remove);
+    Some(Scheduled::immediately(step))
+}
+
+fn next_purge(index: &AccessIndex) -> Option<Scheduled<GateStep>> {
+    let oldest = index.other_entries.first()?;
+    Some(Scheduled::at(oldest.deadline.after(PURGE_INTERVAL), GateStep::Remove(oldest.slot)))
+}
+
+fn watches_presence(gate: &GateRecord) -> bool {
+    gate.extension.options.keep_place_for.is_some()
 }
 
 fn expects_polls(index: &AccessIndex) -> bool {

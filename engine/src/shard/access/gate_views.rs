@@ -3,6 +3,7 @@
 use super::gate_presence::leave_rate;
 use crate::shard::Shard;
 use crate::state::access::access_list::{AccessList, GateRecord, QueueRecord};
+use crate::state::access::access_store::EntryByDeadline;
 use crate::types::access::{AccessListId, EntryStatus};
 use crate::types::gate::{GatePlace, GatePlaceExtension, GateView, GateViewExtension, PassClock};
 use crate::types::{BuyerId, Feature, GroupId, ShardResponse, UnixMillis};
@@ -86,16 +87,17 @@ impl Shard {
 
     pub(in crate::shard) fn gate_with_passes(&self, name: &GroupId) -> Option<ShardResponse> {
         let id = *self.access.gates.get(name)?;
-        let passes = self.access.index(id).admitted.iter().map(|&(deadline, _, slot)| {
-            let entry = self.access.entry(slot);
-            let idle_at = match entry.details() {
-                // A node must report the first use at once.
-                details if details.extension.is_unclaimed => UnixMillis(0),
-                details if deadline < details.pass.ends_at => deadline,
-                _ => UnixMillis::NEVER,
-            };
-            (entry.number(), idle_at)
-        });
+        let passes =
+            self.access.index(id).admitted.iter().map(|&EntryByDeadline { deadline, slot, .. }| {
+                let entry = self.access.entry(slot);
+                let idle_at = match entry.details() {
+                    // A node must report the first use at once.
+                    details if details.extension.is_unclaimed => UnixMillis(0),
+                    details if deadline < details.pass.ends_at => deadline,
+                    _ => UnixMillis::NEVER,
+                };
+                (entry.number(), idle_at)
+            });
         Some(ShardResponse::Gate(Box::new(self.gate_view(id)?), passes.collect()))
     }
 }

@@ -219,8 +219,11 @@ impl Shard {
                 ListSchedule { step_at: Some(IMMEDIATELY), ..ListSchedule::default() }
             }
         };
-        let oldest_deadline =
-            index.other_entries.first().map(|&(time, ..)| time).filter(|&time| time != UnixMillis::NEVER);
+        let oldest_deadline = index
+            .other_entries
+            .first()
+            .map(|oldest| oldest.deadline)
+            .filter(|&time| time != UnixMillis::NEVER);
         schedule.purge_at = schedule.purge_at.into_iter().chain(oldest_deadline).min();
         schedule
     }
@@ -473,7 +476,7 @@ impl ApplyContext<'_> {
 impl Shard {
     fn first_entry(&self, id: AccessListId) -> Option<StorageSlot> {
         let index = self.access.index(id);
-        let non_waiting_slot = index.admitted.first().or(index.other_entries.first()).map(|&(.., slot)| slot);
+        let non_waiting_slot = index.admitted.first().or(index.other_entries.first()).map(|first| first.slot);
         index.waiting.first().map(|waiter| waiter.entry_slot).or(non_waiting_slot)
     }
 
@@ -485,7 +488,7 @@ impl Shard {
     /// Removes the oldest ended entry if its retention period is over. Returns whether it did.
     fn purge_oldest_entry(&mut self, id: AccessListId) -> bool {
         let oldest =
-            self.access.index(id).other_entries.first().filter(|&&(time, ..)| time <= self.now).copied();
-        oldest.map(|(.., slot)| self.remove_entry(slot)).is_some()
+            self.access.index(id).other_entries.first().filter(|oldest| oldest.deadline <= self.now).copied();
+        oldest.map(|oldest| self.remove_entry(oldest.slot)).is_some()
     }
 }

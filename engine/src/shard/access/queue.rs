@@ -234,9 +234,26 @@ enum QueueStep {
     Admit,
 }
 
+/// A step of a list, and the time from which the list has work to do.
+#[derive(Clone, Copy)]
+pub(super) struct Scheduled<S> {
+    pub(super) due_at: UnixMillis,
+    pub(super) step: S,
+}
+
+impl<S> Scheduled<S> {
+    pub(super) fn at(due_at: UnixMillis, step: S) -> Scheduled<S> {
+        Scheduled { due_at, step }
+    }
+
+    pub(super) fn immediately(step: S) -> Scheduled<S> {
+        Scheduled::at(IMMEDIATELY, step)
+    }
+}
+
 /// Returns the earliest time at which a step is due, and the step to take. If several steps are due, an
 /// admission comes last.
-fn next_step(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> Option<(UnixMillis, QueueStep)> {
+fn next_step(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> Option<Scheduled<QueueStep>> {
     let index = shard.access.index(list.id);
     let state = shard.queue_state(list, queue);
     // Treat the queue as unopened until `QueueStep::Open` has run, even if the opening time has passed.
@@ -247,36 +264,40 @@ fn next_step(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> Option<(U
     let can_admit = state == QueueState::Admitting
         && index.waiting.len() > 0
         && queue.admission_slots.active_count < queue.slot_count();
+
     let steps = [
-        (!queue.has_opened).then(|| (queue.settings.opens_at.unwrap_or(IMMEDIATELY), QueueStep::Open)),
-        gate_presence::next_step(shard, queue, index).map(|(time, step)| (time, QueueStep::Gate(step))),
-        index.admitted.first().map(|&(deadline, _, slot)| (deadline, QueueStep::EndAdmission(slot))),
+        (!queue.has_opened)
+            .then(|| Scheduled::at(queue.settings.opens_at.unwrap_or(IMMEDIATELY), QueueStep::Open)),
+        gate_presence::next_step(shard, queue, index)
+            .map(|next| Scheduled::at(next.due_at, QueueStep::Gate(next.step))),
+        index
+            .admitted
+            .first()
+            .map(|first| Scheduled::at(first.deadline, QueueStep::EndAdmission(first.slot))),
         queue
             .shuffle_seed
             .filter(|_| shard.has_unshuffled_entries(list.id))
-            .map(|seed| (IMMEDIATELY, QueueStep::Shuffle(seed))),
+            .map(|seed| Scheduled::immediately(QueueStep::Shuffle(seed))),
         (is_finished != queue.finished_at.is_some())
-            .then_some((IMMEDIATELY, QueueStep::SetFinished(is_finished))),
-        can_admit.then(|| (UnixMillis(queue.next_admission_us.div_ceil(1_000)), QueueStep::Admit)),
+            .then_some(Scheduled::immediately(QueueStep::SetFinished(is_finished))),
+        can_admit
+            .then(|| Scheduled::at(UnixMillis(queue.next_admission_us.div_ceil(1_000)), QueueStep::Admit)),
     ];
     first_due(&steps, shard.now)
 }
 
 /// Returns the earliest time among `steps`, and the first step that is due then or `now`.
-pub(super) fn first_due<S: Copy>(
-    steps: &[Option<(UnixMillis, S)>],
-    now: UnixMillis,
-) -> Option<(UnixMillis, S)> {
-    let earliest = steps.iter().flatten().map(|&(time, _)| time).min()?;
-    let &(_, step) = steps.iter().flatten().find(|&&(time, _)| time <= earliest.max(now))?;
-    Some((earliest, step))
+pub(super) fn first_due<S: Copy>(steps: &[Option<Scheduled<S>>], now: UnixMillis) -> Option<Scheduled<S>> {
+    let earliest = steps.iter().flatten().map(|next| next.due_at).min()?;
+    let first = steps.iter().flatten().find(|next| next.due_at <= earliest.max(now))?;
+    Some(Scheduled::at(earliest, first.step))
 }
 
 pub(super) fn compute_schedule(shard: &Shard, list: &AccessList, queue: &QueueRecord) -> ListSchedule {
     ListSchedule {
         // Schedule the step later than `IMMEDIATELY`, so that waitlists run first. A waitlist can reserve the
         // free units for its own buyers, which can also mark their queue entries as done.
-        step_at: next_step(shard, list, queue).map(|(time, _)| time.max(UnixMillis(IMMEDIATELY.0 + 1))),
+        step_at: next_step(shard, list, queue).map(|next| next.due_at.max(UnixMillis(IMMEDIATELY.0 + 1))),
         purge_at: purge_time(shard, list.id, queue),
         needs_leader_command: needs_shuffle_seed(shard, list.id, queue),
     }
@@ -295,7 +316,7 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool
     let is_gate = queue.gate.is_some();
 
     let first_waiting_slot = shard.access.index(id).waiting.first().map(|waiter| waiter.entry_slot);
-    let step = next_step(shard, list, queue).filter(|&(time, _)| time <= now).map(|(_, step)| step);
+    let step = next_step(shard, list, queue).filter(|next| next.due_at <= now).map(|next| next.step);
     match (step, first_waiting_slot) {
         (Some(QueueStep::Open), _) => shard.access.change_queue(id, |queue| queue.has_opened = true),
         (Some(QueueStep::Gate(step)), _) => gate_presence::take_step(shard, id, step),

@@ -17,16 +17,30 @@ use crate::types::{BuyerId, GroupId, UnixMillis};
 /// The keyed hash of an entry's mailbox, whether the entry is excluded, and its slot.
 type MailboxKey = (u64, bool, StorageSlot);
 
+/// An entry in an index by deadline. Sort keys are unique within a list, so the slot, which can differ between
+/// replicas, never decides the order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct EntryByDeadline {
+    pub(crate) deadline: UnixMillis,
+    pub(crate) sort_key: u64,
+    pub(crate) slot: StorageSlot,
+}
+
+impl EntryByDeadline {
+    fn new(entry: &AccessEntry, slot: StorageSlot) -> EntryByDeadline {
+        EntryByDeadline { deadline: entry.deadline, sort_key: entry.sort_key, slot }
+    }
+}
+
 /// A list's entries by status.
 #[derive(Default)]
 pub(crate) struct AccessIndex {
     list_slot: StorageSlot,
     pub(crate) waiting: SortedWaiters,
-    /// Entries of buyers whom a queue has admitted, as (deadline, sort key, storage slot). Sort keys are
-    /// unique, so slots never decide the order.
-    pub(crate) admitted: BTreeSet<(UnixMillis, u64, StorageSlot)>,
-    /// Entries that are neither waiting nor admitted, as (deadline, sort key, storage slot).
-    pub(crate) other_entries: BTreeSet<(UnixMillis, u64, StorageSlot)>,
+    /// Entries of buyers whom a queue has admitted.
+    pub(crate) admitted: BTreeSet<EntryByDeadline>,
+    /// Entries that are neither waiting nor admitted.
+    pub(crate) other_entries: BTreeSet<EntryByDeadline>,
     /// Empty unless the list is a gate.
     pub(crate) visitors: VisitorIndex,
     /// A draw's entries whose buyers have a mailbox.
@@ -46,17 +60,15 @@ impl AccessIndex {
             self.visitors.count(entry, entry_slot, 1);
         }
 
-        match entry.status {
+        let entries = match entry.status {
             EntryStatus::Waiting => {
-                self.waiting.insert(Waiter {
-                    sort_key: entry.sort_key,
-                    entry_slot,
-                    quantity: entry.quantity,
-                });
+                let waiter = Waiter { sort_key: entry.sort_key, entry_slot, quantity: entry.quantity };
+                return self.waiting.insert(waiter);
             }
-            EntryStatus::Admitted => _ = self.admitted.insert((entry.deadline, entry.sort_key, entry_slot)),
-            _ => _ = self.other_entries.insert((entry.deadline, entry.sort_key, entry_slot)),
-        }
+            EntryStatus::Admitted => &mut self.admitted,
+            _ => &mut self.other_entries,
+        };
+        entries.insert(EntryByDeadline::new(entry, entry_slot));
     }
 
     fn remove(&mut self, entry: &AccessEntry, slot: StorageSlot) {
@@ -64,11 +76,12 @@ impl AccessIndex {
             self.visitors.count(entry, slot, -1);
         }
 
-        match entry.status {
-            EntryStatus::Waiting => self.waiting.remove(entry.sort_key),
-            EntryStatus::Admitted => _ = self.admitted.remove(&(entry.deadline, entry.sort_key, slot)),
-            _ => _ = self.other_entries.remove(&(entry.deadline, entry.sort_key, slot)),
-        }
+        let entries = match entry.status {
+            EntryStatus::Waiting => return self.waiting.remove(entry.sort_key),
+            EntryStatus::Admitted => &mut self.admitted,
+            _ => &mut self.other_entries,
+        };
+        entries.remove(&EntryByDeadline::new(entry, slot));
     }
 }
 

@@ -10,11 +10,20 @@ use crate::types::gate::{AddressUsage, VisitorAddress};
 
 const LISTED_ADDRESSES_MAX: usize = 10;
 
+/// A waiting visitor who counts as present.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Presence {
+    /// When the visitor becomes absent, unless they poll again.
+    pub(crate) until: UnixMillis,
+    number: u32,
+    pub(crate) slot: StorageSlot,
+}
+
 /// An entry's number is unique, so storage slots never decide an order.
 #[derive(Default)]
 pub(crate) struct VisitorIndex {
-    /// The waiting visitors, by the time at which they are absent.
-    pub(crate) present: BTreeSet<(UnixMillis, u32, StorageSlot)>,
+    /// The first of them is the next to become absent.
+    pub(crate) present: BTreeSet<Presence>,
     pub(crate) absent_count: u32,
     pub(crate) unclaimed_count: u32,
     by_address: BTreeSet<(VisitorAddress, u32, StorageSlot)>,
@@ -30,7 +39,8 @@ impl VisitorIndex {
         let adjust = |count: &mut u32| *count = count.saturating_add_signed(change);
         match entry.status {
             EntryStatus::Waiting if entry.deadline != UnixMillis::NEVER => {
-                insert_or_remove(&mut self.present, (entry.deadline, entry.number(), slot), change);
+                let presence = Presence { until: entry.deadline, number: entry.number(), slot };
+                insert_or_remove(&mut self.present, presence, change);
             }
             EntryStatus::Admitted if visitor.is_unclaimed => adjust(&mut self.unclaimed_count),
             EntryStatus::Expired => adjust(&mut self.absent_count),
