@@ -26,6 +26,8 @@ pub(crate) struct SlotLists {
 impl SlotLists {
     #[inline]
     pub(crate) fn push(&mut self, first: &mut StorageSlot, slot: StorageSlot) {
+        debug_assert!(!self.contains(slot), "a slot is in at most one list");
+
         if *first == NO_SLOT {
             *self.links.get_or_allocate_mut(slot) = Link { previous: slot, next: slot };
             *first = slot;

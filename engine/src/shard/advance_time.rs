@@ -119,6 +119,7 @@ impl ApplyContext<'_> {
             let next = timeout.into_iter().chain(self.shard.products.next_sale_timer_at()).min();
             let Some(deadline) = next.filter(|&deadline| deadline <= self.now()) else { return };
 
+            // Timers with the same key fire together, so more can fire than were left.
             timers_left = timers_left.saturating_sub(self.fire_reservation_timers(deadline, timers_left));
             self.open_and_close_sales(deadline);
         }

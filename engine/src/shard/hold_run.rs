@@ -9,12 +9,13 @@ use std::ops::RangeInclusive;
 use smallvec::SmallVec;
 
 use super::Shard;
+use super::commands::reservation_checks;
 use super::context::ApplyContext;
 use crate::containers::{NO_SLOT, StorageSlot, hashing};
 use crate::state::buyers::purchase_limit_usage::UsageKey;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::state::optional_fields::OptionalFields;
-use crate::state::products::stock::StockCounter;
+use crate::state::products::stock::{self, StockCounter};
 use crate::state::reservation::Reservation;
 use crate::state::state_hash;
 use crate::types::command::Reserve;
@@ -74,6 +75,16 @@ impl<'b> HoldRun<'b> {
             return None;
         }
 
+        debug_assert!(
+            reservation_checks::check_sale_open(shard, checked.slot).is_ok(),
+            "whatever can stop a sale also ends the run"
+        );
+        debug_assert_eq!(
+            buyer_hash,
+            hashing::hash_text(hash_key, &hold.buyer),
+            "the precomputed hash must match the buyer"
+        );
+
         let line = (checked.slot, hold.quantity);
         checked.hold_count += 1;
         checked.units += units;
@@ -97,9 +108,16 @@ impl<'b> HoldRun<'b> {
             let hold_count = std::mem::take(&mut checked.hold_count);
             let units = std::mem::take(&mut checked.units);
 
-            let stock = &mut shard.products.mark_changed_times_mut(checked.slot, hold_count).stock;
-            stock.available -= units;
-            stock.held += units;
+            // The stock version rises once for each hold, as on the usual path, because it is part of the state hash.
+            let counters = &mut shard.products.mark_changed_times_mut(checked.slot, hold_count).stock;
+            debug_assert!(counters.available >= units, "a run grants only available units");
+            counters.available -= units;
+            counters.held += units;
+            debug_assert!(
+                stock::check_invariant(counters).is_ok(),
+                "the product's first hold has shown that its counters add up"
+            );
+
             shard.stats.add_holds(checked.slot, hold_count);
             shard.reports.pending_mut(checked.slot, shard.now).held += hold_count;
         }
@@ -107,6 +125,8 @@ impl<'b> HoldRun<'b> {
 
     /// Learns from a proposal that took the usual path. All but a granted hold could have changed a product.
     pub(super) fn observe(&mut self, shard: &Shard, proposal: &'b Proposal, outcome: &ApplyOutcome) {
+        debug_assert!(self.previous.is_none(), "the run is counted before a proposal takes the usual path");
+
         let (Some((hold, _)), ApplyOutcome::Done(CommandSuccess::Reserved(_))) =
             (proposal.plain_hold(), outcome)
         else {

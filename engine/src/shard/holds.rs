@@ -107,6 +107,11 @@ impl ApplyContext<'_> {
 
     /// Switches a reservation between `Held` and `Paying`, and re-arms its timer.
     pub(crate) fn set_hold_status(&mut self, slot: StorageSlot, status: ReservationStatus) {
+        debug_assert!(
+            self.shard.reservations.at(slot).status.is_live() && status.is_live(),
+            "only `end_hold` makes a reservation final, and a final one never holds units again"
+        );
+
         let shard = &mut *self.shard;
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.disarm_timer(deadline, slot);
@@ -124,6 +129,12 @@ impl ApplyContext<'_> {
     pub(crate) fn end_hold(&mut self, slot: StorageSlot, status: ReservationStatus) {
         let shard = &mut *self.shard;
         let reservation = shard.reservations.at(slot);
+        debug_assert!(reservation.status.is_live() && !status.is_live(), "a hold ends exactly once");
+        debug_assert!(
+            status != ReservationStatus::Paid || reservation.order_slot != NO_SLOT,
+            "a paid reservation has an order"
+        );
+
         let product = reservation.product_slot;
         let buyer = reservation.buyer_slot;
         let lines = shard.held_lines(reservation);

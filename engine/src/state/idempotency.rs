@@ -126,6 +126,11 @@ impl IdempotencyStore {
 
     /// Adds a record. Its idempotency key must be new, and it must not be older than any stored record.
     pub(crate) fn add(&mut self, record: IdempotencyRecord) {
+        debug_assert!(
+            self.newest_created_at() <= Some(record.created_at),
+            "records are added in the order in which they expire"
+        );
+
         let hash = hashing::hash_scoped_key(&record.key_fingerprint.scope_hash);
         self.operator_key_count += u32::from(record.owner == NO_SLOT);
         let slot = self.records.push(record);

@@ -20,3 +20,16 @@ pub(crate) mod timers;
 /// the product, which stops the product's sale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct InvariantViolation;
+
+/// Returns whether a test has injected a bug. The assertions that such a bug breaks are then skipped, because the test
+/// must show that the simulation or the model finds the bug without them.
+#[cfg(feature = "injected-bugs")]
+fn has_injected_bug() -> bool {
+    use crate::injected_bugs::{Bug, is_active};
+    Bug::ALL.into_iter().any(is_active)
+}
+
+#[cfg(not(feature = "injected-bugs"))]
+fn has_injected_bug() -> bool {
+    false
+}

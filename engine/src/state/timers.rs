@@ -57,13 +57,22 @@ impl ReservationTimers {
         bucket.count += 1;
     }
 
+    /// Does nothing if the reservation has no timer, for example because it has just fired.
     pub(crate) fn disarm(&mut self, key: TimerKey, slot: StorageSlot) {
         let Some(bucket) = self.buckets_by_deadline.get_mut(&key) else { return };
         if !self.slot_lists.contains(slot) {
             return;
         }
+
+        debug_assert!(bucket.count > 0, "a timer was counted when it was armed");
         self.slot_lists.remove(&mut bucket.first_slot, slot);
         bucket.count = bucket.count.saturating_sub(1);
+        debug_assert_eq!(
+            bucket.count == 0,
+            bucket.first_slot == NO_SLOT,
+            "a timer is disarmed with the key that armed it"
+        );
+
         if bucket.first_slot == NO_SLOT {
             self.buckets_by_deadline.remove(&key);
         }
@@ -92,6 +101,7 @@ impl ReservationTimers {
                 break;
             }
             keys.push(key);
+            // A key is never split, so the last one can exceed the count.
             count = count.saturating_sub(bucket.count as usize);
         }
         keys

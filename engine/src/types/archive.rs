@@ -104,6 +104,7 @@ impl ArchiveTotals {
     }
 
     pub(crate) fn minus(&self, other: &ArchiveTotals) -> ArchiveTotals {
+        debug_assert!(self.is_at_least(other), "a file's totals include each of its orders");
         self.combine(other, u64::saturating_sub)
     }
 

@@ -183,6 +183,7 @@ fn keep_place_for(shard: &Shard, slot: StorageSlot) -> Option<DurationMillis> {
 
 /// Keeps the slot of a visitor who was just admitted for as long as they count as present.
 pub(super) fn offer_turn(shard: &mut Shard, slot: StorageSlot, present_until: UnixMillis) {
+    debug_assert!(shard.access.entry(slot).has_admission_slot(), "a turn occupies a slot");
     if keep_place_for(shard, slot).is_none() {
         return gate::start_pass(shard, slot);
     }
@@ -195,6 +196,8 @@ pub(super) fn offer_turn(shard: &mut Shard, slot: StorageSlot, present_until: Un
 }
 
 pub(super) fn end_unclaimed_turn(shard: &mut Shard, slot: StorageSlot) {
+    debug_assert!(shard.access.entry(slot).has_admission_slot(), "an unclaimed turn occupies a slot");
+
     let excused_until =
         gate_of(shard, slot).map_or(IMMEDIATELY, |gate| gate.extension.roll_call.excused_until);
     if keep_place_for(shard, slot).is_none() {
@@ -217,6 +220,11 @@ fn count_missed_turn(shard: &mut Shard, slot: StorageSlot) {
 }
 
 fn mark_absent(shard: &mut Shard, slot: StorageSlot) {
+    debug_assert!(
+        matches!(shard.access.entry(slot).status, EntryStatus::Waiting | EntryStatus::Admitted),
+        "a visitor who is away is not counted as leaving again"
+    );
+
     let id = shard.access.entry(slot).list;
     change_left(shard, id, u64::saturating_add);
 
@@ -229,6 +237,8 @@ fn mark_absent(shard: &mut Shard, slot: StorageSlot) {
 
 /// Frees the slot of a pass that has ended or gone idle.
 pub(super) fn free_pass(shard: &mut Shard, slot: StorageSlot) {
+    debug_assert!(shard.access.entry(slot).status == EntryStatus::Admitted, "only a pass is freed");
+
     let has_time_left = shard.now < shard.access.entry(slot).details().pass.ends_at;
     if let Some(duration) = keep_place_for(shard, slot).filter(|_| has_time_left) {
         set_away(shard, slot, EntryStatus::Done, shard.now.after(duration.min(IDLE_RETURN_MAX)));
@@ -258,7 +268,13 @@ pub(super) fn had_code(shard: &Shard, slot: StorageSlot) -> bool {
 /// Makes a visitor who is waiting or away wait at their position.
 pub(super) fn mark_present(shard: &mut Shard, slot: StorageSlot, until: UnixMillis) {
     let entry = shard.access.entry(slot);
+    debug_assert!(
+        entry.status != EntryStatus::Admitted,
+        "a pass releases its slot before its visitor waits again"
+    );
+
     if entry.status == EntryStatus::Expired {
+        // The visitor has not left after all. The sum has decayed since it counted them, so this can saturate.
         change_left(shard, entry.list, u64::saturating_sub);
     }
 

@@ -11,9 +11,10 @@ use crate::types::{BuyerId, Feature, GroupId, ShardResponse, UnixMillis};
 impl Shard {
     pub(super) fn code_pass_count(&self, id: AccessListId) -> u32 {
         let pass_count = u32::try_from(self.access.index(id).admitted.len()).unwrap_or(u32::MAX);
-        pass_count.saturating_sub(
-            self.access.list(id).queue().map_or(0, |queue| queue.admission_slots.active_count),
-        )
+        let slot_pass_count =
+            self.access.list(id).queue().map_or(0, |queue| queue.admission_slots.active_count);
+        debug_assert!(pass_count >= slot_pass_count, "every occupied slot belongs to a pass");
+        pass_count.saturating_sub(slot_pass_count)
     }
 
     fn pass_clock(&self, id: AccessListId, queue: &QueueRecord, gate: &GateRecord) -> PassClock {

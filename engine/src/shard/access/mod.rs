@@ -411,6 +411,7 @@ impl ApplyContext<'_> {
                         break;
                     }
                     let cost = if self.shard.event_sequence == sequence_before { 1 } else { EVENT_STEP_COST };
+                    // A step's cost is known only afterwards, so the last one can exceed the budget.
                     self.shard.access.step_budget = self.shard.access.step_budget.saturating_sub(cost);
                     self.shard.update_access_schedules();
                 }

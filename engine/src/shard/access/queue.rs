@@ -350,6 +350,11 @@ pub(super) fn run_due_step(ctx: &mut ApplyContext<'_>, id: AccessListId) -> bool
 }
 
 fn admit(shard: &mut Shard, id: AccessListId, entry_slot: StorageSlot, deadline: UnixMillis) {
+    debug_assert!(
+        !PriorityTier::Early.contains_key(shard.access.entry(entry_slot).sort_key),
+        "nobody is admitted before the shuffle, because an early entry would never release its slot"
+    );
+
     let now = shard.now;
     shard.change_entry(entry_slot, |entry| {
         entry.status = EntryStatus::Admitted;

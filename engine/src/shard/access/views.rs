@@ -113,6 +113,7 @@ impl Shard {
         let queue = list.queue()?;
         let index = self.access.index(list.id);
         let are_all_in_turn = index.admitted.len() as u64 == u64::from(queue.admission_slots.active_count);
+        debug_assert!(list.next_entry_number >= index.waiting.len(), "every entry of a queue took a number");
         let departed_total = list.next_entry_number.saturating_sub(index.waiting.len());
         Some(QueueView {
             settings: queue.settings.clone(),

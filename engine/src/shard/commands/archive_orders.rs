@@ -144,6 +144,7 @@ pub(super) fn restore_order(ctx: &mut ApplyContext<'_>, command: &RestoreOrder) 
     add_restored_order(shard, &hash_key, product, &order);
     file.restored_positions.insert(command.position);
     file.totals = file.totals.minus(&order.totals());
+    // Apply cannot prove that the order is from this file, so the totals of its lines may not be in the file's.
     file.combine_line_totals(&order, u64::saturating_sub);
     shard.archive_manifest.put(file, &mut shard.digest);
     shard.archive_manifest.advance_generation(&mut shard.digest);
@@ -167,6 +168,7 @@ fn add_restored_order(
         shard.add_refund(refund);
     }
     shard.add_buyer_units(buyer, &lines);
+    // The buyer has no archived units if no limit needed them when the order was archived, or after an erasure.
     for (product, units) in lines {
         shard.set_archived_units(
             buyer,

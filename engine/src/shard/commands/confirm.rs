@@ -101,6 +101,7 @@ fn replace_expired(
     if shard.buyers.id(hold.buyer_slot).is_erased() {
         return Err(Refusal::ReservationExpired);
     }
+    debug_assert!(hold.retained_until().0 >= RECORD_RETENTION.0, "a hold's retention starts when it ends");
     let expired_at = UnixMillis(hold.retained_until().0.saturating_sub(RECORD_RETENTION.0));
     if has_paid_for_earlier_hold(shard, hold, command)
         || has_paid_for_later_hold(shard, hold, expired_at, command)

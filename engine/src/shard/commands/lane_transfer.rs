@@ -32,6 +32,7 @@ pub(super) fn send(ctx: &mut ApplyContext<'_>, transfer: &LaneTransfer) -> Handl
         return refuse_transfer_mismatch(destination_link.last_sent_number);
     }
     let available = stock.available - transfer.units;
+    // This saturates only if the counters are inconsistent, and `update_lane` then freezes the product.
     let total = stock.total.saturating_sub(transfer.units);
     update_lane(ctx, slot, Stock { available, total, ..stock }, transfer.to, |link| {
         link.last_sent_number = transfer.number;

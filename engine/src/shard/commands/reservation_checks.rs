@@ -237,6 +237,7 @@ pub(super) fn check_product_allowance(
     let limit = shard.products.at(product).terms.max_per_buyer;
     let usage_key = shard.purchase_limit_key(product);
     let units = buyer.map_or(0, |buyer| shard.buyers.units_of_product(buyer, usage_key));
+    // An operator can lower the limit below what the buyer already has.
     let allowance = u64::from(limit.saturating_sub(units));
     if allowance >= u64::from(quantity) {
         return Ok(allowance);

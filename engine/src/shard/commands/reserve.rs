@@ -133,6 +133,12 @@ pub(super) fn insert_reservation(
     buyer_lookup: BuyerLookup,
     target_counter: StockCounter,
 ) -> Result<StorageSlot, Refusal> {
+    debug_assert!(target_counter != StockCounter::Available, "a reservation holds or buys its units");
+    debug_assert!(
+        ctx.shard.reservations.find(command.reservation).is_none(),
+        "the caller has checked that the reservation id is unused"
+    );
+
     let (lines, code): (Lines, _) = if command.extras.is_some() {
         let lines = cart_checks::lines_of(ctx.shard, command, product_slot);
         let code = cart_checks::check_access(ctx.shard, command, &lines)?;

@@ -8,6 +8,7 @@ use bincode::{Decode, Encode};
 use crate::containers::hash_index::HashIndex;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::containers::{StorageSlot, hashing};
+use crate::state::has_injected_bug;
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::access_code::{CodeHash, CodeSetView};
 use crate::types::{CodeSetName, GroupId};
@@ -153,9 +154,17 @@ impl AccessCodes {
     ) {
         if self.sets.contains_key(&set) {
             self.change_code(&hash, state_hash, |code| {
+                debug_assert!(
+                    delta > 0 || code.use_count > 0 || has_injected_bug(),
+                    "a code's use is returned only once, after it was taken"
+                );
                 code.use_count = code.use_count.saturating_add_signed(delta)
             });
             self.change_set(set, state_hash, |set| {
+                debug_assert!(
+                    delta > 0 || set.use_count > 0 || has_injected_bug(),
+                    "a set counts the uses of all its codes"
+                );
                 set.use_count = set.use_count.saturating_add_signed(delta.into())
             });
         }

@@ -230,6 +230,11 @@ impl AdmissionSlotUsage {
 
     /// Frees a slot whose visitor never came. Counting that as a short visit would make the line seem fast.
     pub(crate) fn release_unused(&mut self, now: UnixMillis) {
+        debug_assert!(
+            self.active_count > 0,
+            "an admission slot is released only once, after it was acquired"
+        );
+
         self.busy_ms = self.busy_ms_at(now);
         self.updated_at = now;
         self.active_count = self.active_count.saturating_sub(1);

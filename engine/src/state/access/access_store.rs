@@ -68,7 +68,8 @@ impl AccessIndex {
             EntryStatus::Admitted => &mut self.admitted,
             _ => &mut self.other_entries,
         };
-        entries.insert(EntryByDeadline::new(entry, entry_slot));
+        let is_new = entries.insert(EntryByDeadline::new(entry, entry_slot));
+        debug_assert!(is_new, "an entry is indexed once");
     }
 
     fn remove(&mut self, entry: &AccessEntry, slot: StorageSlot) {
@@ -81,7 +82,8 @@ impl AccessIndex {
             EntryStatus::Admitted => &mut self.admitted,
             _ => &mut self.other_entries,
         };
-        entries.remove(&EntryByDeadline::new(entry, slot));
+        let was_indexed = entries.remove(&EntryByDeadline::new(entry, slot));
+        debug_assert!(was_indexed, "an entry does not change while it is indexed");
     }
 }
 

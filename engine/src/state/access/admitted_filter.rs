@@ -35,6 +35,7 @@ impl AdmittedFilter {
         let counters = self.0.get_or_insert_with(|| (0..COUNTER_COUNT).map(|_| AtomicU8::new(0)).collect());
         for position in positions(unkeyed_hash(buyer)) {
             let count = counters[position].load(Ordering::Relaxed);
+            debug_assert!(change > 0 || count > 0, "a buyer was counted when the queue admitted them");
             // A full counter has lost count, so it stays full.
             if count < u8::MAX {
                 counters[position].store(count.saturating_add_signed(change), Ordering::Relaxed);

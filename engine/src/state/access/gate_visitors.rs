@@ -36,7 +36,11 @@ impl VisitorIndex {
     /// Adds `entry` if `change` is 1, and removes it if `change` is -1.
     pub(super) fn count(&mut self, entry: &AccessEntry, slot: StorageSlot, change: i32) {
         let visitor = entry.details().extension;
-        let adjust = |count: &mut u32| *count = count.saturating_add_signed(change);
+        let adjust = |count: &mut u32| {
+            debug_assert!(change > 0 || *count > 0, "a visitor was counted when their entry was indexed");
+            *count = count.saturating_add_signed(change);
+        };
+
         match entry.status {
             EntryStatus::Waiting if entry.deadline != UnixMillis::NEVER => {
                 let presence = Presence { until: entry.deadline, number: entry.number(), slot };
@@ -82,9 +86,6 @@ impl VisitorIndex {
 }
 
 fn insert_or_remove<T: Ord>(set: &mut BTreeSet<T>, item: T, change: i32) {
-    if change > 0 {
-        set.insert(item);
-    } else {
-        set.remove(&item);
-    }
+    let is_changed = if change > 0 { set.insert(item) } else { set.remove(&item) };
+    debug_assert!(is_changed, "an entry is indexed once, and does not change while it is indexed");
 }

@@ -10,6 +10,7 @@ use crate::containers::hash_index::{DuplicateKey, HashIndex};
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
 use crate::containers::slot_lists::SlotLists;
 use crate::containers::{NO_SLOT, StorageSlot, hashing};
+use crate::state::has_injected_bug;
 use crate::types::BuyerId;
 
 /// A buyer's counters, derived from the records (such as reservations and orders) that refer to the buyer.
@@ -84,6 +85,8 @@ impl Buyers {
         self.live_reservation_lists.push(&mut usage.live_reservations_head, hold);
 
         let counters = self.counters.get_or_allocate_mut(slot);
+        debug_assert_eq!(counters.ref_count, 0, "no record refers to a buyer who was just added");
+        // The hold and the key's record each refer to the buyer.
         counters.ref_count = 2;
         counters.idempotency_key_count = 1;
         counters.usage = BuyerUsage::One(usage);
@@ -119,8 +122,11 @@ impl Buyers {
     /// Drops one reference, and removes the buyer if it was the last.
     pub(crate) fn remove_ref(&mut self, slot: StorageSlot) {
         let counters = self.counters.get_or_allocate_mut(slot);
+        debug_assert!(counters.ref_count > 0, "a record's reference to its buyer was counted");
         counters.ref_count = counters.ref_count.saturating_sub(1);
+
         if counters.ref_count == 0 {
+            debug_assert_eq!(counters.idempotency_key_count, 0, "each key keeps its buyer stored");
             let hash = counters.hash;
             *counters = BuyerCounters::default();
             self.slots_by_id.remove(hash, slot);
@@ -141,6 +147,7 @@ impl Buyers {
 
     pub(crate) fn remove_idempotency_ref(&mut self, slot: StorageSlot) {
         let counters = self.counters.get_or_allocate_mut(slot);
+        debug_assert!(counters.idempotency_key_count > 0, "a key was counted when it was recorded");
         counters.idempotency_key_count = counters.idempotency_key_count.saturating_sub(1);
         self.remove_ref(slot);
     }
@@ -173,6 +180,10 @@ impl Buyers {
     }
 
     pub(crate) fn remove_units(&mut self, slot: StorageSlot, usage_key: UsageKey, units: u32) {
+        debug_assert!(
+            self.units_of_product(slot, usage_key) >= units || has_injected_bug(),
+            "a buyer's units were counted against the limits when the buyer got them"
+        );
         self.counters.get_or_allocate_mut(slot).usage.subtract(usage_key, units);
     }
 

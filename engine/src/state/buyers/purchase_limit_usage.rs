@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::containers::{NO_SLOT, StorageSlot};
+use crate::state::has_injected_bug;
 
 /// Identifies a product by its product group and its storage slot. Sorts by group first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -114,6 +115,10 @@ impl BuyerUsage {
         let is_empty = entry.units == 0 && entry.live_reservations_head == NO_SLOT;
         if let BuyerUsage::Many(tree) = self {
             let sum = tree.units_by_group.entry(key.group).or_default();
+            debug_assert!(
+                *sum >= u64::from(units) || has_injected_bug(),
+                "a group's sum includes all of its products"
+            );
             *sum = sum.saturating_sub(u64::from(units));
             if *sum == 0 {
                 tree.units_by_group.remove(&key.group);

@@ -95,6 +95,7 @@ impl Order {
     /// Returns the units of the first line that the buyer still has. They count as sold, and against the buyer's
     /// limits.
     pub(crate) fn sold_units(&self) -> u32 {
+        // The audit reports an order with more returns than units, so reading one must not panic.
         if self.restocked { 0 } else { self.quantity.saturating_sub(self.returned_units) }
     }
 

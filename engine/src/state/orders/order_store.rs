@@ -82,6 +82,7 @@ impl SaleIndex {
     }
 
     fn remove(&mut self, order: &Order) {
+        // A sum that has saturated no longer includes every amount, so this can saturate too.
         self.count_uncollected(order, u64::saturating_sub);
         if let Some(card) = order.optional.sale().card {
             self.by_card.remove(&(card, order.id));
@@ -165,6 +166,11 @@ impl Orders {
     /// this method does not update the counts of such orders.
     pub(crate) fn remove(&mut self, slot: StorageSlot) -> Option<Order> {
         let order = self.records.remove(slot)?;
+        debug_assert!(
+            !order.has_open_dispute() && !order.has_failed_refund_after_restock(),
+            "an order that needs an operator stays in memory"
+        );
+
         self.sale_index.remove(&order);
         self.index_by_id.remove(hashing::hash_random_bits(order.id.random_bits()), slot);
         if order.provider_payment.is_some() {

@@ -342,6 +342,8 @@ impl Products {
 
     /// Adds a product. Its id must be unused.
     pub(crate) fn add(&mut self, hash_key: &[u8; 16], mut product: Product) -> StorageSlot {
+        debug_assert!(self.slot_of(&product.id).is_none(), "a product id is stored once");
+
         product.id_hash = hashing::hash_text(hash_key, &product.id);
         product.group_number = self.find_or_add_group(product.id.group());
         let has_access_lists = self.groups_with_access_lists.contains(&product.group_number);

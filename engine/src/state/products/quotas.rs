@@ -14,6 +14,7 @@ use super::stock::StockCounter;
 use crate::containers::StorageSlot;
 use crate::containers::chunked_vec::ChunkedVec;
 use crate::containers::paged_slab::{PagedSlab, SlabSnapshot};
+use crate::state::has_injected_bug;
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
 use crate::types::quota::QuotaRoom;
 use crate::types::{GroupId, QuotaName};
@@ -68,11 +69,16 @@ impl Usage {
     }
 
     fn count(&mut self, counter: StockCounter, units: i64) {
-        match counter {
-            StockCounter::Available => {}
-            StockCounter::Held => self.held = self.held.saturating_add_signed(units),
-            StockCounter::Sold => self.sold = self.sold.saturating_add_signed(units),
-        }
+        let count = match counter {
+            StockCounter::Available => return,
+            StockCounter::Held => &mut self.held,
+            StockCounter::Sold => &mut self.sold,
+        };
+        debug_assert!(
+            count.checked_add_signed(units).is_some(),
+            "a quota counts every held and sold unit of its products"
+        );
+        *count = count.saturating_add_signed(units);
     }
 }
 
@@ -146,7 +152,8 @@ impl Quotas {
     }
 
     fn rebuild_pools(&mut self, group: &str) {
-        debug_assert!(self.lagging_pools.is_empty());
+        debug_assert!(self.lagging_pools.is_empty(), "no pool is replaced while its products lag behind it");
+
         let mut quotas_by_product = BTreeMap::<_, Vec<_>>::new();
         for quota in Vec::from_iter(self.by_group.get(group).into_iter().flat_map(BTreeMap::values).copied())
         {
@@ -191,6 +198,10 @@ impl Quotas {
             let usage = &mut self.usages[quota as usize];
             usage.count(from, -i64::from(units));
             usage.count(to, units.into());
+            debug_assert!(
+                usage.held + usage.sold <= usage.capacity || has_injected_bug(),
+                "units are taken only if they fit in every quota of their product"
+            );
         }
 
         let zeros = |room: QuotaRoom| (room.available == 0, room.unsold == 0);

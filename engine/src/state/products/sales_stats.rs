@@ -54,6 +54,11 @@ impl StatsByProduct {
     }
 
     pub(crate) fn remove_order(&mut self, order: &Order, products: &Products) {
+        debug_assert!(
+            self.stats_by_slot.get(order.product).is_some_and(|it| it.stats.order_count(order.status) > 0),
+            "an order was counted under its status"
+        );
+        // The amounts are not asserted, because a sum that has saturated no longer includes all of them.
         self.count_order(order, products, u64::saturating_sub);
     }
 
@@ -150,5 +155,6 @@ impl StatsByProduct {
 
 /// Subtracts without going below 0, because statistics are informational and must never stop the shard.
 fn subtract_saturating(count: &mut u64, amount: u64) {
+    debug_assert!(*count >= amount, "a reservation was counted under the status that it leaves");
     *count = count.saturating_sub(amount);
 }

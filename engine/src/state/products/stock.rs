@@ -42,6 +42,8 @@ pub(crate) fn move_units(
         moved.available -= owed;
         moved.total -= owed;
     }
+
+    debug_assert!(check_invariant(&moved).is_ok(), "a move keeps the counters' sum equal to the total");
     *stock = moved;
     Ok(())
 }
