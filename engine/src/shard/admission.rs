@@ -1,5 +1,8 @@
 //! Read-only checks that the leader runs before proposing a command. They share their code with
 //! [`Shard::apply`].
+//!
+//! They see only the applied state. Apply repeats them, so passing them promises nothing: commands that are ahead in the
+//! log can still take the units.
 
 use super::Shard;
 use super::commands::claims::Availability;
@@ -40,6 +43,8 @@ impl Shard {
     ) -> Result<Availability, Refusal> {
         let attempt = attempt.into();
         let hash_key = self.hash_key.as_ref().ok_or(Refusal::NotReady)?;
+
+        // The checks have the same order as in apply, so that an attempt gets the same refusal on either path.
         let buyer = reservation_checks::find_buyer(self, hash_key, attempt.reserve, None);
         self.check_buyer_idempotency_key_limit(has_idempotency_key, buyer.slot)?;
         let product = reservation_checks::find_product(self, hash_key, &attempt)?;
@@ -51,6 +56,7 @@ impl Shard {
     pub fn refusal_for_everyone(&self, product: &str) -> Option<Refusal> {
         let slot = self.products.find(self.hash_key.as_ref()?, product)?;
         let product @ Product { lane: None, .. } = self.products.at(slot) else { return None };
+
         match reservation_checks::check_sale_open(self, slot) {
             Err(refusal @ Refusal::SaleNotStarted { .. }) => Some(refusal),
             Ok(()) => reservation_checks::check_room(product.room(), 1).err(),
@@ -65,9 +71,11 @@ impl Shard {
         buyer: Option<StorageSlot>,
     ) -> Result<(), Refusal> {
         let key_count = buyer.map_or(0, |buyer| self.buyers.idempotency_key_count(buyer));
+
         // The placeholder buyer is exempt from the limit, because it collects the keys of all buyers whose
         // personal data was erased, including the keys of their orders' refunds.
         let is_placeholder = |buyer| self.has(Feature::Erasure) && self.buyers.id(buyer).is_erased();
+
         if has_idempotency_key
             && key_count >= IDEMPOTENCY_KEYS_PER_BUYER
             && !buyer.is_some_and(is_placeholder)
@@ -82,9 +90,11 @@ impl Shard {
     /// deletion of old records does not count: it can wait for the next batch of commands, so an idle shard
     /// need not wake up.
     pub fn next_deadline(&self) -> Option<UnixMillis> {
+        // Both are done in bounded steps, and only another batch takes the next ones.
         if self.recovery.is_resuming || self.has_due_cancellation_step() {
             return Some(self.now);
         }
+
         self.next_timer_deadline().into_iter().chain(self.access.next_step_time()).min()
     }
 
@@ -92,6 +102,8 @@ impl Shard {
     pub(super) fn next_timer_deadline(&self) -> Option<UnixMillis> {
         let timeout = self.timers.next_deadline();
         let sale_change = self.products.next_sale_timer_at();
+        // No hold expires on a paused shard. Its deadline would stay due, and the leader would propose empty batches
+        // without end.
         timeout.filter(|_| !self.is_paused()).into_iter().chain(sale_change).min()
     }
 
@@ -106,28 +118,35 @@ impl Shard {
         if self.is_paused() || self.recovery.awaits_init {
             return now;
         }
+
         let is_due = |&(time, _): &(UnixMillis, usize)| time <= now;
+        // With paced expiry, apply itself limits the timers of reservations, so they need not hold back log time.
         let timeouts =
             self.timers.deadline_counts().take_while(|it| is_due(it) && !self.has(Feature::PacedExpiry));
         let timeout_cutoff = time_when_count_reaches(timeouts, max_timers);
+
         let sale_change_cutoff = time_when_count_reaches(
             self.products.scheduled_times().map(|time| (time, 1)).take_while(is_due),
             max_timers,
         );
+
         let purge_times =
             self.timers.retained_slots().map(|slot| (self.reservations.at(slot).retained_until(), 1));
         let purge_cutoff = time_when_count_reaches(purge_times.take_while(is_due), max_timers);
+
         let key_expiry_cutoff = self.idempotency.nth_expiry(max_timers.saturating_sub(1));
         let refund_poll_cutoff = time_when_count_reaches(
             self.pending_payment_tasks.refund_poll_expiries().map(|time| (time, 1)).take_while(is_due),
             max_timers,
         );
+
         [timeout_cutoff, sale_change_cutoff, purge_cutoff, key_expiry_cutoff, refund_poll_cutoff]
             .into_iter()
             .flatten()
             .fold(now, UnixMillis::min)
     }
 
+    /// Rebuilds a result from the record's subject. Most keys store only a slot, which keeps their records small.
     fn recorded_result(&self, record: &IdempotencyRecord) -> CommandSuccess {
         let reservation = || self.reservations.at(record.subject);
         match record.kind {
@@ -136,6 +155,7 @@ impl Shard {
             ResultKind::Cancelled => CommandSuccess::Cancelled(reservation().id),
             ResultKind::CheckedOut => CommandSuccess::CheckedOut {
                 reservation: reservation().id,
+                // A retry must get the original response, even if the hold's deadline was edited since.
                 pay_by: reservation().before_edits().confirm_by(),
             },
             ResultKind::Confirmed => CommandSuccess::Confirmed(reservation().id),
@@ -154,7 +174,8 @@ impl Shard {
         }
     }
 
-    /// Returns whether `command` targets a reservation, order or sign-in that does not exist.
+    /// Returns whether `command` targets a reservation, order or sign-in that does not exist. The leader refuses such a
+    /// command without a log entry, so that made-up ids cost no writes.
     pub fn is_target_missing(&self, command: &Command) -> bool {
         let query = match command.policy().required_object {
             Some(RequiredObject::Reservation(id)) => Query::Reservation(id, None),
@@ -190,6 +211,7 @@ impl Shard {
                 DurationMillis(hold_duration.0.saturating_add(PROVIDER_PAYMENT_GRACE.0))
             }
         };
+
         Some((payment.account(), remaining))
     }
 }

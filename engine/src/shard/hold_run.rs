@@ -1,8 +1,11 @@
 //! Applies a run of holds for new buyers, with each product checked and counted once.
 //!
-//! A product's first hold takes the usual path. Its success proves all that does not depend on the buyer, the ids or
-//! the stock, so the holds after it check only those. Anything else takes the usual path too, including every refusal
-//! and replay. The outcomes, the state and the events are the same as without runs.
+//! A run is a sequence of proposals in one batch that each create a hold. A product's first hold takes the usual path,
+//! through the command's handler. Its success shows that the checks pass which depend only on the product, such as
+//! whether the sale is open. Later holds therefore check only their quantity, deadline, buyer, key and id, and the stock.
+//!
+//! A run never refuses or replays. It leaves such a proposal to the usual path, so the outcomes, the state and the
+//! events are the same as without runs.
 
 use std::ops::RangeInclusive;
 
@@ -24,7 +27,7 @@ use crate::types::{
     ApplyOutcome, CommandSuccess, Event, IdempotencyFingerprint, ProductId, Proposal, ReservationId,
 };
 
-/// They are searched in turn. Holds of further products take the usual path.
+/// The most products in a run. The limit keeps their linear search short. Holds of further products take the usual path.
 const PRODUCTS_MAX: usize = 64;
 
 #[derive(Default)]
@@ -32,14 +35,16 @@ pub(super) struct HoldRun<'b> {
     products: SmallVec<[CheckedProduct<'b>; 2]>,
     /// The position in `products` that was used last.
     last_used: usize,
-    /// The product and quantity of the previous proposal, if the run granted it.
+    /// The product and quantity of the previous proposal, if the run granted it. While this is `None`, the products'
+    /// counters include all holds.
     previous: Option<(StorageSlot, u32)>,
 }
 
 struct CheckedProduct<'b> {
     id: &'b ProductId,
     slot: StorageSlot,
-    /// Both ends were granted, so all of these are within the limits and reach the minimum total.
+    /// From the least to the greatest quantity that the usual path has granted. A quantity between them is within the
+    /// limits of a buyer who has no units yet, and reaches the minimum total.
     quantities: RangeInclusive<u32>,
     /// The holds and units that the product's counters do not include yet.
     hold_count: u64,
@@ -59,10 +64,13 @@ impl<'b> HoldRun<'b> {
         let (hold, key) = proposal.plain_hold()?;
         let checked = self.find(shard, &hold.product)?;
         let product = shard.products.at(checked.slot);
+        // The product's own copy of the room can lag within a batch, so it only says whether there is a quota.
         let quota_room = product.quota_room.and_then(|_| shard.quotas.room_for(checked.slot));
         let hash_key = shard.hash_key.as_ref()?;
         let buyer_hash = buyer_hash.unwrap_or_else(|| hashing::hash_text(hash_key, &hold.buyer));
 
+        // The stock still includes the units that this run has granted. A buyer who is not stored has no units and no
+        // keys, so no limit needs to be looked up.
         let units = u64::from(hold.quantity);
         let is_granted = checked.quantities.contains(&hold.quantity)
             && proposal.not_after >= shard.now
@@ -88,6 +96,7 @@ impl<'b> HoldRun<'b> {
         let line = (checked.slot, hold.quantity);
         checked.hold_count += 1;
         checked.units += units;
+        // Quotas are counted at once, because another product of the run may share them.
         if quota_room.is_some() {
             shard.quotas.move_units(line, StockCounter::Available, StockCounter::Held, &mut shard.products);
         }
@@ -123,7 +132,8 @@ impl<'b> HoldRun<'b> {
         }
     }
 
-    /// Learns from a proposal that took the usual path. All but a granted hold could have changed a product.
+    /// Notes what a proposal that took the usual path has shown about its product. Unless it was a granted hold, the run
+    /// forgets all products, because the proposal may have paused one or changed its terms.
     pub(super) fn observe(&mut self, shard: &Shard, proposal: &'b Proposal, outcome: &ApplyOutcome) {
         debug_assert!(self.previous.is_none(), "the run is counted before a proposal takes the usual path");
 
@@ -153,6 +163,7 @@ impl<'b> HoldRun<'b> {
     #[inline(always)]
     fn find(&mut self, shard: &Shard, id: &ProductId) -> Option<&mut CheckedProduct<'b>> {
         if self.products.get(self.last_used).is_none_or(|checked| checked.id != id) {
+            // Without a run, a proposal must not pay for a second lookup of its product.
             self.products.first()?;
             let slot = find_slot(shard, id)?;
             self.last_used = self.products.iter().position(|checked| checked.slot == slot)?;
@@ -165,7 +176,8 @@ fn find_slot(shard: &Shard, id: &ProductId) -> Option<StorageSlot> {
     shard.products.find(shard.hash_key.as_ref()?, id)
 }
 
-/// A buyer's lane, admission and address can each decide a hold.
+/// Returns whether one new buyer's success says that another would succeed. It does not if the result depends on the
+/// buyer's home lane, on their admission, or on the charges for their address.
 fn treats_buyers_alike(shard: &Shard, slot: StorageSlot) -> bool {
     let product = shard.products.at(slot);
     product.lane.is_none()
@@ -173,7 +185,8 @@ fn treats_buyers_alike(shard: &Shard, slot: StorageSlot) -> bool {
         && shard.sales.rates(|| product.id.group()).is_none()
 }
 
-/// Stores the buyer, the hold, its timer and its key.
+/// Stores the buyer, the hold, its timer and its key. This must build the same records and digests as
+/// `insert_reservation` and `record_result`, or the state would depend on how the proposals were batched.
 #[inline(always)]
 fn store(
     shard: &mut Shard,

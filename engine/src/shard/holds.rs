@@ -112,12 +112,15 @@ impl ApplyContext<'_> {
             "only `end_hold` makes a reservation final, and a final one never holds units again"
         );
 
+        // A timer is found by its deadline, which depends on the status. It could not be found after the change.
         let shard = &mut *self.shard;
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.disarm_timer(deadline, slot);
         }
+
         shard.change_reservation(slot, |reservation| reservation.status = status);
         shard.count_status_change(slot);
+
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.arm_timer(deadline, slot);
         }
@@ -139,15 +142,19 @@ impl ApplyContext<'_> {
         let buyer = reservation.buyer_slot;
         let lines = shard.held_lines(reservation);
         let code = reservation.optional.sale().code;
+
         if let Some(deadline) = shard.reservation_deadline(slot) {
             shard.disarm_timer(deadline, slot);
         }
+
+        // Unlink first. The buyer's entry for the product is dropped with its last units, but only if it lists no hold.
         let purchase_limit_key = shard.purchase_limit_key(product);
         shard.buyers.unlink_live_reservation(buyer, purchase_limit_key, slot);
         if status != ReservationStatus::Paid {
             shard.remove_buyer_units(buyer, &lines);
             shard.return_code_use(code);
         }
+
         let retained_until = shard.now.after(RECORD_RETENTION);
         shard.change_reservation(slot, |reservation| {
             reservation.status = status;
@@ -155,6 +162,7 @@ impl ApplyContext<'_> {
         });
         shard.count_status_change(slot);
         shard.timers.start_retention(slot);
+
         self.emit_reservation_event(slot);
         if self.shard.products.at(product).tracking.has_access_lists {
             self.end_entries_of_hold(slot);

@@ -57,15 +57,20 @@ impl ApplyContext<'_> {
         from: StockCounter,
         to: StockCounter,
     ) -> Result<(), InvariantViolation> {
+        // Try the later lines on copies, so that a failure cannot leave a cart half moved. The first line needs no
+        // trial, because nothing has moved yet if it fails.
         for &(product, units) in lines.iter().skip(1) {
             let mut copy = self.shard.products.at(product).stock;
             stock::move_units(&mut copy, from, to, units).inspect_err(|_| self.freeze_product(product))?;
         }
+
         let shard = &mut *self.shard;
         for &(product, units) in lines {
             shard.products.move_units(product, from, to, units)?;
             if shard.products.at(product).quota_room.is_some() {
                 shard.quotas.move_units((product, units), from, to, &mut shard.products);
+                // A waitlist makes its offers from the products' copies of their room, so these must not lag. Older
+                // rules update them after every move.
                 if !shard.has(Feature::HoldRuns) || shard.has_waitlists(product) {
                     shard.quotas.update_products(&mut shard.products);
                 }

@@ -53,7 +53,8 @@ fn check_terms(
 }
 
 impl Shard {
-    /// Ends the lag of the products' copies of their room. Only holds and their payments can do without.
+    /// Brings the products' copies of their room in quotas up to date. It runs at the end of a batch, and before every
+    /// command except an attempt or one about a reservation, which are too frequent to visit every product of a quota.
     #[inline]
     pub(super) fn update_quota_rooms(&mut self) {
         if self.quotas.has_lagging_products() {

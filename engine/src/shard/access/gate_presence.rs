@@ -1,7 +1,17 @@
 //! Keeps a gate's slots for visitors who are there (ADR 35).
 //!
+//! Pages poll while they wait, and nodes report the polls. Without them, the gate would give slots to visitors who have
+//! closed the page, and each such slot would stand empty for a whole idle time.
+//!
 //! A visitor is away if they have stopped polling (`Expired`) or their pass went idle (`Done`). Their entry keeps its
-//! sort key, so they return to their position.
+//! sort key, so they return to their position. The meaning of an entry's deadline depends on its status:
+//!
+//! | Status | At the deadline |
+//! |---|---|
+//! | `Waiting` | The visitor becomes absent. |
+//! | `Admitted`, unclaimed | The visitor has missed their turn, and becomes absent. |
+//! | `Admitted` | The pass goes idle or ends. |
+//! | `Expired`, `Done` | The visitor loses their position. |
 
 use super::queue::{self, Scheduled};
 use super::{IMMEDIATELY, gate};
@@ -20,19 +30,23 @@ const EXCUSE_MAX: DurationMillis = DurationMillis::from_secs(120);
 const TURN_MAX: DurationMillis = DurationMillis::from_secs(75);
 /// How long a visitor whose pass went idle can return to the front.
 const IDLE_RETURN_MAX: DurationMillis = DurationMillis::from_secs(900);
-/// Any batch purges entries. On an idle shard, one batch in this time does.
+/// Every batch purges the entries whose deadline has passed. An idle shard wakes up for that only once an entry is
+/// overdue by this time, so that it does not write a log entry for each visitor.
 const PURGE_INTERVAL: DurationMillis = DurationMillis::from_secs(60);
 /// The leave rate covers about this many roll calls.
 const REMEMBERED_ROLL_CALLS: u64 = 60;
+/// The sums of the leave rate count in thousandths, so that rounding does not dominate their decay.
 const ONE_VISITOR: u64 = 1_000;
 
 #[derive(Clone, Copy)]
 pub(super) enum GateStep {
+    /// Advances the time by which absence is judged, and updates the leave rate.
     CallRoll,
     MarkAbsent(StorageSlot),
     /// Keeps a place until this time, because the opening was postponed.
     Prolong(StorageSlot, UnixMillis),
     Remove(StorageSlot),
+    /// Forgets the address that was being evicted, because it has no entries left.
     FinishEviction,
 }
 
@@ -139,7 +153,8 @@ fn call_roll(shard: &mut Shard, id: AccessListId) {
     shard.access.change_gate(id, |gate| {
         let call = &mut gate.extension.roll_call;
 
-        // A page doubles its pause after each failure, so it can stay away for longer than the outage took.
+        // A late roll call means that the shard had no quorum, so no poll could be logged. A page doubles its pause
+        // after each failure, so it can stay away for longer than the outage took.
         let gap = now.since(call.last_at.unwrap_or(now));
         if gap >= gate::OUTAGE_MIN {
             let excuse = DurationMillis(gap.0.saturating_mul(2)).min(EXCUSE_MAX);
@@ -147,6 +162,8 @@ fn call_roll(shard: &mut Shard, id: AccessListId) {
         }
 
         call.last_at = Some(now);
+
+        // Both sums decay, so that the rate follows the recent visitors. Rounding up lets them reach zero.
         call.left -= call.left.div_ceil(REMEMBERED_ROLL_CALLS);
         call.waited -= call.waited.div_ceil(REMEMBERED_ROLL_CALLS);
         call.waited = call.waited.saturating_add(waiting_count * ONE_VISITOR);
@@ -154,6 +171,8 @@ fn call_roll(shard: &mut Shard, id: AccessListId) {
     stop_needless_roll_call(shard, id);
 }
 
+/// Each roll call costs a log entry, so they stop while nobody is expected to poll. Forgetting the last one also keeps
+/// the pause from being taken for an outage.
 pub(super) fn stop_needless_roll_call(shard: &mut Shard, id: AccessListId) {
     if !expects_polls(shard.access.index(id)) {
         shard.access.change_gate(id, |gate| gate.extension.roll_call = RollCall::default());
@@ -184,10 +203,14 @@ fn keep_place_for(shard: &Shard, slot: StorageSlot) -> Option<DurationMillis> {
 /// Keeps the slot of a visitor who was just admitted for as long as they count as present.
 pub(super) fn offer_turn(shard: &mut Shard, slot: StorageSlot, present_until: UnixMillis) {
     debug_assert!(shard.access.entry(slot).has_admission_slot(), "a turn occupies a slot");
+
+    // A gate that does not watch presence gives the pass at once.
     if keep_place_for(shard, slot).is_none() {
         return gate::start_pass(shard, slot);
     }
 
+    // The lower bound gives a node time to report a visitor who polls right now. The upper bound limits how long the
+    // slot can stand empty.
     let deadline = present_until.clamp(shard.now.after(REPORT_DELAY_MAX), shard.now.after(TURN_MAX));
     shard.change_entry(slot, |entry| {
         entry.deadline = deadline;
@@ -195,16 +218,20 @@ pub(super) fn offer_turn(shard: &mut Shard, slot: StorageSlot, present_until: Un
     });
 }
 
+/// Handles the deadline of a turn for which no node has reported the visitor.
 pub(super) fn end_unclaimed_turn(shard: &mut Shard, slot: StorageSlot) {
     debug_assert!(shard.access.entry(slot).has_admission_slot(), "an unclaimed turn occupies a slot");
 
     let excused_until =
         gate_of(shard, slot).map_or(IMMEDIATELY, |gate| gate.extension.roll_call.excused_until);
     if keep_place_for(shard, slot).is_none() {
+        // The operator has turned absence off since the turn was offered.
         gate::start_pass(shard, slot);
     } else if shard.now < excused_until {
+        // An outage may have kept the visitor from claiming the turn.
         shard.change_entry(slot, |entry| entry.deadline = excused_until);
     } else {
+        // Count first, because `mark_absent` clears the flag that shows a missed turn.
         count_missed_turn(shard, slot);
         mark_absent(shard, slot);
     }
@@ -239,6 +266,7 @@ fn mark_absent(shard: &mut Shard, slot: StorageSlot) {
 pub(super) fn free_pass(shard: &mut Shard, slot: StorageSlot) {
     debug_assert!(shard.access.entry(slot).status == EntryStatus::Admitted, "only a pass is freed");
 
+    // A pass that has only gone idle keeps its entry, so that its visitor can return ahead of those who came later.
     let has_time_left = shard.now < shard.access.entry(slot).details().pass.ends_at;
     if let Some(duration) = keep_place_for(shard, slot).filter(|_| has_time_left) {
         set_away(shard, slot, EntryStatus::Done, shard.now.after(duration.min(IDLE_RETURN_MAX)));
@@ -248,6 +276,7 @@ pub(super) fn free_pass(shard: &mut Shard, slot: StorageSlot) {
 }
 
 fn set_away(shard: &mut Shard, slot: StorageSlot, status: EntryStatus, until: UnixMillis) {
+    // The entry's status and flags show whether it has a slot, so release it before they change.
     shard.release_admission_slot(slot);
     shard.change_entry(slot, |entry| {
         let details = entry.details.get_or_insert_default();
@@ -280,7 +309,7 @@ pub(super) fn mark_present(shard: &mut Shard, slot: StorageSlot, until: UnixMill
 
     shard.change_entry(slot, |entry| {
         entry.status = EntryStatus::Waiting;
-        // A visitor whose maximum age is over has no pass to return to.
+        // A visitor who returns keeps the maximum age of their first pass, so their place does not outlast it.
         entry.deadline = entry.details().pass.end().map_or(until, |end| end.min(until));
     });
 }

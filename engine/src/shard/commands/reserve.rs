@@ -26,18 +26,22 @@ use crate::types::{
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &Reserve) -> HandlerResult {
     let (product_slot, buyer_lookup) = check_request(ctx, &ReservationAttempt::from(command))?;
+
     let reordered = command
         .is_cart()
         .then(|| cart_checks::with_paying_line_first(ctx.shard, command, product_slot))
         .flatten();
     let (command, product_slot) =
         reordered.as_ref().map_or((command, product_slot), |(cart, slot)| (cart, *slot));
+
     if ctx.shard.products.at(product_slot).terms.payment_mode == PaymentMode::None {
         return order_immediately(ctx, command, product_slot, buyer_lookup);
     }
+
     let slot = insert_reservation(ctx, command, product_slot, buyer_lookup, StockCounter::Held)?;
     let expires_at = ctx.shard.reservations.at(slot).expires_at();
     ctx.shard.arm_timer(expires_at, slot);
+
     ctx.emit_new_hold_event(slot, command, false);
     Ok(ctx.result_for_hold_retries(slot, CommandSuccess::Reserved(command.reservation)))
 }
@@ -95,6 +99,7 @@ pub(in crate::shard) fn reserve_on_behalf(
         let [first, second] = [words[0], words[1]].map(u64::from_le_bytes);
         (ReservationId::new(shard.id, shard.now.0, first), OrderId::new(shard.id, shard.now.0, second))
     };
+    // A collision is very unlikely, but would give two records one id.
     let is_unused = |&(hold, order): &_| shard.reservations.find(hold).or(shard.orders.find(order)).is_none();
     let (reservation_id, order_id) = (0..).map(candidate_ids).find(is_unused).unwrap_or_default();
 
@@ -147,6 +152,7 @@ pub(super) fn insert_reservation(
         (smallvec![(product_slot, command.quantity)], None)
     };
 
+    // This is the last step that can fail, so it precedes every other change. A refusal must leave no record behind.
     let move_result = ctx.move_units(&lines, StockCounter::Available, target_counter);
     ctx.freeze_on_violation(product_slot, move_result)?;
 
@@ -156,6 +162,8 @@ pub(super) fn insert_reservation(
     let price = terms.price;
     let mut reservation = Reservation {
         id: command.reservation,
+        // The number of the event that will announce the reservation. It lets a replica that loads a snapshot list a
+        // buyer's holds in the same order as the others.
         sequence_or_purge_time: shard.event_sequence + 1,
         created_at: shard.now,
         // Limits on price and quantity keep the amount below 2^53. Saturate in case those limits change.
@@ -173,6 +181,7 @@ pub(super) fn insert_reservation(
     if command.extras.is_some() {
         add_extras(shard, &mut reservation, &lines, code);
     }
+    // Units that are sold at once get no charges: they are free, or a late payment brings its own amounts.
     if target_counter == StockCounter::Held
         && let Some(Ok(quote)) = shard.quote(product_slot, reservation.amount, &command.metadata)
     {
@@ -182,6 +191,8 @@ pub(super) fn insert_reservation(
     let usage_key = shard.purchase_limit_key(product_slot);
     let slot = shard.add_reservation(reservation);
     shard.count_hold(product_slot);
+
+    // Counting the units creates the buyer's entry for the product, in which the hold is then listed.
     shard.add_buyer_units(buyer_slot, &lines);
     shard.buyers.link_live_reservation(buyer_slot, usage_key, slot);
     Ok(slot)
@@ -204,11 +215,13 @@ fn add_extras(
         let unit_amount = terms.price.amount;
         more_lines.push(Line { product: id.clone(), sku: None, quantity, unit_amount, returned_units: 0 });
     }
+
     hold.amount = cart_checks::subtotal(shard, lines);
     hold.optional.change_details(|details| {
         details.more_lines.0 = more_lines;
         details.sale.0.code = code;
     });
+
     #[cfg(feature = "injected-bugs")]
     if crate::injected_bugs::is_active(crate::injected_bugs::Bug::CodeUseUncounted) {
         return;

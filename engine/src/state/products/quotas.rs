@@ -204,6 +204,8 @@ impl Quotas {
             );
         }
 
+        // A product's status and its queue depend on whether its room is zero, so such a change is copied at once. Any
+        // other is only counted, so that `update_products` can raise the stock versions by the same number later.
         let zeros = |room: QuotaRoom| (room.available == 0, room.unsold == 0);
         let mut must_update = false;
         for &slot in

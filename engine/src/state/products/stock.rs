@@ -1,4 +1,7 @@
 //! Moves a product's units between its available, held and sold counters, which must add up to its total.
+//!
+//! Counters that do not add up are an error instead of a panic. Every replica applies the same command, so a panic would
+//! stop all of them, again after each restart. The caller freezes the one product instead.
 
 use crate::state::InvariantViolation;
 use crate::types::Stock;
@@ -30,12 +33,16 @@ pub(crate) fn move_units(
     units: u32,
 ) -> Result<(), InvariantViolation> {
     check_invariant(stock)?;
+
+    // Work on a copy, so that an error leaves the counters as they were for the investigation.
     let mut moved = *stock;
     let source = counter_mut(&mut moved, from);
     *source = source.checked_sub(u64::from(units)).ok_or(InvariantViolation)?;
     let target = counter_mut(&mut moved, to);
     *target = target.checked_add(u64::from(units)).ok_or(InvariantViolation)?;
 
+    // A shortfall means that more units are held or sold than exist. Putting a freed unit on sale would sell one that
+    // is not there, so it leaves the total instead.
     if to == StockCounter::Available {
         let owed = moved.shortfall().min(moved.available);
         moved.extension.shortfall -= owed;
