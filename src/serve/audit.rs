@@ -71,6 +71,7 @@ fn build_report(shard_reports: &[ShardReports]) -> AuditReport {
             violations.extend(payment_violations(node, audit));
         }
     }
+
     products.extend(lanes::group_by_product(shard_reports).values().filter_map(|lanes| lanes::merge(lanes)));
     let nodes: BTreeSet<u64> = shard_reports.iter().flat_map(|shard| &shard.voters).copied().collect();
     let (not_reached, reached) =
@@ -118,6 +119,7 @@ fn compare_hashes(shard: ShardId, reports: &[ReplicaReport], violations: &mut Ve
         Some((report.node, hash))
     };
     let hashes: BTreeMap<_, _> = reports.iter().filter_map(hash_at_index).collect();
+
     let mut add_violation = |message: &str| violations.push(format!("shard {shard}: {message}"));
     match index {
         None if reports.len() > 1 => {
@@ -128,6 +130,7 @@ fn compare_hashes(shard: ShardId, reports: &[ReplicaReport], violations: &mut Ve
         }
         _ => {}
     }
+
     let hashes = hashes.into_iter().map(|(node, hash)| ReplicaHash { node, hash: format!("{hash:016x}") });
     ShardAudit { shard: shard.0, index, hashes: hashes.collect() }
 }
@@ -147,6 +150,7 @@ fn audit_product(
         violations
             .push(format!("product {product}{lane} on node {node} at log index {log_index}: {message}"));
     };
+
     if available.checked_add(held).and_then(|sum| sum.checked_add(sold)) != Some(total) {
         add_violation(&format!(
             "available {available} + held {held} + sold {sold} does not equal total {total}"
@@ -164,6 +168,7 @@ fn audit_product(
     if frozen {
         add_violation("frozen after an invariant violation");
     }
+
     ProductAudit {
         product_id: product.to_string(),
         node,

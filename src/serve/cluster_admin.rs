@@ -117,6 +117,7 @@ impl ClusterAdmin for NodeClusterAdmin {
                 node::ClusterChange::Rebalance { replica_count: replicas_per_shard }
             }
         };
+
         match self.node.membership.change_cluster(&change, is_dry_run).await {
             Ok(progress) => Ok(cluster_status::change_status(change, progress)),
             Err(ChangeError::Refused(reason)) => Err(ClusterChangeError::Refused(reason)),
@@ -135,6 +136,7 @@ impl ClusterAdmin for NodeClusterAdmin {
             ReplaceError::Refused(reason) => ReplacementError::Refused(reason),
             ReplaceError::WrongNode => ReplacementError::WrongNode,
         })?;
+
         let shards = progress.shard_stages.into_iter();
         let shards = shards
             .map(|(shard, stage)| ShardReplacementStatus { id: shard.0, stage: to_api_stage(stage) })
@@ -231,6 +233,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         if !self.node.can_reach_quorum() {
             return Err("this node cannot reach a quorum".into());
         }
+
         if !self.was_ready.load(Ordering::Acquire) && !self.node.remote_cache.is_remote_cache_loaded() {
             return Err("this node is loading the products of the shards that it does not hold".into());
         }
@@ -247,6 +250,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         if !self.was_ready.load(Ordering::Acquire) && self.node.router.was_recently_paused() {
             return Err("this node paused during startup and will be ready in a second".into());
         }
+
         self.was_ready.store(true, Ordering::Release);
         Ok(())
     }

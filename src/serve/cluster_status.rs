@@ -89,6 +89,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             }),
         }
     });
+
     let shards = reports.iter().filter_map(|(shard, reports)| {
         Some(shard_status(*shard, topology.members.get(shard)?, reports, &doubts.replicas))
     });
@@ -96,6 +97,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         let members = topology.members.values().next()?;
         u16::try_from(members.target_voters().len()).ok()
     };
+
     ClusterStatus {
         name: config.cluster_name.clone(),
         answered_by: config.node,
@@ -163,6 +165,7 @@ pub(super) fn change_status(change: node::ClusterChange, progress: ChangeProgres
             ClusterChange::Rebalance { replicas_per_shard }
         }
     };
+
     let moves = progress.moves.into_iter().map(shard_move_status).collect();
     let status = ClusterChangeStatus::new(change, progress.is_done, moves, progress.wait_reason);
     ClusterChangeStatus { started: Some(progress.is_started), warnings: Some(progress.warnings), ..status }

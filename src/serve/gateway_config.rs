@@ -34,6 +34,7 @@ pub(super) fn build(
         BuyerAuth::Jwt(verifier) if verifier.fetches_keys() => Some(verifier.clone()),
         _ => None,
     };
+
     GatewayConfig {
         cluster_name: config.cluster.name.clone(),
         api_version: config.cluster.api_version,

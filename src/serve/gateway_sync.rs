@@ -32,6 +32,7 @@ pub(super) fn follow_revocations(
         Vec::new()
     });
     tokens.revoke(&saved);
+
     async move {
         loop {
             if let Some(Ok(ShardResponse::Revocations(revocations))) =

@@ -65,6 +65,7 @@ impl ImportPlanner for ChildImportPlanner {
         // The other half is for the response and the sale.
         let memory_bytes_max = (free_bytes / 2).clamp(MEMORY_BYTES_MIN, MEMORY_BYTES_MAX);
         let job = Job { parent_id: process::id(), memory_bytes_max, file_bytes: file.len(), options, target };
+
         let too_costly =
             |cost: String| {
                 ImportError::Refused(format!(
@@ -73,6 +74,7 @@ impl ImportPlanner for ChildImportPlanner {
             };
         let result = tokio::time::timeout(TIMEOUT, run_child(&job, file, products)).await;
         let (status, output) = result.map_err(|_| too_costly(format!("{} seconds", TIMEOUT.as_secs())))??;
+
         if status.code() == Some(EXIT_OUT_OF_MEMORY.into()) || output.len() as u64 >= memory_bytes_max {
             Err(too_costly(format!("the {} MiB of memory that this node can spare", memory_bytes_max >> 20)))
         } else if status.code() == Some(EXIT_REFUSED.into()) {
@@ -100,6 +102,7 @@ async fn run_child(job: &Job, file: Bytes, products: ProductPages<'_>) -> io::Re
         .kill_on_drop(true)
         .spawn()?;
     let (mut stdin, stdout) = child.stdin.take().zip(child.stdout.take()).expect("both are piped");
+
     let send = async move {
         stdin.write_all((serde_json::to_string(job)? + "\n").as_bytes()).await?;
         stdin.write_all(&file).await?;
@@ -113,6 +116,7 @@ async fn run_child(job: &Job, file: Bytes, products: ProductPages<'_>) -> io::Re
         let mut output = Vec::new();
         stdout.take(job.memory_bytes_max).read_to_end(&mut output).await.map(|_| output)
     };
+
     match tokio::join!(send, receive) {
         // A broken pipe means that the child has exited early, and its status says why.
         (Err(error), _) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),

@@ -65,6 +65,7 @@ impl JwtKeyWatcher {
                 }
             };
         }
+
         let fetches_by_outcome = Family::<_, Counter>::default();
         let [fetches_succeeded, fetches_failed] = ["succeeded", "failed"]
             .map(|outcome| fetches_by_outcome.get_or_create_owned(&[("outcome", outcome)]));

@@ -110,6 +110,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
     let listening_since_us = platform::micros_since_boot();
     let listeners = Listeners::bind(node_settings, config.nodes.len() == 1).await?;
+
     let memory_limit = memory::effective_memory_limit(config.limits.memory_bytes);
     // Prefaulting touches memory in advance, to avoid page faults later. It runs after the ports are bound:
     // if this node is already running, the new process then fails before it takes any memory. It runs before
@@ -118,6 +119,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
         () = memory::prefault(config.storage.prefault_bytes, memory_limit) => {}
         () = &mut shutdown_signal => return Ok(()),
     }
+
     let trace_exporter = TraceExporter::start(config, id).map_err(Error::TraceExporter)?;
     let proxy = config.outbound_http.proxy.as_ref();
     let payment_provider = config.payment.as_ref().map(|payment| {
@@ -133,6 +135,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let payment_admission = payment_provider
         .as_ref()
         .map_or_else(|| Arc::new(AdmitAllPayments) as SharedPaymentAdmission, ProviderHandle::admission);
+
     let env = NodeEnvironment {
         tls: certificates.as_ref().and_then(NodeCertificates::peer_tls),
         randomness_beacon: randomness_beacon_relay::build_beacon(config),
@@ -149,6 +152,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     // Huge pages avoid most page faults while the stored state loads, so they stay enabled until here.
     memory::disable_huge_pages();
     let node = Arc::new(node);
+
     let (list_cache, list_worker) = ListCache::start(&node);
     let is_draining = Arc::new(AtomicBool::new(false));
     let payment_worker = payment_provider
@@ -160,6 +164,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let webhook_runtime = http_runtimes.first().cloned().unwrap_or_else(Handle::current);
     let delivery_tasks =
         EventDeliveryTasks::start(config, &node, &mut registry, webhook_runtime, webhook_client);
+
     let tls = certificates.as_ref().and_then(NodeCertificates::https_acceptor);
     let gateway_settings = gateway_config::build(
         config,
@@ -197,6 +202,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
             certificates.run(shutdown.clone()).await;
         }
     };
+
     let drain = async {
         let eviction_reason = tokio::select! {
             () = shutdown_signal => None,
@@ -213,6 +219,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
         shutdown.cancel();
         eviction_reason
     };
+
     let jwt_key_watcher = jwt_key_watcher.run(gateway.buyer_auth(), shutdown.clone());
     let keeps_reserve = !config.storage.has_explicit_prefault_bytes;
     let memory_monitor = shutdown.run_until_cancelled(Box::pin(memory_monitor.run(&node, keeps_reserve)));
@@ -234,6 +241,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
         refusal_counts,
         drain
     );
+
     drop((gateway, list_cache));
     delivery_tasks.shutdown().await;
     if let Some(payment_worker) = payment_worker {
@@ -300,6 +308,7 @@ fn build_backend(
         warming_since: std::sync::OnceLock::new(),
         sign_in_tokens: config.auth.email.as_ref().map(|email| email.tokens.clone()),
     };
+
     Backend {
         shard_client: Arc::new(shard_client::NodeShardClient {
             node: Arc::clone(node),

@@ -55,12 +55,14 @@ where
             .event_format(WithRequestIds { inner: base_formatter.json(), format })
             .boxed(),
     };
+
     let span_layer = tracing_opentelemetry::layer()
         .with_tracer(GlobalTracer)
         .with_location(false)
         .with_target(false)
         .with_threads(false)
         .with_tracked_inactivity(false);
+
     // Each layer has its own filter, so `RUST_LOG` does not affect the spans exported to OpenTelemetry, and
     // those spans are not logged. The level hints let `tracing` skip a disabled log statement cheaply.
     let only_spans =
@@ -109,12 +111,14 @@ where
         if request_id_field.is_none() && trace_id_field.is_none() {
             return self.inner.format_event(context, writer, event);
         }
+
         let mut line = String::new();
         self.inner.format_event(context, Writer::new(&mut line), event)?;
         let (line, suffix) = match self.format {
             LogFormat::Text => (line.trim_end(), ""),
             LogFormat::Json => (line.trim_end().strip_suffix('}').unwrap_or_default(), "}"),
         };
+
         write!(writer, "{line}")?;
         // Neither value needs escaping in either format.
         for (name, value) in request_id_field.into_iter().chain(trace_id_field) {

@@ -65,9 +65,11 @@ pub(super) async fn prefault(requested: u64, limit: Option<u64>) {
              node with {PURGE_DELAY_VAR}={NEVER_PURGE}"
         );
     }
+
     let bytes = cap_to_limit(requested, limit.min(address_space_limit()));
     let started_at = Instant::now();
     info!(bytes, "prefaulting memory");
+
     let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
     // One chunk is in use at startup. The classes fill it, and then continue in the touched ones.
     let chunks = (CHUNK_BLOCK_BYTES, (bytes / CHUNK_BYTES).saturating_sub(1));
@@ -77,6 +79,7 @@ pub(super) async fn prefault(requested: u64, limit: Option<u64>) {
             return warn!("not enough memory for `storage.prefault_bytes`; lower it");
         }
     }
+
     info!(millis = started_at.elapsed().as_millis(), "prefaulted memory");
 }
 

@@ -57,6 +57,7 @@ impl PaymentProvider for NodePaymentProvider {
                 debug!("rejected a provider event: {rejection}");
                 ProviderWebhookError::Invalid { reason: rejection.to_string() }
             })?;
+
         match provider_events::record_event(
             &self.node.orders,
             &provider_handle.provider,

@@ -210,6 +210,7 @@ impl ShardClient for NodeShardClient {
                 });
             }
         };
+
         Ok(EventPage {
             after_sequence,
             events: self.node.events.read_events(shard, after_sequence, limit).await.map_err(read_error)?,

@@ -69,6 +69,7 @@ async fn audit_state(node: &Node, product: Option<&ProductId>) -> AuditReport {
         }
     };
     let mut report = build_report(&shard_reports);
+
     let deadline = Instant::now() + LANE_REREAD_TIMEOUT;
     let mut checks = Vec::new();
     for (product, audited_lanes) in lanes::group_by_product(&shard_reports) {
@@ -77,11 +78,13 @@ async fn audit_state(node: &Node, product: Option<&ProductId>) -> AuditReport {
     }
     let violations: Vec<_> = stream::iter(checks).buffered(CONCURRENT_LANE_CHECKS_MAX).collect().await;
     report.violations.extend(violations.into_iter().flatten());
+
     let archive_audits: Vec<_> = shard_reports
         .iter()
         .map(|audited| node.archive.audit_archive(&node.cluster_view, audited.shard, product))
         .collect();
     report.violations.extend(join_all(archive_audits).await.concat());
+
     report.ok &= report.violations.is_empty();
     report
 }

@@ -53,6 +53,7 @@ pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
         return None;
     }
     let first_lane = lanes.iter().find(|lane| lane.view.lane == 0)?;
+
     let sum_over_lanes = |field: fn(&EngineProductAudit) -> u64| {
         lanes.iter().map(|lane| field(lane.audit)).fold(0, u64::saturating_add)
     };
@@ -64,10 +65,12 @@ pub(super) fn merge(lanes: &[AuditedLane<'_>]) -> Option<ProductAudit> {
         cap_at_total(sum_over_lanes(|audit| audit.stock.held), sum_over_lanes(|audit| audit.stock.sold));
     let (counted_held, counted_sold) =
         cap_at_total(sum_over_lanes(|audit| audit.counted_held), sum_over_lanes(|audit| audit.counted_sold));
+
     let mut payments = PaymentStats::default();
     for lane in lanes.iter() {
         payments.add(&lane.audit.payments);
     }
+
     Some(ProductAudit {
         product_id: first_lane.audit.product.to_string(),
         node: first_lane.node_id,

@@ -164,6 +164,7 @@ impl KafkaDestination {
             | EventPayload::WaitCancellation(..)
             | EventPayload::ConfirmationRequest(_) => return None,
         };
+
         let time = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(event.occurred_at.0));
         let headers = vec![
             ("ce_specversion", "1.0".to_owned()),

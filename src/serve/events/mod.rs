@@ -67,6 +67,7 @@ impl EventDeliveryTasks {
         let tasks = TaskTracker::new();
         let mut delivery_tasks =
             EventDeliveryTasks { node: Arc::clone(node), consumers: Vec::new(), runtime, stop_token, tasks };
+
         for webhook in &config.webhooks {
             let name = webhook.endpoint.name.clone();
             let host = Some(webhook.endpoint.host_and_port().to_owned());
@@ -82,6 +83,7 @@ impl EventDeliveryTasks {
             delivery_tasks.start_sink(sink);
         }
         mail::start(config, &mut delivery_tasks, registry);
+
         let event_feed_consumer =
             config.cluster.keep_events.then(|| EVENT_FEED_CONSUMER.parse().expect("a valid name"));
         let consumer_names: BTreeSet<_> =

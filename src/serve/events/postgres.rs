@@ -48,6 +48,7 @@ impl PostgresDestination {
                 sink_name: self.sink_name.clone(),
             })
         };
+
         self.writer_identity
             .get_or_try_init(|| derive_identity)
             .await

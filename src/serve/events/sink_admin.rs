@@ -42,6 +42,7 @@ impl SinkAdmin for NodeSinkAdmin {
             let consumer = self.consumers.iter().find(|consumer| consumer.name == name);
             let consumer = consumer.ok_or(ReplayError::NotFound)?;
             let node = self.node.upgrade().ok_or(ReplayError::Submit(SubmitError::Unavailable))?;
+
             let start = match from {
                 ReplayFrom::Oldest | ReplayFrom::Time(_) if consumer.kind == ConsumerKind::Mail => {
                     return Err(ReplayError::Mail);
@@ -51,6 +52,7 @@ impl SinkAdmin for NodeSinkAdmin {
                 ReplayFrom::Time(time) => ReplayStart::Time(time),
                 ReplayFrom::Now => ReplayStart::Now,
             };
+
             node.delivery.replay(&consumer.cursor_name(), start, deadline.into()).await.map_err(|error| {
                 match error {
                     delivery::ReplayError::Refused(refusal) => ReplayError::Refused(refusal),

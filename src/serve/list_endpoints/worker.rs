@@ -145,6 +145,7 @@ impl ListWorker {
                 cached.is_stale = true;
             }
         }
+
         let is_fresh = |cached: &CachedLists| {
             !cached.is_stale
                 && cached.refreshed_at.elapsed() < MAX_STALENESS
@@ -153,6 +154,7 @@ impl ListWorker {
         let mut stale_shards = scope.shards.clone();
         stale_shards.retain(|shard| !self.lists_by_shard.get(shard).is_some_and(is_fresh));
         self.refresh(stale_shards)?;
+
         for shard in &scope.shards {
             self.lists_by_shard.get_mut(shard)?.used_at = Instant::now();
         }
@@ -163,12 +165,14 @@ impl ListWorker {
         if stale_shards.is_empty() {
             return Some(());
         }
+
         let refreshed_at = Instant::now();
         let node = self.node.upgrade()?;
         let snapshots = self
             .runtime
             .block_on(join_all(stale_shards.iter().map(|&shard| node.replicas.state_snapshot(shard))));
         drop(node);
+
         for (shard, snapshot) in stale_shards.into_iter().zip(snapshots) {
             let cached = self.lists_by_shard.remove(&shard);
             // Indexing millions of records takes seconds, so give up if the node has stopped in the meantime.

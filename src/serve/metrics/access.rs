@@ -33,6 +33,7 @@ pub(super) fn write_access_metrics(writer: &mut MetricWriter<'_, '_>, node: &Nod
         .iter()
         .flat_map(|(views, now)| views.iter().map(|view| GroupAccess { view, now: *now }));
     let groups = RankedProductGroups::new(groups.collect(), overflow_label(node));
+
     write_queues(writer, &groups)?;
     let waitlisted = groups.series(|group| Some(group.view.waitlisted_count), u64::add);
     writer.write_labeled_gauge(
@@ -41,6 +42,7 @@ pub(super) fn write_access_metrics(writer: &mut MetricWriter<'_, '_>, node: &Nod
         waitlisted,
     )?;
     write_draws(writer, &groups)?;
+
     let BeaconFetchStats { verified, failed, invalid } = &*node.beacon_fetch_stats;
     let fetches = [("verified", verified), ("failed", failed), ("invalid", invalid)]
         .map(|(outcome, count)| ([("outcome", outcome)], count.load(Ordering::Relaxed)));
@@ -58,6 +60,7 @@ fn write_queues(writer: &mut MetricWriter<'_, '_>, groups: &RankedProductGroups<
         "Admitted buyers who have a slot of a queue",
         active,
     )?;
+
     let admissions = sum_by_group(|queue| queue.admitted_total);
     writer.write_labeled_gauge(
         "flashsale_queue_admissions",
@@ -70,6 +73,7 @@ fn write_queues(writer: &mut MetricWriter<'_, '_>, groups: &RankedProductGroups<
         "Admissions that ended without a hold or an order",
         no_shows,
     )?;
+
     let fill_ratio =
         |queue: &QueueView| f64::from(queue.waiting_count) / f64::from(queue.settings.max_waiting);
     let fill_ratios = groups.series(|group| group.queue().map(fill_ratio), f64::max);
@@ -83,17 +87,20 @@ fn write_queues(writer: &mut MetricWriter<'_, '_>, groups: &RankedProductGroups<
 fn write_draws(writer: &mut MetricWriter<'_, '_>, groups: &RankedProductGroups<'_>) -> WriteResult {
     let entries = groups.series(|group| Some(u64::from(group.draw()?.entry_count)), u64::add);
     writer.write_labeled_gauge("flashsale_draw_entries", "Entries of a group's latest draw", entries)?;
+
     let phases = DRAW_PHASE_LABELS.into_iter().flat_map(|(name, phase)| {
         let counts = groups.series(|group| Some(u64::from(group.draw()?.progress.phase == phase)), u64::add);
         with_label(counts, "phase", name)
     });
     writer.write_labeled_gauge("flashsale_draw_phase", "1 for the phase of a group's latest draw", phases)?;
+
     let waits = [("commitment", DrawPhase::Closed), ("beacon", DrawPhase::Committed)];
     let waits = waits.into_iter().flat_map(|(name, phase)| {
         with_label(groups.series(|group| group.wait_seconds(phase), u64::max), "step", name)
     });
     let help = "Time for which a draw has waited for its commitment, or for a beacon round that is due";
     writer.write_labeled_gauge("flashsale_draw_wait_seconds", help, waits)?;
+
     let late = groups.series(|group| Some(u64::from(group.draw()?.is_committed_late())), u64::add);
     writer.write_labeled_gauge(
         "flashsale_draw_late",

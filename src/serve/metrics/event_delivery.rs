@@ -34,6 +34,7 @@ fn write_delivery_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> Wri
     let labels = |stats: &DeliveryStats| {
         vec![("sink", stats.consumer.name.clone()), ("type", stats.consumer.kind.as_str().to_owned())]
     };
+
     let help = "Delivery attempts to a webhook or sink";
     writer.write_labeled_counter(
         "flashsale_sink_deliveries",
@@ -46,6 +47,7 @@ fn write_delivery_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> Wri
         help,
         series_by_shard(&consumer_stats, labels, consecutive_failures),
     )?;
+
     let help = "Events that are not delivered yet, reported by the shard's leader";
     writer.write_labeled_gauge(
         "flashsale_sink_lag_events",
@@ -55,9 +57,11 @@ fn write_delivery_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> Wri
     let lags = series_by_shard(&consumer_stats, labels, |shard| shard.lag_duration.as_secs_f64());
     let help = "Age of the oldest event that is not delivered yet, reported by the shard's leader";
     writer.write_labeled_gauge("flashsale_sink_lag_seconds", help, lags)?;
+
     let missed_event_series = consumer_stats.iter().map(|stats| (labels(stats), stats.missed_events));
     let help = "Events dropped before they were delivered to a webhook or sink";
     writer.write_labeled_counter("flashsale_sink_missed_events", help, missed_event_series)?;
+
     consumer_stats.retain(|stats| stats.consumer.kind == ConsumerKind::Webhook);
     write_legacy_webhook_metrics(writer, &consumer_stats)
 }
@@ -72,14 +76,17 @@ fn write_legacy_webhook_metrics(
         return Ok(());
     }
     let labels = |stats: &DeliveryStats| vec![("webhook", stats.consumer.name.clone())];
+
     writer.write_labeled_counter(
         "flashsale_event_deliveries",
         "Webhook delivery attempts",
         series_by_outcome(webhook_stats, labels),
     )?;
+
     let missed_event_series = webhook_stats.iter().map(|stats| (labels(stats), stats.missed_events));
     let help = "Events dropped because a webhook fell too far behind";
     writer.write_labeled_counter("flashsale_events_missed", help, missed_event_series)?;
+
     let help =
         "Consecutive failed attempts of the pending webhook delivery; 0 if none is waiting for a retry";
     writer.write_labeled_gauge(

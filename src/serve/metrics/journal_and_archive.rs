@@ -20,6 +20,7 @@ pub(super) fn write_journal_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     writer.write_labeled_gauge("flashsale_journal_unacknowledged_bytes", help, unacknowledged_bytes)?;
     let help = "Size of the journals of all shards above which the oldest events are dropped";
     writer.write_gauge("flashsale_journal_limit_bytes", help, node.config.journal_retention.max_bytes)?;
+
     let help = "Events that this node lacks and has not fetched from a peer yet";
     writer.write_labeled_gauge(
         "flashsale_journal_missing_events",
@@ -53,6 +54,7 @@ pub(super) fn write_archive_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
         help,
         series_by_shard(&stats_by_shard, |stats| stats.bytes),
     )?;
+
     let help = "Archive files that this node lacks or found damaged";
     writer.write_labeled_gauge(
         "flashsale_archive_missing_files",

@@ -28,6 +28,7 @@ impl Collector for PaymentMetrics {
 fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWorker) -> WriteResult {
     let metrics = worker.provider_handle.provider.metrics();
     let saga_stats = worker.saga.stats();
+
     let calls = metrics
         .call_counts
         .iter()
@@ -46,6 +47,7 @@ fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWork
         .map(|(account, &count)| ([("account", account.to_string())], count as u64));
     let help = "Calls queued by the payment provider's rate limit";
     writer.write_labeled_gauge("flashsale_payment_waiting_calls", help, waiting_calls)?;
+
     let help = "Pending payment tasks of the shards that this node leads";
     writer.write_gauge("flashsale_payment_tasks", help, saga_stats.pending_task_count as u64)?;
     let age = |phase| worker.saga.oldest_task_age(phase).as_secs_f64();
@@ -55,6 +57,7 @@ fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWork
     writer.write_labeled_gauge("flashsale_payment_oldest_task_age_seconds", help, ages)?;
     let help = "Succeeded refunds that are rechecked in case the bank returns them";
     writer.write_gauge("flashsale_payment_rechecks", help, saga_stats.refund_recheck_count as u64)?;
+
     let reports =
         [("recorded", saga_stats.recorded_report_count), ("unrecorded", saga_stats.failed_report_count)];
     let reports = reports.map(|(result, count)| ([("result", result)], count));
@@ -66,10 +69,12 @@ fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWork
         help,
         saga_stats.rejected_payment_request_count,
     )?;
+
     let PollerStats { completed_polls, failed_polls } = worker.event_poller.stats();
     let polls = [([("result", "completed")], completed_polls), ([("result", "failed")], failed_polls)];
     let help = "Polls of one provider account's refund and dispute events, by result";
     writer.write_labeled_counter("flashsale_payment_event_polls", help, polls)?;
+
     let help = "Times that a payment needed an operator's attention";
     // This metric is named `troubles` instead of `alarms` for compatibility with earlier releases.
     writer.write_counter("flashsale_payment_troubles", help, saga_stats.alarm_count)

@@ -15,6 +15,7 @@ pub(super) fn write_process_metrics(
     writer.write_gauge("flashsale_cpus", "CPUs available to this process", cpu_count)?;
     let help = "Time that the node's main thread was busy";
     writer.write_counter("flashsale_node_busy_seconds", help, main_thread_busy_time.as_secs_f64())?;
+
     let Ok(usage) = platform::current().process_usage() else { return Ok(()) };
     let help = "User and system CPU time of this process";
     writer.write_counter("process_cpu_seconds", help, usage.cpu_time.as_secs_f64())?;
@@ -27,6 +28,7 @@ pub(super) fn write_process_metrics(
     ] {
         count.map_or(Ok(()), |count| writer.write_gauge(name, help, count))?;
     }
+
     let Some(age) = usage.uptime else { return Ok(()) };
     let help = "Start time of this process, in seconds since the Unix epoch";
     let started_at = telemetry::wall_clock::now().saturating_sub(age);

@@ -36,6 +36,7 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     let label = |row: &ProductMetrics, name, value: &str| {
         [("product", row.product.clone()), (name, value.to_owned())]
     };
+
     let units = rows.iter().flat_map(|row| {
         let Stock { available, held, sold, .. } = row.stock;
         [("available", available), ("held", held), ("sold", sold)]
@@ -49,6 +50,7 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     let shortfalls = rows.iter().map(|row| ([("product", row.product.clone())], row.stock.shortfall()));
     let help = "Held and sold units that a count has not found";
     writer.write_labeled_gauge("flashsale_stock_shortfall_units", help, shortfalls)?;
+
     let reservations = rows.iter().flat_map(|row| {
         ReservationStatus::ALL.iter().map(move |&status| {
             (label(row, "status", status.api_name()), row.stats.reservation_count(status))
@@ -56,12 +58,14 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     });
     let help = "Reservations by status; finished ones are counted for one day";
     writer.write_labeled_gauge("flashsale_reservations", help, reservations)?;
+
     let orders = rows.iter().flat_map(|row| {
         OrderStatus::ALL
             .iter()
             .map(move |&status| (label(row, "status", status.api_name()), row.stats.order_count(status)))
     });
     writer.write_labeled_gauge("flashsale_orders", "Orders by status", orders)?;
+
     let revenue_series = |amount: fn(&Revenue) -> u64| {
         rows.iter().flat_map(move |row| {
             let revenues = row.stats.revenues().iter();

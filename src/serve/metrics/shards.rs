@@ -32,6 +32,7 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     });
     let help = "Time spent in each stage of request processing";
     writer.write_labeled_histogram("flashsale_stage_duration_seconds", help, stages)?;
+
     let backlogs = series_by_shard(node, |stats| stats.unproposed_command_count());
     let help = "Attempts waiting to be proposed or for in-flight proposals to finish";
     writer.write_labeled_gauge("flashsale_waiting_attempts", help, backlogs)?;
@@ -44,14 +45,17 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
         "Commands per log entry proposed by this node",
         batch_sizes,
     )?;
+
     let spreads = series_by_shard(node, |stats| stats.clock_spread().0 as f64 / 1e3);
     let help = "Spread between the nodes' wall clocks, as measured by the shard's leader";
     writer.write_labeled_gauge("flashsale_clock_spread_seconds", help, spreads)?;
+
     let frozen = node.product_cache.frozen_counts();
     let frozen =
         local_shards(node).map(|(shard, _)| (shard_label(shard), frozen.get(&shard).copied().unwrap_or(0)));
     let help = "Products frozen after an invariant violation";
     writer.write_labeled_gauge("flashsale_frozen_products", help, frozen)?;
+
     let alarms = local_shards(node).flat_map(|(shard, stats)| {
         let AlarmCounts { unsettled, compensating, capture_failed, refund_returned, disputed: _ } =
             stats.payment_alarm_counts();
@@ -65,6 +69,7 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     });
     let help = "Open payment alarms, by kind";
     writer.write_labeled_gauge("flashsale_payment_alarms", help, alarms)?;
+
     // Disputes have their own metric, because `flashsale_payment_alarms` triggers an alert that pages an
     // operator. A dispute normally stays open for weeks, and must not keep that alert firing.
     let disputes = series_by_shard(node, |stats| *stats.payment_alarm_counts().disputed);
@@ -108,6 +113,7 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
         "Current Raft term, which increases with every election",
         terms,
     )?;
+
     let applied_indexes = series_by_shard(node, |stats| stats.applied_index());
     writer.write_labeled_gauge("flashsale_raft_applied_index", "Last applied log index", applied_indexes)?;
     let lags = node.replicas.apply_lags().map(|(shard, lag)| (shard_label(shard), lag));
@@ -119,6 +125,7 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
         .map(|(shard, follower, lag)| ([("shard", shard.to_string()), ("node", follower.to_string())], lag));
     let help = "Log entries that a follower is not yet known to have, reported by the leader";
     writer.write_labeled_gauge("flashsale_raft_replication_lag_entries", help, lags)?;
+
     let active_state_machine_version =
         series_by_shard(node, |stats| u64::from(stats.active_state_machine_version()));
     writer.write_labeled_gauge(
@@ -132,12 +139,14 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
         "Whether the shard is paused after a restore",
         paused,
     )?;
+
     let compared_indexes = series_by_shard(node, |stats| stats.last_compared_log_index());
     let help = "Log index of the last state hash comparison with other replicas";
     writer.write_labeled_gauge("flashsale_raft_compared_index", help, compared_indexes)?;
     let differing_counts = series_by_shard(node, |stats| stats.differing_replica_count());
     let help = "Replicas whose state hash differed in the last comparison";
     writer.write_labeled_gauge("flashsale_raft_differing_replicas", help, differing_counts)?;
+
     let connected: BTreeSet<u64> = node.peers.connected_nodes().into_iter().collect();
     let mut peers = node.cluster_view.nodes();
     peers.remove(&node.config.node);
@@ -155,6 +164,7 @@ pub(super) fn write_storage_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     let help = "Log entries read back from disk";
     writer.write_counter("flashsale_log_reread_entries", help, stats.entries_reread)?;
     writer.write_gauge("flashsale_log_segments", "Log segments that contain frames", stats.segment_count)?;
+
     let help = "1 while there is not enough disk space for the next log segment";
     writer.write_gauge(
         "flashsale_log_short_of_room",
@@ -167,6 +177,7 @@ pub(super) fn write_storage_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     writer.write_gauge("flashsale_replicas_in_doubt", help, node.replicas.in_doubt_count() as u64)?;
     let help = "Damaged snapshots and log segments that this node has found";
     writer.write_counter("flashsale_damaged_files", help, node.file_repair.found_count())?;
+
     // If `statvfs` fails, omit the disk metrics instead of failing the scrape.
     let Ok(disk) = rustix::fs::statvfs(&node.config.data_dir) else { return Ok(()) };
     let help = "Bytes available to this node on the data directory's file system";

@@ -12,6 +12,7 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
     let outcome_series = |(outcome, count): (&'static str, &AtomicU64)| {
         ([("outcome", outcome)], count.load(Ordering::Relaxed))
     };
+
     let transfers = [("completed", &stats.completed_transfers), ("failed", &stats.failed_transfers)];
     writer.write_labeled_counter(
         "flashsale_lane_transfers",
@@ -24,6 +25,7 @@ pub(super) fn write(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResu
         "Units moved between lanes",
         transferred_units,
     )?;
+
     let sold_out_checks = [
         ("sold_out", &stats.sold_out_checks),
         ("in_stock", &stats.in_stock_checks),

@@ -110,6 +110,7 @@ impl ScheduledBackups {
             Builder::new_current_thread().thread_name("backup").build().expect("it needs no resources");
         let io_threads = runtime.handle().clone();
         let _owner = IoThreads(Some(runtime));
+
         let mut backup_at = Instant::now();
         let mut prune_at = Instant::now();
         let mut last_duration = Duration::ZERO;
@@ -124,6 +125,7 @@ impl ScheduledBackups {
                 continue;
             }
             let Some(history) = node.history_id() else { continue };
+
             let name = format!("{}-{history}", node.config.cluster_name);
             let source = NodeSource::new(node, term, shutdown);
             let should_prune = started_at >= prune_at;
@@ -132,6 +134,7 @@ impl ScheduledBackups {
             let round =
                 io_threads.spawn_blocking(move || run_round(&source, &settings, name, &dir, should_prune));
             let result = round.await.unwrap_or_else(|panic| Err(Error::Cluster(panic.to_string())));
+
             // The shorter of two durations ignores a single slow backup, such as the first upload of the archive.
             let duration = started_at.elapsed();
             let slow_pause = (duration.min(last_duration) * PAUSE_FACTOR).min(SLOW_PAUSE_MAX);
@@ -139,6 +142,7 @@ impl ScheduledBackups {
                 if result.is_ok() { config.interval } else { config.interval.min(RETRY_INTERVAL_MAX) };
             backup_at = Instant::now() + interval.max(slow_pause);
             last_duration = duration;
+
             let problem = match result {
                 Ok((id, pruned)) => {
                     current_at.send_replace(started_at);

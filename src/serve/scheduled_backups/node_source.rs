@@ -109,6 +109,7 @@ impl Source for NodeSource {
             Some(_) => Error::NamedSnapshotLost { shard, reason: reason.to_string() },
             None => unreadable(shard, reason),
         };
+
         let mut copy = private_files::create_file(path).map_err(Error::io("create", path))?;
         let mut write = |chunk: Bytes| copy.write_all(&chunk).map_err(Error::io("write", path));
         if cut.is_none() && self.node.upgrade().is_some_and(|node| node.replicas.serves_shard(id)) {
@@ -128,6 +129,7 @@ impl Source for NodeSource {
                 content = rest;
             }
         }
+
         Ok(restore::summarize_snapshot(path, id)?)
     }
 

@@ -77,11 +77,13 @@ impl SaleStatsReader {
             let (cached, group) = cache_and_group?;
             Some(cached.get_or_refresh(read_product_group_totals(node(), group)).await)
         };
+
         let (attempt_counts, (overall_totals, most_active_groups), group_totals) = tokio::join!(
             self.attempt_counts.get_or_refresh(read_attempt_counts(node())),
             self.all_product_totals.get_or_refresh(read_all_product_totals(node())),
             read_group_totals
         );
+
         let alarms = (0..self.node.config.shard_count)
             .map(|shard| self.node.product_cache.payment_alarm_counts(ShardId(shard)));
         Some(LiveStats {
@@ -146,6 +148,7 @@ async fn read_product_group_totals(node: Arc<Node>, group: GroupId) -> (SaleTota
     } else {
         None
     };
+
     let scan =
         spawn_blocking(move || product_scan::sum_group(&node.product_cache, group, access_view.as_ref()));
     let totals = SaleTotals { units_over_quota, ..scan.await.expect("a scan does not panic") };

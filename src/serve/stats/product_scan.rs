@@ -93,6 +93,7 @@ fn add_to_group(groups: &mut HashMap<GroupId, ProductGroupTotals>, product: &Pro
         stock: Stock::default(),
         units_over_quota: None,
     });
+
     group.product_count += 1;
     if product.quota_room.is_some() {
         group.units_over_quota = Some(0);

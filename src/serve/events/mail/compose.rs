@@ -110,6 +110,7 @@ impl Composer {
                 (product_or_group, self.verified_address(buyer)?.parse().ok()?)
             }
         };
+
         let mut draft = self.draft(node, kind, product.group().parse().ok().as_ref()).await;
         let name_of = |id: &ProductId| {
             node.product_cache
@@ -128,6 +129,7 @@ impl Composer {
             // The shop's name would not say what was cancelled.
             draft.content.sale = draft.content.product.clone();
         }
+
         match notice {
             Notice::Order { id, order, refund, .. } => {
                 draft.add_order(order, &names);
@@ -150,6 +152,7 @@ impl Composer {
                     Kind::WaitCancellation => draft.content.link = self.link(None),
                     _ => draft.content.link += &format!("?product={product}"),
                 }
+
                 let issue = |deadline: UnixMillis| {
                     self.tokens.as_ref()?.issue(buyer, now(), deadline.after(LINK_TOKEN_GRACE))
                 };
@@ -200,6 +203,7 @@ impl Composer {
                 sale = Some(*view);
             }
         }
+
         let settings = sale.as_ref().map(|sale| &sale.settings);
         let shop = &self.shop;
         let language = settings
@@ -216,6 +220,7 @@ impl Composer {
             ("legal.withdrawal", &profile.withdrawal_url),
         ];
         let color = profile.color.as_deref().unwrap_or(DEFAULT_COLOR);
+
         let content = Content {
             kind,
             language: language.to_string(),
@@ -266,10 +271,12 @@ impl Draft<'_> {
                 .filter(|_| matches!(self.content.kind, Kind::Withdrawal | Kind::WithdrawalNotice))
                 .unwrap_or(order.created_at),
         );
+
         self.content.facts.push(self.row("order.number", order.id.number()));
         if !matches!(self.content.kind, Kind::Refund | Kind::OrderCancellation) {
             self.content.lines = self.price_lines(order, names);
         }
+
         if self.content.kind == Kind::WithdrawalNotice {
             let email = order.metadata.get("email").or(self.composer.verified_address(&order.buyer));
             for (key, text) in [("contact.name", order.metadata.get("name")), ("contact.email", email)] {
@@ -291,6 +298,7 @@ impl Draft<'_> {
             label: format!("{} × {name}", line.quantity),
             value: self.money(line.amount(), currency),
         });
+
         let rate = self.decimal(&percent(order.tax.map_or(0, |tax| tax.rate)).to_string());
         let charges = charges.iter().map(|charge| {
             let (key, amount) = match (charge.kind, order.tax.filter(|tax| tax.is_from_rates())) {
@@ -310,6 +318,7 @@ impl Draft<'_> {
                 value: format!("{sign}{}", self.money(amount, currency)),
             }
         });
+
         // The shop's own charges have no line for it.
         let included_tax = order.tax.filter(|tax| !tax.is_from_rates()).map(|tax| {
             let key = if tax.rate > 0 { "charge.tax_included" } else { "charge.tax_stated" };
@@ -318,6 +327,7 @@ impl Draft<'_> {
                 value: self.money(tax.included_amount, currency),
             }
         });
+
         units
             .chain(charges)
             .chain(included_tax)
@@ -332,6 +342,7 @@ impl Draft<'_> {
         if let Some(pickup) = rates.and_then(|rates| rates.pickup.as_ref()).filter(|_| is_pickup) {
             return Some(self.row("contact.pickup", pickup.instructions.to_string()));
         }
+
         order.metadata.get("line1")?;
         let join = |keys: &[&str]| {
             keys.iter().filter_map(|key| order.metadata.get(key)).collect::<Vec<_>>().join(" ")
@@ -352,6 +363,7 @@ impl Draft<'_> {
         if let Some(time) = useless_after {
             self.content.time = self.time(time);
         }
+
         let Content { kind, shop, sale, product, code, amount, time, .. } = &self.content;
         let values = [
             ("shop", shop),
@@ -372,6 +384,7 @@ impl Draft<'_> {
         let [subject, heading, text, button, note] =
             ["subject", "heading", "text", "button", "note"].map(text);
         let content = Content { subject, heading, text, button, note, ..self.content };
+
         let config = &self.composer.config;
         let mail = Mail::new(&config.sender, to, object_id, &content, &config.templates)?;
         Some(Letter { kind: content.kind, mail, useless_after, is_retry: false })

@@ -66,12 +66,14 @@ impl Deferred {
             positions: AtomicFile { magic: *b"FSDEFER1", path: data_dir.join(name) },
             events: AtomicFile { magic: *b"FSDEFEV1", path: data_dir.join(format!("{name}-events")) },
         };
+
         let report = |error: &_| warn!(%error, "the deferred mail is lost");
         let positions: Option<Vec<_>> =
             files.positions.read(&RealDisk).inspect_err(report).unwrap_or_default();
         let events: Option<BTreeMap<(ShardId, u64), Event>> =
             files.events.read(&RealDisk).inspect_err(report).unwrap_or_default();
         let mut events = events.unwrap_or_default();
+
         let entry = |(shard, sequence, added_at)| {
             let event = events.remove(&(shard, sequence));
             Entry { shard, sequence, event, added_at, due_at: UnixMillis(0) }

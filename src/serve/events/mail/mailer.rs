@@ -79,6 +79,7 @@ impl Mailer {
             }))),
             MailDestination::Outbox(outbox) => Transport::Outbox(outbox.clone()),
         };
+
         let counts = Family::default();
         for kind in Kind::ALL {
             for outcome in ["sent", "skipped", "late", "rejected", "failed"] {
@@ -86,6 +87,7 @@ impl Mailer {
             }
         }
         registry.register("flashsale_mails", "Mails by kind and outcome", counts.clone());
+
         Mailer {
             transport,
             connections: config.connections,
@@ -120,6 +122,7 @@ impl Mailer {
             self.report_late(letter.kind);
             return Ok(());
         }
+
         let result = match &self.transport {
             Transport::Smtp(pools) => pools[channel as usize].send(&letter.mail, on_slow_reply).await,
             Transport::Outbox(outbox) => outbox
@@ -131,6 +134,7 @@ impl Mailer {
             self.refusals_in_a_row.store(0, Ordering::Relaxed);
             return Ok(());
         };
+
         // Anyone can cause sign-ins to bad addresses, so they say nothing about the server. Nor does one full mailbox.
         let is_counted = channel != Channel::SignIn
             && match error {
@@ -139,6 +143,7 @@ impl Mailer {
                 SendError::Rejected(_) => true,
             };
         self.refusals_in_a_row.fetch_add(is_counted.into(), Ordering::Relaxed);
+
         let error = match error {
             SendError::Rejected(cause) if is_counted && self.refuses_everything() => {
                 SendError::Doubtful(cause)

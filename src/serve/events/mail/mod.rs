@@ -37,6 +37,7 @@ pub(super) fn start(config: &Config, tasks: &mut EventDeliveryTasks, registry: &
             told_buyers: Default::default(),
         })
     });
+
     for (name, channel) in
         config::MAIL_CONSUMERS.into_iter().zip([Channel::Urgent, Channel::Orders, Channel::Bulk])
     {
@@ -49,6 +50,7 @@ pub(super) fn start(config: &Config, tasks: &mut EventDeliveryTasks, registry: &
         };
         tasks.spawn_delivery(consumer, destination, timing);
     }
+
     if let Some(email) = &config.auth.email {
         tasks.spawn(sign_ins::follow_revocations(Arc::clone(&tasks.node), email.tokens.clone()));
         tasks.spawn(sign_ins::send_codes(Arc::clone(&tasks.node), composer, mailer));

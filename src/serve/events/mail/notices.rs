@@ -116,6 +116,7 @@ impl Notifier {
         {
             return Ok(None);
         }
+
         let deadline = match &event.payload {
             EventPayload::Access(change) if kind != Kind::DrawLoss => change.entry.expires_at,
             _ => None,
@@ -124,6 +125,7 @@ impl Notifier {
             self.mailer.report_late(kind);
             return Ok(None);
         }
+
         // The cluster that made the backup has mailed its own events.
         let is_history = *event.restore_id != node.product_cache.restore_id(shard);
         let notice = if is_history {
@@ -140,6 +142,7 @@ impl Notifier {
             }
             _ => kind,
         };
+
         let is_wanted = kind != Kind::OrderCancellation || self.composer.is_enabled(kind);
         let letter = match notice.filter(|_| is_wanted) {
             Some(notice) => self.composer.notice(&node, kind, &notice).await,
@@ -159,6 +162,7 @@ impl Notifier {
         kind: Kind,
     ) -> Result<(), SendError> {
         let Some(letter) = self.letter(shard, event, kind).await? else { return Ok(()) };
+
         let (slow_sender, is_slow) = oneshot::channel();
         let mailer = Arc::clone(&self.mailer);
         let mut send = Box::pin(async move { mailer.send(&letter, || _ = slow_sender.send(())).await });
@@ -173,6 +177,7 @@ impl Notifier {
                 send.await
             }
         };
+
         match result {
             Err(SendError::Doubtful(cause))
                 if self

@@ -125,6 +125,7 @@ impl ShardReader<'_> {
             (Some((product, _)), _) | (None, AccessListName::Waitlist(product)) => product.clone(),
             (None, AccessListName::Queue(group) | AccessListName::Draw(group)) => ProductId::from(group),
         };
+
         let (is_current, deadline) = match (kind, entry.reservation) {
             (Kind::DrawLoss, _) => (!self.has_units(buyer, &product_or_group).await?, None),
             (Kind::Turn, _) | (_, None) => match self.query(Query::Entry(list.clone(), buyer.clone())).await?
@@ -142,6 +143,7 @@ impl ShardReader<'_> {
                 _ => (false, None),
             },
         };
+
         Ok(is_current.then(|| Notice::Step {
             id,
             buyer: buyer.clone(),

@@ -61,6 +61,7 @@ pub(super) async fn send_codes(node: Arc<Node>, composer: Arc<Composer>, mailer:
                 sends.spawn(send_code(Arc::clone(&node), Arc::clone(&composer), Arc::clone(&mailer), mail));
             }
         }
+
         let mut finished = tokio::select! {
             Some(finished) = sends.join_next() => Some(finished),
             () = sleep(POLL_INTERVAL) => None,
