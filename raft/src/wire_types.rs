@@ -81,7 +81,7 @@ pub(crate) struct Membership {
 
 /// The error for a membership that decodes but is inconsistent. Neither a torn write nor this software
 /// produces such a membership.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid membership: {0}")]
 pub(crate) struct InvalidMembership(String);
 

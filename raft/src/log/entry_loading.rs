@@ -90,7 +90,9 @@ fn decode_entry(shard: ShardId, index: u64, location: &EntryLocation, record: &B
         location.segment.mark_damaged(&error);
         io::Error::new(io::ErrorKind::InvalidData, error.to_string())
     };
-    match WalRecord::decode(record, location.segment.checksum_seed).map_err(corrupt)? {
+
+    let decoded = WalRecord::decode(record, location.segment.checksum_seed);
+    match decoded.map_err(|error| corrupt(error.to_string()))? {
         (record_shard, WalRecord::Append(entry) | WalRecord::Relocated(entry), _)
             if record_shard == shard && entry.log_id.index == index =>
         {

@@ -16,6 +16,14 @@ pub(super) struct EntryRange {
     pub(super) leader_runs: VecDeque<(u64, LeaderId)>,
 }
 
+/// An entry whose index does not follow that of the entry before it.
+#[derive(Debug, thiserror::Error)]
+#[error("entry {index} is out of sequence: expected index {expected}")]
+pub(super) struct OutOfSequence {
+    index: u64,
+    expected: u64,
+}
+
 impl EntryRange {
     pub(super) fn is_empty(&self) -> bool {
         self.first_index == self.next_index
@@ -30,19 +38,19 @@ impl EntryRange {
     ///
     /// # Errors
     /// Describes the first entry that is out of sequence.
-    pub(super) fn check_contiguous(&self, ids: impl IntoIterator<Item = LogId>) -> Result<(), String> {
+    pub(super) fn check_contiguous(&self, ids: impl IntoIterator<Item = LogId>) -> Result<(), OutOfSequence> {
         let can_start_anywhere = self.is_empty() && self.last_purged.is_none();
         let mut expected = (!can_start_anywhere).then_some(self.next_index);
         for id in ids {
             if let Some(expected) = expected.filter(|&expected| expected != id.index) {
-                return Err(format!("entry {} is out of sequence: expected index {expected}", id.index));
+                return Err(OutOfSequence { index: id.index, expected });
             }
             expected = Some(id.index + 1);
         }
         Ok(())
     }
 
-    pub(super) fn append(&mut self, id: LogId) -> Result<(), String> {
+    pub(super) fn append(&mut self, id: LogId) -> Result<(), OutOfSequence> {
         self.check_contiguous([id])?;
         if self.is_empty() {
             self.first_index = id.index;

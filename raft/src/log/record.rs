@@ -44,6 +44,32 @@ pub(super) enum WalRecord {
     Reset,
 }
 
+/// Why bytes are not a valid record.
+///
+/// The first three variants mean that the bytes are damaged. The others are found after the checksum has
+/// matched, so the record was written that way, by a bug or by a version with another format.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum DecodeError {
+    #[error("truncated record header")]
+    TruncatedHeader,
+    #[error("record length is {record_bytes} bytes, but only {remaining_bytes} remain")]
+    TruncatedRecord { record_bytes: usize, remaining_bytes: usize },
+    #[error("record checksum mismatch")]
+    ChecksumMismatch,
+    #[error("unknown record kind {kind}")]
+    UnknownKind { kind: u8 },
+    #[error("truncated record body")]
+    TruncatedBody,
+    #[error("{bytes} trailing bytes in record")]
+    TrailingBytes { bytes: usize },
+    #[error("invalid entry of kind {kind} with {payload_bytes} payload bytes")]
+    InvalidEntry { kind: u8, payload_bytes: usize },
+    #[error(transparent)]
+    InvalidValue(#[from] codec::Error),
+    #[error(transparent)]
+    InvalidMembership(#[from] InvalidMembership),
+}
+
 impl WalRecord {
     fn kind(&self) -> u8 {
         let entry_kind = |entry: &Entry| match entry.payload {
@@ -99,14 +125,17 @@ impl WalRecord {
     ///
     /// # Errors
     /// Returns the reason if the record is invalid. No input causes a panic.
-    pub(super) fn decode(bytes: &Bytes, checksum_seed: u32) -> Result<(ShardId, WalRecord, usize), String> {
-        let len = WalRecord::encoded_bytes(bytes).ok_or("truncated record header")?;
+    pub(super) fn decode(
+        bytes: &Bytes,
+        checksum_seed: u32,
+    ) -> Result<(ShardId, WalRecord, usize), DecodeError> {
+        let len = WalRecord::encoded_bytes(bytes).ok_or(DecodeError::TruncatedHeader)?;
         let header = &bytes[..HEADER_BYTES];
         if len > bytes.len() {
-            return Err(format!("record length is {len} bytes, but only {} remain", bytes.len()));
+            return Err(DecodeError::TruncatedRecord { record_bytes: len, remaining_bytes: bytes.len() });
         }
         if checksum(checksum_seed, &bytes[..len]).to_le_bytes() != header[8..12] {
-            return Err("record checksum mismatch".to_owned());
+            return Err(DecodeError::ChecksumMismatch);
         }
         let shard = ShardId(u16::from_le_bytes([header[2], header[3]]));
         let record = decode_body(header[0], bytes.slice(HEADER_BYTES..len))?;
@@ -124,7 +153,7 @@ fn checksum(seed: u32, record: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c_append(seed, &record[..8]), &record[HEADER_BYTES..])
 }
 
-fn decode_body(kind: u8, mut body: Bytes) -> Result<WalRecord, String> {
+fn decode_body(kind: u8, mut body: Bytes) -> Result<WalRecord, DecodeError> {
     let record = match kind {
         KIND_VOTE => {
             let leader_id = decode_leader_id(&mut body)?;
@@ -137,14 +166,14 @@ fn decode_body(kind: u8, mut body: Bytes) -> Result<WalRecord, String> {
         KIND_BLANK | KIND_NORMAL | KIND_MEMBERSHIP => WalRecord::Append(decode_entry(kind, &mut body)?),
         KIND_CHECKPOINT => {
             let encoded = body.split_to(body.len());
-            WalRecord::Checkpoint(codec::decode(&encoded).map_err(|error| error.to_string())?)
+            WalRecord::Checkpoint(codec::decode(&encoded)?)
         }
         _ if kind & RELOCATED_FLAG != 0 => {
             WalRecord::Relocated(decode_entry(kind & !RELOCATED_FLAG, &mut body)?)
         }
-        _ => return Err(format!("unknown record kind {kind}")),
+        _ => return Err(DecodeError::UnknownKind { kind }),
     };
-    if body.is_empty() { Ok(record) } else { Err(format!("{} trailing bytes in record", body.len())) }
+    if body.is_empty() { Ok(record) } else { Err(DecodeError::TrailingBytes { bytes: body.len() }) }
 }
 
 /// Returns `true` if `bytes` is a kind byte followed by a valid record body of that kind.
@@ -164,19 +193,17 @@ fn encode_entry(entry: &Entry, buffer: &mut Vec<u8>) {
     }
 }
 
-fn decode_entry(kind: u8, body: &mut Bytes) -> Result<Entry, String> {
+fn decode_entry(kind: u8, body: &mut Bytes) -> Result<Entry, DecodeError> {
     let log_id = decode_log_id(body)?;
     let rest = body.split_to(body.len());
     let payload = match kind {
         KIND_BLANK if rest.is_empty() => EntryPayload::Blank,
         KIND_NORMAL => EntryPayload::Normal(Payload::from(rest)),
         KIND_MEMBERSHIP => {
-            let decoded: Membership = codec::decode(&rest).map_err(|error| error.to_string())?;
-            let membership: RaftMembership =
-                decoded.try_into().map_err(|error: InvalidMembership| error.to_string())?;
-            EntryPayload::Membership(membership)
+            let decoded: Membership = codec::decode(&rest)?;
+            EntryPayload::Membership(RaftMembership::try_from(decoded)?)
         }
-        _ => return Err(format!("invalid entry of kind {kind} with {} payload bytes", rest.len())),
+        _ => return Err(DecodeError::InvalidEntry { kind, payload_bytes: rest.len() }),
     };
     Ok(Entry { log_id, payload })
 }
@@ -186,7 +213,7 @@ fn encode_leader_id(leader: LeaderId, buffer: &mut Vec<u8>) {
     buffer.extend_from_slice(&leader.node_id.to_le_bytes());
 }
 
-fn decode_leader_id(body: &mut Bytes) -> Result<LeaderId, String> {
+fn decode_leader_id(body: &mut Bytes) -> Result<LeaderId, DecodeError> {
     let term = u64::from_le_bytes(take_bytes(body)?);
     Ok(LeaderId { term, node_id: u64::from_le_bytes(take_bytes(body)?) })
 }
@@ -196,17 +223,17 @@ fn encode_log_id(id: LogId, buffer: &mut Vec<u8>) {
     buffer.extend_from_slice(&id.index.to_le_bytes());
 }
 
-fn decode_log_id(body: &mut Bytes) -> Result<LogId, String> {
+fn decode_log_id(body: &mut Bytes) -> Result<LogId, DecodeError> {
     let leader_id = decode_leader_id(body)?;
     Ok(LogId { leader_id, index: u64::from_le_bytes(take_bytes(body)?) })
 }
 
-fn decode_optional_log_id(body: &mut Bytes) -> Result<Option<LogId>, String> {
+fn decode_optional_log_id(body: &mut Bytes) -> Result<Option<LogId>, DecodeError> {
     if body.is_empty() { Ok(None) } else { decode_log_id(body).map(Some) }
 }
 
-fn take_bytes<const N: usize>(body: &mut Bytes) -> Result<[u8; N], String> {
-    let taken = *body.first_chunk().ok_or("truncated record body")?;
+fn take_bytes<const N: usize>(body: &mut Bytes) -> Result<[u8; N], DecodeError> {
+    let taken = *body.first_chunk().ok_or(DecodeError::TruncatedBody)?;
     bytes::Buf::advance(body, N);
     Ok(taken)
 }

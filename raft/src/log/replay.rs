@@ -15,7 +15,7 @@ use super::frame;
 use super::record::WalRecord;
 use super::segment::Segment;
 use super::shard_state::{EntryLocation, ShardLogState, SharedShardLogState};
-use super::written_metadata::WrittenLogMetadata;
+use super::written_metadata::{InconsistentRecord, WrittenLogMetadata};
 
 /// The state produced by the frames replayed so far.
 #[derive(Default)]
@@ -55,7 +55,7 @@ impl ReplayState {
         for _ in 0..frame.header.record_count {
             let rest = frame.bytes.slice(pos..end);
             let (shard, record, len) = WalRecord::decode(&rest, frame.segment.checksum_seed)
-                .map_err(|reason| corruption_error(pos, reason))?;
+                .map_err(|error| corruption_error(pos, error.to_string()))?;
 
             match record {
                 WalRecord::Checkpoint(_) if !frame.header.is_first_in_segment => {
@@ -67,7 +67,7 @@ impl ReplayState {
                 WalRecord::Checkpoint(checkpoint) => {
                     let checkpoint_state = WrittenLogMetadata::from_checkpoint(&checkpoint);
                     self.apply_checkpoint(shard, checkpoint_state)
-                        .map_err(|reason| corruption_error(pos, reason))?;
+                        .map_err(|error| corruption_error(pos, error.to_string()))?;
                     missing_checkpoints.remove(&shard);
                 }
                 record => {
@@ -77,7 +77,7 @@ impl ReplayState {
                         record_bytes: to_u32(len),
                     };
                     self.apply_record(shard, &record, location)
-                        .map_err(|reason| corruption_error(pos, reason))?;
+                        .map_err(|error| corruption_error(pos, error.to_string()))?;
                 }
             }
             pos += len;
@@ -115,7 +115,7 @@ impl ReplayState {
         &mut self,
         shard: ShardId,
         checkpoint_state: WrittenLogMetadata,
-    ) -> Result<(), String> {
+    ) -> Result<(), InconsistentRecord> {
         if self.next_sequence.is_none() {
             let entries = EntryLocations::all_unknown(&checkpoint_state);
             self.entry_locations.insert(shard, entries);
@@ -126,7 +126,7 @@ impl ReplayState {
         if replayed.checkpoint() == checkpoint_state.checkpoint() {
             Ok(())
         } else {
-            Err(format!("checkpoint for shard {shard} does not match the preceding records"))
+            Err(InconsistentRecord::CheckpointMismatch { shard })
         }
     }
 
@@ -135,7 +135,7 @@ impl ReplayState {
         shard: ShardId,
         record: &WalRecord,
         location: EntryLocation,
-    ) -> Result<(), String> {
+    ) -> Result<(), InconsistentRecord> {
         let written_metadata = self.written_metadata_by_shard.entry(shard).or_default();
         written_metadata.apply(record, location.segment.number, location.record_bytes.into())?;
         let entries = self.entry_locations.entry(shard).or_default();

@@ -9,7 +9,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 
 use super::doubt::Doubt;
-use super::entry_range::EntryRange;
+use super::entry_range::{EntryRange, OutOfSequence};
 use super::record::WalRecord;
 use super::shard_state::{ShardLogState, SharedShardLogState, entry_bytes};
 use super::write_queue::{SyncWaiter, WriteRequest, closed_error};
@@ -18,6 +18,15 @@ use crate::types::{Entry, LogId, RaftTypes, Vote};
 
 /// Bytes of write queue capacity to reserve for a record that holds no log entry, such as a vote.
 const NON_ENTRY_BYTES: usize = 64;
+
+/// Why the log appended none of the entries of a call.
+#[derive(Debug, thiserror::Error)]
+enum AppendRejection {
+    #[error(transparent)]
+    OutOfSequence(OutOfSequence),
+    #[error("entry of {bytes} bytes exceeds the limit of {limit} bytes (about half a segment)")]
+    EntryTooLarge { bytes: usize, limit: usize },
+}
 
 /// A handle to one shard's log. Clones share the log; openraft writes through one clone and reads through the
 /// others.
@@ -156,28 +165,29 @@ impl ShardLog {
     fn enqueue_entries(&self, entries: Vec<Entry>, waiter: SyncWaiter) -> io::Result<()> {
         let mut waiter = Some(waiter);
         let mut requests = Vec::with_capacity(entries.len() + 1);
-        let result = self.writer_driver.log_state.update_shard(&self.shard, |state| {
-            state.entry_range.check_contiguous(entries.iter().map(|entry| entry.log_id))?;
-            requests.extend(self.take_commit_request(state));
-            let last_pos = entries.len() - 1;
-            for (pos, entry) in entries.into_iter().enumerate() {
-                let record = WalRecord::Append(entry.clone());
-                let append_id = state.append(entry).expect("entries were checked to be contiguous");
-                requests.push(self.write_request(record, append_id, waiter.take_if(|_| pos == last_pos)));
-            }
-            self.writer_driver.log_state.queue.push(requests.drain(..));
-            Ok(())
-        });
+        let result: Result<(), OutOfSequence> =
+            self.writer_driver.log_state.update_shard(&self.shard, |state| {
+                state.entry_range.check_contiguous(entries.iter().map(|entry| entry.log_id))?;
+                requests.extend(self.take_commit_request(state));
+                let last_pos = entries.len() - 1;
+                for (pos, entry) in entries.into_iter().enumerate() {
+                    let record = WalRecord::Append(entry.clone());
+                    let append_id = state.append(entry).expect("entries were checked to be contiguous");
+                    requests.push(self.write_request(record, append_id, waiter.take_if(|_| pos == last_pos)));
+                }
+                self.writer_driver.log_state.queue.push(requests.drain(..));
+                Ok(())
+            });
         match result {
             Ok(()) => {
                 self.writer_driver.trigger_write();
                 Ok(())
             }
-            Err(reason) => Err(self.reject_append(waiter, reason)),
+            Err(error) => Err(self.reject_append(waiter, AppendRejection::OutOfSequence(error))),
         }
     }
 
-    fn reject_append(&self, waiter: Option<SyncWaiter>, reason: String) -> io::Error {
+    fn reject_append(&self, waiter: Option<SyncWaiter>, reason: AppendRejection) -> io::Error {
         let error =
             || io::Error::new(io::ErrorKind::InvalidInput, format!("shard {}: {reason}", self.shard.id));
         if let Some(waiter) = waiter {
@@ -241,9 +251,7 @@ impl RaftLogStorage<RaftTypes> for ShardLog {
         let largest_entry_bytes = entries.iter().map(entry_bytes).max().unwrap_or_default();
         let limit = self.writer_driver.log_state.options.entry_bytes_max();
         if largest_entry_bytes > limit {
-            let reason = format!(
-                "entry of {largest_entry_bytes} bytes exceeds the limit of {limit} bytes (about half a segment)"
-            );
+            let reason = AppendRejection::EntryTooLarge { bytes: largest_entry_bytes, limit };
             return Err(self.reject_append(Some(waiter), reason));
         }
         self.enqueue_entries(entries, waiter)

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use openraft::EntryPayload;
 use primitives::ShardId;
 
-use super::entry_range::EntryRange;
+use super::entry_range::{EntryRange, OutOfSequence};
 use super::record;
 use super::segment::Segment;
 use crate::blocking::lock;
@@ -96,7 +96,7 @@ impl ShardLogState {
     ///
     /// # Errors
     /// Fails if the entry is out of sequence.
-    pub(super) fn append(&mut self, entry: Entry) -> Result<u64, String> {
+    pub(super) fn append(&mut self, entry: Entry) -> Result<u64, OutOfSequence> {
         self.entry_range.append(entry.log_id)?;
         if matches!(entry.payload, EntryPayload::Membership(_)) {
             self.latest_membership = Some(entry.log_id);

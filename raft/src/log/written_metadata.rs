@@ -3,8 +3,10 @@
 
 use std::collections::VecDeque;
 
+use primitives::ShardId;
+
 use super::checkpoint::Checkpoint;
-use super::entry_range::EntryRange;
+use super::entry_range::{EntryRange, OutOfSequence};
 use super::record::WalRecord;
 use crate::types::{LogId, Vote};
 
@@ -28,6 +30,19 @@ pub(super) struct SegmentSpan {
     pub(super) next_index: u64,
     /// Total size of the entries' records. It is an estimate once the span has been shrunk.
     pub(super) bytes: u64,
+}
+
+/// Why a record, though intact, cannot follow the records before it.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InconsistentRecord {
+    #[error(transparent)]
+    OutOfSequence(#[from] OutOfSequence),
+    #[error("relocated entry {log_id} is not in the log")]
+    UnknownRelocatedEntry { log_id: LogId },
+    #[error("unexpected checkpoint record")]
+    UnexpectedCheckpoint,
+    #[error("checkpoint for shard {shard} does not match the preceding records")]
+    CheckpointMismatch { shard: ShardId },
 }
 
 impl SegmentSpan {
@@ -60,7 +75,12 @@ impl WrittenLogMetadata {
     ///
     /// # Errors
     /// Fails if the record is inconsistent with the preceding ones.
-    pub(super) fn apply(&mut self, record: &WalRecord, segment: u64, bytes: u64) -> Result<(), String> {
+    pub(super) fn apply(
+        &mut self,
+        record: &WalRecord,
+        segment: u64,
+        bytes: u64,
+    ) -> Result<(), InconsistentRecord> {
         match record {
             WalRecord::Vote(vote) => self.vote = Some(*vote),
             WalRecord::Committed(committed) => self.committed = *committed,
@@ -70,7 +90,7 @@ impl WrittenLogMetadata {
             }
             WalRecord::Relocated(entry) => {
                 if self.entry_range.log_id(entry.log_id.index) != Some(entry.log_id) {
-                    return Err(format!("relocated entry {} is not in the log", entry.log_id));
+                    return Err(InconsistentRecord::UnknownRelocatedEntry { log_id: entry.log_id });
                 }
                 self.relocate(entry.log_id.index, segment, bytes);
             }
@@ -85,7 +105,7 @@ impl WrittenLogMetadata {
             WalRecord::Reset => {
                 *self = WrittenLogMetadata { vote: self.vote, ..WrittenLogMetadata::default() }
             }
-            WalRecord::Checkpoint(_) => return Err("unexpected checkpoint record".to_owned()),
+            WalRecord::Checkpoint(_) => return Err(InconsistentRecord::UnexpectedCheckpoint),
         }
         Ok(())
     }
