@@ -33,6 +33,12 @@ pub(super) struct PendingEntryLocation {
     /// For a new entry, the id returned by [`super::shard_state::ShardLogState::append`]. `None` for an entry
     /// copied from an older segment.
     pub(super) append_id: Option<u64>,
+    pub(super) extent: RecordExtent,
+}
+
+/// The bytes that a record occupies in its segment.
+#[derive(Clone, Copy)]
+pub(super) struct RecordExtent {
     pub(super) offset: u32,
     pub(super) size_bytes: u32,
 }
@@ -66,8 +72,8 @@ impl FrameBuilder {
     }
 
     /// Pads the frame, fills in its header and returns its bytes.
-    pub(super) fn seal(&mut self, sequence: u64, opens_segment: bool, checksum_seed: u32) -> &[u8] {
-        frame::seal(&mut self.buffer, sequence, self.record_count, opens_segment, checksum_seed);
+    pub(super) fn seal(&mut self, sequence: u64, is_first_in_segment: bool, checksum_seed: u32) -> &[u8] {
+        frame::seal(&mut self.buffer, sequence, self.record_count, is_first_in_segment, checksum_seed);
         &self.buffer
     }
 

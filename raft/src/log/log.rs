@@ -71,8 +71,9 @@ impl Log {
         let mut high_water_mark =
             SegmentHighWaterMark::open(&*disk, dir, newest_segment_number(&recovered.preallocated_segments))?;
 
+        let was_closed = shutdown_marker.exists()?;
         // This overwrites a damaged last frame, so it follows every check that can refuse the log.
-        let doubts = Doubts::open(Arc::clone(&disk), dir, &recovered, shutdown_marker.exists()?)?;
+        let doubts = Doubts::open(Arc::clone(&disk), dir, &recovered, was_closed)?;
         let RecoveredLog {
             replay_state,
             mut segments,

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use super::error::Error;
 use super::replay::ReplayState;
-use super::segment::{self, PAGE_BYTES, Segment};
+use super::segment::{self, PAGE_BYTES, Segment, SegmentPosition};
 use super::segment_reader::SegmentReader;
 use super::shutdown_marker::{CleanShutdownMarker, LogEnd};
 use super::{doubt, frame};
@@ -26,10 +26,10 @@ pub(super) struct RecoveredLog {
     pub(super) next_frame_offset: u32,
     /// Position of the last intact frame, or `None` for a new log.
     pub(super) end: Option<LogEnd>,
-    /// Segment number and offset of a torn final frame: its header has the next sequence number after `end`,
+    /// Position of a torn final frame: its header has the next sequence number after `end`,
     /// but its body is invalid. A torn frame is forgotten if an intact frame with the same sequence number
     /// follows it, because the log was then continued after an earlier crash.
-    pub(super) torn_frame_position: Option<(u64, u32)>,
+    pub(super) torn_frame_position: Option<SegmentPosition>,
 }
 
 impl RecoveredLog {
@@ -96,6 +96,12 @@ pub(super) fn replay_until_damage(
     (scanner.replay_state, result)
 }
 
+/// A frame header whose sequence number is higher than the expected one. It proves that a synced frame was lost.
+struct LaterFrame {
+    offset: u32,
+    sequence: u64,
+}
+
 #[derive(Default)]
 struct SegmentScanner<'a> {
     segments: &'a [Arc<Segment>],
@@ -105,7 +111,7 @@ struct SegmentScanner<'a> {
     /// Offset just past that frame.
     next_frame_offset: u32,
     end: Option<LogEnd>,
-    torn_frame_position: Option<(u64, u32)>,
+    torn_frame_position: Option<SegmentPosition>,
 }
 
 impl<'a> SegmentScanner<'a> {
@@ -154,10 +160,10 @@ impl<'a> SegmentScanner<'a> {
         let segment = reader.segment;
         let header = reader.header_at(from)?;
         if header.is_some_and(|header| header.sequence == self.expected_sequence()) {
-            self.torn_frame_position.get_or_insert((segment.number, from));
+            self.torn_frame_position.get_or_insert(SegmentPosition { segment: segment.number, offset: from });
         }
         match self.first_later_frame(reader, from)? {
-            Some((offset, sequence)) => Err(self.corruption_error(format!(
+            Some(LaterFrame { offset, sequence }) => Err(self.corruption_error(format!(
                 "no valid frame at this offset, but {} contains later frame {sequence} at byte {offset}",
                 segment.path.display()
             ))),
@@ -174,12 +180,12 @@ impl<'a> SegmentScanner<'a> {
         &self,
         reader: &mut SegmentReader<'_>,
         from: u32,
-    ) -> Result<Option<(u32, u64)>, Error> {
+    ) -> Result<Option<LaterFrame>, Error> {
         for offset in (from..reader.segment.size_bytes).step_by(PAGE_BYTES as usize) {
             if let Some(header) = reader.header_at(offset)?
                 && header.sequence > self.expected_sequence()
             {
-                return Ok(Some((offset, header.sequence)));
+                return Ok(Some(LaterFrame { offset, sequence: header.sequence }));
             }
         }
         Ok(None)
@@ -207,7 +213,7 @@ impl<'a> SegmentScanner<'a> {
                 reader = open_durable(segment)?;
             }
             let later_frame = self.first_later_frame(&mut reader, PAGE_BYTES)?;
-            if checked_index == index && later_frame.is_some_and(|(offset, _)| offset != PAGE_BYTES) {
+            if checked_index == index && later_frame.is_some_and(|later| later.offset != PAGE_BYTES) {
                 // This segment has valid frame headers after an unreadable start, so report the corruption
                 // here instead of in the previous segment.
                 self.segment_index = index;

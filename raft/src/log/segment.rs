@@ -33,6 +33,14 @@ pub(super) struct Segment {
     pub(super) damage: OnceLock<String>,
 }
 
+/// A byte of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SegmentPosition {
+    /// The number of the segment.
+    pub(super) segment: u64,
+    pub(super) offset: u32,
+}
+
 /// The header in the first page of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SegmentHeader {

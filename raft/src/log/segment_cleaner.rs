@@ -66,15 +66,14 @@ impl Writer {
     ) -> bool {
         // A removed entry needs no copy: the purge or truncation that releases its space is already queued.
         let Some(entry) = load_entry(shard, log_index, segment) else { return false };
-        let Some((offset, size_bytes)) = self.add_record(shard.id, &WalRecord::Relocated(entry)) else {
+        let Some(extent) = self.add_record(shard.id, &WalRecord::Relocated(entry)) else {
             return false;
         };
         self.frame_builder.pending_locations.push(PendingEntryLocation {
             shard_state: Arc::clone(shard),
             log_index,
             append_id: None,
-            offset,
-            size_bytes,
+            extent,
         });
         self.shared.counters.record_relocation();
         true

@@ -55,6 +55,15 @@ enum AllocatorRequest {
     Notify(oneshot::Sender<()>),
 }
 
+/// What the writer does while the allocator thread tries to allocate a segment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WriterState {
+    /// It writes to the current segment, so a failed allocation can be retried later.
+    Running,
+    /// It waits for the segment, and must be told if there is none.
+    Blocked,
+}
+
 impl SegmentPool {
     pub(super) fn start(
         allocator: SegmentAllocator,
@@ -232,12 +241,12 @@ impl AllocatorThread {
             let result = match request {
                 Ok(AllocatorRequest::Allocate) => {
                     self.has_pending_request = true;
-                    self.try_allocate(false)
+                    self.try_allocate(WriterState::Running)
                 }
-                Ok(AllocatorRequest::AllocateNow) => self.try_allocate(true),
+                Ok(AllocatorRequest::AllocateNow) => self.try_allocate(WriterState::Blocked),
                 // Freeing a segment may provide the space that a pending allocation needs.
                 Ok(AllocatorRequest::Free(segment)) => {
-                    self.allocator.free(segment).and_then(|()| self.try_allocate(false))
+                    self.allocator.free(segment).and_then(|()| self.try_allocate(WriterState::Running))
                 }
                 Ok(AllocatorRequest::RetireFilesBefore(number)) => self.allocator.retire_files_before(number),
                 Ok(AllocatorRequest::Notify(waiter)) => {
@@ -245,7 +254,7 @@ impl AllocatorThread {
                     Ok(())
                 }
                 Err(RecvTimeoutError::Timeout) if !self.allocator.may_have_space() => Ok(()),
-                Err(RecvTimeoutError::Timeout) => self.try_allocate(false),
+                Err(RecvTimeoutError::Timeout) => self.try_allocate(WriterState::Running),
                 Err(RecvTimeoutError::Disconnected) => return,
             };
             if let Err(error) = result {
@@ -255,16 +264,15 @@ impl AllocatorThread {
     }
 
     /// Allocates the requested segment, if any. A retryable error, such as a full disk, is stored in
-    /// `shared`, and the allocation is retried later. The writer receives that error only if
-    /// `is_writer_blocked`.
-    fn try_allocate(&mut self, is_writer_blocked: bool) -> Result<(), Error> {
+    /// `log_state`, and the allocation is retried later. The writer receives that error only if it is blocked.
+    fn try_allocate(&mut self, writer: WriterState) -> Result<(), Error> {
         if !self.has_pending_request {
             return Ok(());
         }
         match self.allocator.allocate() {
             Err(error) if error.is_retryable() => {
                 self.log_state.set_allocation_error(Some(&error));
-                if is_writer_blocked {
+                if writer == WriterState::Blocked {
                     let _writer_dropped = self.segment_sender.send(Err(error));
                 }
                 Ok(())

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::error::Error;
-use super::segment;
+use super::segment::{self, SegmentPosition};
 use crate::disk::Disk;
 
 /// The format version that is written, and the newest that can be read.
@@ -36,6 +36,10 @@ pub(super) struct LogEnd {
 }
 
 impl LogEnd {
+    fn position(&self) -> SegmentPosition {
+        SegmentPosition { segment: self.segment, offset: self.offset }
+    }
+
     /// Encodes the marker. Layout (little-endian): magic (8 bytes), format (4), segment (8), offset (4),
     /// sequence (8), frame checksum (4), marker checksum (4).
     fn encode(&self) -> Vec<u8> {
@@ -84,20 +88,20 @@ impl CleanShutdownMarker {
     }
 
     /// Checks the recovered end of the log, `actual`, against the marker, if there is one. `torn_at` is the
-    /// segment number and offset of an incomplete frame after that end.
+    /// position of an incomplete frame after that end.
     ///
     /// # Errors
     /// Fails if the log does not end where it did at shutdown, or if the marker is corrupt.
     pub(super) fn check_log_end(
         &self,
         actual: Option<LogEnd>,
-        torn_at: Option<(u64, u32)>,
+        torn_at: Option<SegmentPosition>,
     ) -> Result<(), Error> {
         let Some(expected) = self.read()? else { return Ok(()) };
         let message_prefix = format!("the log was shut down cleanly after frame {}", expected.frame_sequence);
         let Some(actual) = actual else {
             return Err(self.corrupt_segment_error(
-                (expected.segment, expected.offset),
+                expected.position(),
                 format!("{message_prefix}, but now contains no frames"),
             ));
         };
@@ -109,21 +113,21 @@ impl CleanShutdownMarker {
                 (torn_at, format!("{message_prefix}, but another frame starts here"))
             }
             (actual, _) if actual.frame_sequence < expected.frame_sequence => (
-                (actual.segment, actual.offset),
+                actual.position(),
                 format!(
                     "{message_prefix} ({expected_position}), but the last readable frame is {}",
                     actual.frame_sequence
                 ),
             ),
             (actual, _) if actual.frame_sequence > expected.frame_sequence => (
-                (expected.segment, expected.offset),
+                expected.position(),
                 format!(
                     "{message_prefix}, which ends here, but now continues to frame {}",
                     actual.frame_sequence
                 ),
             ),
             (actual, _) => (
-                (actual.segment, actual.offset),
+                actual.position(),
                 format!("{message_prefix} ({expected_position}), but now ends with a different frame"),
             ),
         };
@@ -134,8 +138,9 @@ impl CleanShutdownMarker {
         Ok(self.read()?.is_some())
     }
 
-    fn corrupt_segment_error(&self, (number, offset): (u64, u32), reason: String) -> Error {
-        Error::Corrupt { path: segment::file_path(&self.dir, number), offset: offset.into(), reason }
+    fn corrupt_segment_error(&self, position: SegmentPosition, reason: String) -> Error {
+        let path = segment::file_path(&self.dir, position.segment);
+        Error::Corrupt { path, offset: position.offset.into(), reason }
     }
 
     fn read(&self) -> Result<Option<LogEnd>, Error> {

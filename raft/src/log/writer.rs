@@ -13,7 +13,7 @@ use primitives::ShardId;
 
 use super::error::Error;
 use super::frame;
-use super::frame_builder::{FrameBuilder, PendingEntryLocation};
+use super::frame_builder::{FrameBuilder, PendingEntryLocation, RecordExtent};
 use super::options::WriteMode;
 use super::record::WalRecord;
 use super::scrub::Scrub;
@@ -195,7 +195,7 @@ impl Writer {
 
     /// Adds a request to the frame. Returns `false` if it does not fit in the segment.
     fn add_request(&mut self, request: &WriteRequest) -> bool {
-        let Some((offset, size_bytes)) = self.add_record(request.shard.id, &request.record) else {
+        let Some(extent) = self.add_record(request.shard.id, &request.record) else {
             return false;
         };
         match &request.record {
@@ -203,8 +203,7 @@ impl Writer {
                 shard_state: Arc::clone(&request.shard),
                 log_index: entry.log_id.index,
                 append_id: Some(request.append_id),
-                offset,
-                size_bytes,
+                extent,
             }),
             WalRecord::Purge(_) | WalRecord::TruncateAfter(_) | WalRecord::Reset => {
                 self.frame_builder.may_free_segments = true
@@ -214,8 +213,8 @@ impl Writer {
         true
     }
 
-    /// Adds a record to the frame and returns its segment offset and size, or `None` if it does not fit.
-    pub(super) fn add_record(&mut self, shard: ShardId, record: &WalRecord) -> Option<(u32, u32)> {
+    /// Adds a record to the frame and returns where it will be stored, or `None` if it does not fit.
+    pub(super) fn add_record(&mut self, shard: ShardId, record: &WalRecord) -> Option<RecordExtent> {
         let checksum_seed = self.current_segment().checksum_seed;
         let segment_number = self.current_segment().number;
         let remaining_bytes = self.remaining_bytes();
@@ -232,17 +231,15 @@ impl Writer {
             .apply(record, segment_number, bytes as u64)
             .expect("records are validated before they are queued");
         let start = u32::try_from(start).expect("frame fits in a segment of at most 1 GiB");
-        Some((self.next_frame_offset + start, u32::try_from(bytes).expect("record fits in a segment")))
+        let size_bytes = u32::try_from(bytes).expect("record fits in a segment");
+        Some(RecordExtent { offset: self.next_frame_offset + start, size_bytes })
     }
 
     /// Writes and syncs the frame, then notifies its waiters.
     fn finish_frame(&mut self) -> Result<(), Error> {
         let segment = Arc::clone(self.current_segment());
-        let frame = self.frame_builder.seal(
-            self.next_sequence,
-            self.next_frame_offset == PAGE_BYTES,
-            segment.checksum_seed,
-        );
+        let is_first_in_segment = self.next_frame_offset == PAGE_BYTES;
+        let frame = self.frame_builder.seal(self.next_sequence, is_first_in_segment, segment.checksum_seed);
         let frame_checksum = frame::header_checksum(frame);
         let frame_bytes = u32::try_from(frame.len()).expect("frame fits in a segment of at most 1 GiB");
         let frame_end = self.next_frame_offset + frame_bytes;
@@ -290,8 +287,8 @@ impl Writer {
         for pending in self.frame_builder.pending_locations.drain(..) {
             let location = EntryLocation {
                 segment: Arc::clone(segment),
-                offset: pending.offset,
-                record_bytes: pending.size_bytes,
+                offset: pending.extent.offset,
+                record_bytes: pending.extent.size_bytes,
             };
             let mut state = pending.shard_state.lock_state();
             match pending.append_id {
