@@ -25,6 +25,9 @@ fn encode(checksum_seed: u32, offset: u32) -> [u8; ENCODED_BYTES] {
 
 /// Appends the page that belongs at `offset` of a segment.
 pub(super) fn append(buffer: &mut Vec<u8>, checksum_seed: u32, offset: u32) {
+    debug_assert!(offset.is_multiple_of(PAGE_BYTES), "a mark is where a frame can start");
+    debug_assert!(buffer.len().is_multiple_of(PAGE_BYTES as usize), "a mark has a page of its own");
+
     let end = buffer.len() + PAGE_BYTES as usize;
     buffer.extend_from_slice(&encode(checksum_seed, offset));
     buffer.resize(end, 0);

@@ -63,6 +63,8 @@ fn read_adjacent_entries(
     let (Some((_, first)), Some((_, last))) = (adjacent_entries.first(), adjacent_entries.last()) else {
         return Ok(());
     };
+    debug_assert!(Arc::ptr_eq(&first.segment, &last.segment), "one read covers only one segment");
+
     let start = first.offset;
     let bytes = read_bytes(first, start, last.offset + last.record_bytes - start)?;
     for (index, location) in adjacent_entries.drain(..) {

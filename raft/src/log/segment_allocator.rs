@@ -97,6 +97,8 @@ impl SegmentAllocator {
             Some(segment) => segment,
             None => self.create_segment()?,
         };
+        debug_assert_eq!(segment.number, self.next_segment_number, "a failed allocation uses up no number");
+
         if let Err(error) = self.high_water_mark.write(segment.number) {
             self.unrecorded_segment = Some(segment);
             return Err(error);

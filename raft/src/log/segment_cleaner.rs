@@ -35,6 +35,8 @@ impl Writer {
         if !self.is_cleaning_oldest_segment && !self.is_scrubbing_oldest_segment() {
             return;
         }
+        debug_assert!(self.segments.len() > 1, "entries are copied to a newer segment than their own");
+
         let oldest = Arc::clone(&self.segments[0]);
         let frame_len_max = self.frame_builder.len() + self.frame_builder.len() / 2 + COPY_BYTES_PER_FRAME;
         for (shard, span) in self.spans_in_segment(&oldest) {

@@ -180,6 +180,7 @@ impl ShardLog {
             });
         match result {
             Ok(()) => {
+                debug_assert!(waiter.is_none(), "the waiter is queued with the last entry");
                 self.writer_driver.trigger_write();
                 Ok(())
             }

@@ -105,6 +105,8 @@ impl ShardLogState {
         self.slots.push_back(EntrySlot::Queued { append_id: self.last_append_id });
         self.cached_bytes += entry_bytes(&entry);
         self.cache.push_back(entry);
+
+        self.debug_assert_consistent();
         Ok(self.last_append_id)
     }
 
@@ -145,6 +147,29 @@ impl ShardLogState {
         while self.cache.front().is_some_and(|entry| entry.log_id.index < self.entry_range.first_index) {
             self.evict_oldest_entry();
         }
+
+        self.debug_assert_consistent();
+    }
+
+    /// Checks what [`ShardLogState::find_entry`] relies on when it computes positions from an index.
+    fn debug_assert_consistent(&self) {
+        debug_assert_eq!(
+            self.slots.len() as u64,
+            self.entry_range.next_index - self.entry_range.first_index,
+            "every entry has one slot"
+        );
+        debug_assert!(self.cache.len() <= self.slots.len(), "only entries of the log are cached");
+        debug_assert!(
+            self.cache.front().is_none_or(
+                |oldest| oldest.log_id.index + self.cache.len() as u64 == self.entry_range.next_index
+            ),
+            "the cache holds the newest entries, without a gap"
+        );
+        debug_assert_eq!(
+            self.cache.is_empty(),
+            self.cached_bytes == 0,
+            "only cached entries count as cached bytes"
+        );
     }
 
     fn evict_oldest_entry(&mut self) {
@@ -221,6 +246,8 @@ impl ShardLogState {
             }
             self.evict_oldest_entry();
         }
+
+        self.debug_assert_consistent();
         initial_bytes - self.cached_bytes
     }
 }

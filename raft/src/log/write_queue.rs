@@ -102,6 +102,8 @@ impl WriteQueue {
     /// Waits for a request, then moves all queued requests into `batch`, which must be empty. Returns `false`
     /// once the queue is closed and drained.
     pub(super) fn wait_for_batch(&self, batch: &mut VecDeque<WriteRequest>) -> bool {
+        debug_assert!(batch.is_empty(), "the previous batch was written, so the swap reorders no records");
+
         let mut inner = lock(&self.inner);
         while inner.requests.is_empty() && !inner.is_closed {
             inner.is_writer_waiting = true;
@@ -114,6 +116,8 @@ impl WriteQueue {
     /// Moves all queued requests into `batch`, which must be empty, without waiting. Returns `false` if there
     /// were none.
     pub(super) fn try_take_batch(&self, batch: &mut VecDeque<WriteRequest>) -> bool {
+        debug_assert!(batch.is_empty(), "the previous batch was written, so the swap reorders no records");
+
         std::mem::swap(&mut lock(&self.inner).requests, batch);
         !batch.is_empty()
     }

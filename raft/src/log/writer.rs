@@ -177,6 +177,11 @@ impl Writer {
 
     /// Switches to the next segment and starts a frame in it.
     fn rotate_segment(&mut self) -> Result<(), Error> {
+        debug_assert!(
+            !self.frame_builder.has_caller_records && self.frame_builder.pending_locations.is_empty(),
+            "the frame that a rotation discards holds at most checkpoints"
+        );
+
         if self.next_frame_offset == PAGE_BYTES {
             // The segment is empty, so a new segment would not help. An empty segment has room for any entry
             // plus checkpoints of the allowed size, so the checkpoints must be too large.
@@ -186,6 +191,7 @@ impl Writer {
             });
         }
         let segment = self.segment_pool.next_segment()?;
+        debug_assert_eq!(segment.number, self.current_segment().number + 1, "segment numbers have no gap");
         self.segments.push_back(segment);
         self.next_frame_offset = PAGE_BYTES;
         self.shared.publish_segments(&self.segments);
@@ -243,6 +249,12 @@ impl Writer {
         let frame_checksum = frame::header_checksum(frame);
         let frame_bytes = u32::try_from(frame.len()).expect("frame fits in a segment of at most 1 GiB");
         let frame_end = self.next_frame_offset + frame_bytes;
+        debug_assert!(
+            self.next_frame_offset >= PAGE_BYTES && self.next_frame_offset.is_multiple_of(PAGE_BYTES),
+            "a frame starts on a new page after the header, so it rewrites no synced page"
+        );
+        debug_assert!(frame_end <= segment.size_bytes, "a frame ends within its segment");
+
         if frame_end < segment.size_bytes {
             self.frame_builder.add_end_mark(segment.checksum_seed, frame_end);
         }
@@ -311,6 +323,8 @@ impl Writer {
             .filter_map(WrittenLogMetadata::oldest_segment)
             .min()
             .unwrap_or(current);
+        debug_assert!(oldest_needed >= self.segments[0].number, "no freed segment holds a live entry");
+
         while let Some(oldest) =
             self.segments.pop_front_if(|oldest| oldest.number < oldest_needed.min(current))
         {
