@@ -70,6 +70,8 @@ impl Doubts {
 
         let unmarked = without_end_mark(log.next_frame_positions())?;
 
+        // A doubt from an earlier crash stays, even if this run finds the log intact. A newly dropped frame
+        // may have held records of any shard, so it unsettles them all.
         let mut settled = stored.clone().flatten();
         if !was_closed && let Some((segment, offset)) = find_dropped_frame(&unmarked, stored.is_some())? {
             tracing::warn!(
@@ -80,7 +82,8 @@ impl Doubts {
             settled = Some(BTreeSet::new());
         }
 
-        // The marks erase the evidence, so the doubt must be durable first.
+        // The new end marks make the log look intact. The doubt must be durable before them, or a crash in
+        // between would forget the dropped frame.
         if stored.as_ref() != Some(&settled) {
             file.write(&*disk, &settled).map_err(file_error)?;
         }
@@ -162,6 +165,8 @@ fn has_remains_of_frame(segment: &Segment, offset: u32) -> Result<bool, Error> {
         return Ok(true);
     }
 
+    // The header is damaged or absent. A record has its own checksum, so an intact one still proves that a
+    // frame was written here.
     let records_offset = u64::from(offset) + frame::HEADER_BYTES as u64;
     let remaining_bytes = (segment.size_bytes - offset) as usize - frame::HEADER_BYTES;
     let record_bytes = WalRecord::encoded_bytes(&page[frame::HEADER_BYTES..]);
@@ -197,7 +202,8 @@ impl ShardLog {
     /// Changes a doubt to [`Doubt::Entries`]. The shard's vote must be durable, and at least as high as every
     /// forgotten vote that can elect a leader.
     pub fn narrow_doubt(&self, up_to: Option<LogId>) {
-        // Each bound is sufficient by itself. One that rose with a busy leader's log might never be reached.
+        // Keep the lowest bound, because each one covers all that was lost. A bound that rose with a busy
+        // leader's log might never be reached.
         let mut state = lock(&self.writer_driver.doubts.state);
         let bound = state.awaited_entries.entry(self.shard.id).or_insert(up_to);
         *bound = up_to.min(*bound);

@@ -48,6 +48,8 @@ fn can_coalesce(adjacent_entries: &[(u64, EntryLocation)], location: &EntryLocat
     let (Some((_, first)), Some((_, last))) = (adjacent_entries.first(), adjacent_entries.last()) else {
         return true;
     };
+
+    // Cleaning can store an entry before its predecessor. There is then no gap, and it needs its own read.
     let gap = location.offset.checked_sub(last.offset + last.record_bytes);
     Arc::ptr_eq(&last.segment, &location.segment)
         && gap.is_some_and(|gap| gap <= GAP_BYTES_MAX)

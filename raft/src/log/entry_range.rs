@@ -56,6 +56,7 @@ impl EntryRange {
             self.first_index = id.index;
             self.leader_runs.clear();
         }
+
         self.next_index = id.index + 1;
         if self.leader_runs.back().is_none_or(|(_, leader)| *leader != id.leader_id) {
             self.leader_runs.push_back((id.index, id.leader_id));
@@ -66,7 +67,9 @@ impl EntryRange {
     /// Removes the entries after `last`, or all entries if it is `None`.
     pub(super) fn truncate_after(&mut self, last: Option<LogId>) {
         let next = last.map_or(self.first_index, |last| last.index + 1);
+        // A truncation neither extends the log nor reaches into its purged part.
         self.next_index = self.next_index.min(next.max(self.first_index));
+
         while self.leader_runs.back().is_some_and(|(start, _)| *start >= self.next_index) {
             self.leader_runs.pop_back();
         }
@@ -80,9 +83,13 @@ impl EntryRange {
         if self.last_purged.is_some_and(|purged| purged.index >= last.index) {
             return;
         }
+
         self.last_purged = Some(last);
         self.first_index = self.first_index.max(last.index + 1);
         self.next_index = self.next_index.max(self.first_index);
+
+        // The run that contains the new first entry stays, even if it starts earlier, because it names the
+        // leader of that entry.
         while self.leader_runs.get(1).is_some_and(|(start, _)| *start <= self.first_index) {
             self.leader_runs.pop_front();
         }

@@ -81,6 +81,8 @@ impl SegmentHighWaterMark {
             return Err(corruption_error("invalid file length"));
         }
 
+        // A crash can tear the slot that was being written. The other one is then still valid, so one damaged
+        // slot is no error.
         let mut latest = None;
         for offset in [0, SLOT_SPACING_BYTES] {
             let mut bytes = [0; ENCODED_SLOT_BYTES];
@@ -110,9 +112,11 @@ impl SegmentHighWaterMark {
         let path = dir.join(FILE_NAME);
         let file = disk.create(&temp_path).map_err(Error::io("create", &temp_path))?;
         let latest_slot = MarkSlot { generation: 0, newest_segment_number };
+
         file.zero_fill(0, FILE_BYTES).map_err(Error::io("allocate", &temp_path))?;
         file.write_at(latest_slot.offset(), &latest_slot.encode()).map_err(Error::io("write", &temp_path))?;
         file.sync().map_err(Error::sync(&temp_path))?;
+
         disk.rename(&temp_path, &path).map_err(Error::io("rename", &temp_path))?;
         disk.sync_dir(dir).map_err(Error::sync(dir))?;
         Ok(SegmentHighWaterMark { path, file, latest_slot })

@@ -83,6 +83,8 @@ impl Log {
             ..
         } = recovered;
 
+        // The configured size has changed, and the limit on entries assumes the new size. Lower the mark
+        // before removing the files, or a crash in between would make them look lost.
         if preallocated_segments.iter().any(|segment| segment.size_bytes != options.segment_bytes) {
             high_water_mark.write(last_used_segment_number)?;
             remove_preallocated_segments(&*disk, dir, &mut preallocated_segments)?;
@@ -98,6 +100,7 @@ impl Log {
         )?;
 
         if segments.is_empty() {
+            // No log sync can be delayed yet, so throttling would only slow the start.
             let _bypass = allocator.throttle_bypass().engage();
             let first = preallocated_segments.pop_front().map_or_else(|| allocator.allocate(), Ok)?;
             segments.push_back(Arc::new(first));

@@ -96,6 +96,8 @@ impl WalRecord {
         buffer.extend_from_slice(&shard.0.to_le_bytes());
         buffer.extend_from_slice(&[0; 8]);
         self.encode_body(buffer);
+
+        // The header's length and checksum depend on the body, so they are filled in afterwards.
         let body_len = buffer.len() - start - HEADER_BYTES;
         let body_len = u32::try_from(body_len).expect("record fits in a segment of at most 1 GiB");
         buffer[start + 4..start + 8].copy_from_slice(&body_len.to_le_bytes());
@@ -137,6 +139,7 @@ impl WalRecord {
         if checksum(checksum_seed, &bytes[..len]).to_le_bytes() != header[8..12] {
             return Err(DecodeError::ChecksumMismatch);
         }
+
         let shard = ShardId(u16::from_le_bytes([header[2], header[3]]));
         let record = decode_body(header[0], bytes.slice(HEADER_BYTES..len))?;
         Ok((shard, record, len))

@@ -57,12 +57,18 @@ pub(super) fn recover(disk: &dyn Disk, dir: &Path) -> Result<RecoveredLog, Error
     let segment_numbers = segment::list_numbers(disk, dir)?;
     let segments = segment_numbers.into_iter().map(|number| Segment::open(disk, dir, number).map(Arc::new));
     let segments = segments.collect::<Result<Vec<_>, Error>>()?;
+
     let mut scanner = SegmentScanner::new(&segments);
     scanner.read_all()?;
+
+    // A killed process may have renamed or removed a segment without syncing the directory. A later power
+    // loss must not undo what this run builds on.
     disk.sync_dir(dir).map_err(Error::sync(dir))?;
+
     let SegmentScanner { replay_state, segment_index, next_frame_offset, end, torn_frame_position, .. } =
         scanner;
     let used_segment_count = if replay_state.next_sequence.is_some() { segment_index + 1 } else { 0 };
+
     let mut segments = VecDeque::from(segments);
     let preallocated_segments =
         segments.split_off(used_segment_count).into_iter().filter_map(Arc::into_inner).collect();
@@ -85,6 +91,8 @@ pub(super) fn replay_until_damage(
 ) -> (ReplayState, Result<(), Error>) {
     let mut scanner = SegmentScanner::new(segments);
     let result = scanner.read_all().and_then(|()| {
+        // After a clean shutdown the marker says exactly where the log ends. After a crash only the end marks
+        // do.
         if marker.exists()? {
             return marker.check_log_end(scanner.end, scanner.torn_frame_position);
         }
@@ -125,6 +133,7 @@ impl<'a> SegmentScanner<'a> {
             if reader.frame_at(PAGE_BYTES, self.replay_state.next_sequence)?.is_none() {
                 return self.check_log_ends_before_segment(index, reader);
             }
+
             self.segment_index = index;
             self.next_frame_offset = PAGE_BYTES;
             self.read_segment(&mut reader)?;
@@ -162,6 +171,7 @@ impl<'a> SegmentScanner<'a> {
         if header.is_some_and(|header| header.sequence == self.expected_sequence()) {
             self.torn_frame_position.get_or_insert(SegmentPosition { segment: segment.number, offset: from });
         }
+
         match self.first_later_frame(reader, from)? {
             Some(LaterFrame { offset, sequence }) => Err(self.corruption_error(format!(
                 "no valid frame at this offset, but {} contains later frame {sequence} at byte {offset}",
@@ -181,6 +191,7 @@ impl<'a> SegmentScanner<'a> {
         reader: &mut SegmentReader<'_>,
         from: u32,
     ) -> Result<Option<LaterFrame>, Error> {
+        // A damaged frame's length cannot be trusted, so try every page on which a frame could start.
         for offset in (from..reader.segment.size_bytes).step_by(PAGE_BYTES as usize) {
             if let Some(header) = reader.header_at(offset)?
                 && header.sequence > self.expected_sequence()
@@ -202,12 +213,15 @@ impl<'a> SegmentScanner<'a> {
         index: usize,
         mut reader: SegmentReader<'a>,
     ) -> Result<(), Error> {
+        // Only a new log has no frames, and it starts with segment 1. A segment is freed only after a frame
+        // was synced in a later one.
         let is_log_empty = self.replay_state.next_sequence.is_none();
         if is_log_empty && self.segments[0].number != 1 {
             return Err(
                 self.corruption_error("the oldest segment does not start with a valid frame".to_owned())
             );
         }
+
         for (checked_index, segment) in self.segments.iter().enumerate().skip(index) {
             if checked_index > index {
                 reader = open_durable(segment)?;

@@ -116,12 +116,16 @@ impl ReplayState {
         shard: ShardId,
         checkpoint_state: WrittenLogMetadata,
     ) -> Result<(), InconsistentRecord> {
+        // The records before the first frame were freed, so its checkpoints are all that is known of them.
         if self.next_sequence.is_none() {
             let entries = EntryLocations::all_unknown(&checkpoint_state);
             self.entry_locations.insert(shard, entries);
             self.written_metadata_by_shard.insert(shard, checkpoint_state);
             return Ok(());
         }
+
+        // A later checkpoint repeats what replay has computed. A difference means that records were lost or
+        // altered.
         let replayed = self.written_metadata_by_shard.get(&shard).cloned().unwrap_or_default();
         if replayed.checkpoint() == checkpoint_state.checkpoint() {
             Ok(())
@@ -138,7 +142,9 @@ impl ReplayState {
     ) -> Result<(), InconsistentRecord> {
         let written_metadata = self.written_metadata_by_shard.entry(shard).or_default();
         written_metadata.apply(record, location.segment.number, location.record_bytes.into())?;
+
         let entries = self.entry_locations.entry(shard).or_default();
+        // A reset moves the first index backwards, which `resize_to` allows only for an empty list.
         if matches!(record, WalRecord::Reset) {
             entries.locations.clear();
         }
@@ -166,6 +172,9 @@ impl ReplayState {
         for (&id, written_metadata) in &self.written_metadata_by_shard {
             let entries = self.entry_locations.remove(&id).unwrap_or_default();
             let first_index = entries.first_index;
+
+            // An entry without a location was named by the oldest checkpoint, and never copied or removed.
+            // The segment that held it is therefore missing, and was not freed.
             let locations: Option<Vec<EntryLocation>> = entries.locations.iter().cloned().collect();
             let locations = locations.ok_or_else(|| {
                 let located_count =
@@ -176,6 +185,7 @@ impl ReplayState {
                     path: dir.to_owned(),
                 }
             })?;
+
             let state = ShardLogState::from_recovery(
                 written_metadata.vote,
                 written_metadata.committed,

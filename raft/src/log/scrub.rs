@@ -58,10 +58,12 @@ impl LogHandle {
         let shard = ShardLog { shard, writer_driver: Arc::clone(&self.driver) };
         // A removed entry may still be queued, and must not reach a clean segment.
         shard.write_commit_index().await?;
+
         let (waiter, mut done) = oneshot::channel();
         lock(&state.scrub_requests).push(waiter);
         loop {
-            // Further steps would use up the last segment.
+            // Give up if no segment can be allocated. Each step writes a frame, and the log fails once its
+            // current segment is full.
             let allocation_error = state.watch_allocation_error().borrow().clone();
             if let Some(error) = allocation_error {
                 return Err(io::Error::other(error.to_string()));
@@ -82,12 +84,18 @@ impl Writer {
         if let Some(scrub) = self.scrub.take_if(|scrub| oldest >= scrub.first_clean_segment) {
             self.segment_pool.notify_when_freed(scrub.waiters);
         }
+
         let mut requests = lock(&self.shared.scrub_requests);
         requests.retain(|waiter| !waiter.is_closed());
+        // A request cannot join a running scrub, whose clean segments may already hold entries that were
+        // removed since it started.
         if self.scrub.is_none() && !requests.is_empty() {
             let first_clean_segment = self.segment_pool.retire_existing_files(current)?;
             self.scrub = Some(Scrub { first_clean_segment, waiters: std::mem::take(&mut *requests) });
         }
+
+        // Rotate only to a segment that is ready. Waiting for its allocation would block every shard's
+        // writes.
         Ok(self.scrub.as_ref().is_some_and(|scrub| current < scrub.first_clean_segment)
             && self.segment_pool.is_next_ready())
     }

@@ -134,7 +134,7 @@ impl Segment {
 
     pub(super) fn mark_damaged(&self, error: &Error) {
         self.damage.get_or_init(|| match error {
-            // Its usual advice is for a node that cannot start.
+            // Leave out the error's advice, which is meant for a node that cannot start.
             Error::Corrupt { path, offset, reason } => {
                 format!("{} is corrupt at byte {offset}: {reason}", path.display())
             }

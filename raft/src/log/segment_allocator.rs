@@ -99,10 +99,13 @@ impl SegmentAllocator {
         };
         debug_assert_eq!(segment.number, self.next_segment_number, "a failed allocation uses up no number");
 
+        // The file already has its final name, so a retry must record this segment instead of creating
+        // another.
         if let Err(error) = self.high_water_mark.write(segment.number) {
             self.unrecorded_segment = Some(segment);
             return Err(error);
         }
+
         self.next_segment_number += 1;
         Ok(segment)
     }
@@ -110,13 +113,19 @@ impl SegmentAllocator {
     /// Creates the next segment file, writes its header and an end mark, syncs it and renames it into place.
     fn create_segment(&mut self) -> Result<Segment, Error> {
         let (temp_path, file) = self.spare_or_new_file()?;
+
+        // A reused file is not zeroed. Its old frames and end marks become invalid because the new header
+        // gives it another checksum seed.
         let salt = Uuid::new_v4().as_u64_pair().0;
         let header = SegmentHeader { number: self.next_segment_number, size_bytes: self.segment_bytes, salt };
         let mut pages = header.encode();
         end_mark::append(&mut pages, header.checksum_seed(), segment::PAGE_BYTES);
 
+        // The header must be durable before the file gets a segment's name, because recovery refuses a
+        // segment without a valid header.
         file.write_at(0, &pages).map_err(Error::write("write", &temp_path))?;
         file.sync().map_err(Error::sync(&temp_path))?;
+
         let path = segment::file_path(&self.dir, self.next_segment_number);
         self.disk.rename(&temp_path, &path).map_err(Error::io("rename", &temp_path))?;
         self.sync_dir()?;

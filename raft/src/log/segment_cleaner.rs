@@ -46,6 +46,9 @@ impl Writer {
                 }
             }
         }
+
+        // The originals are needed until the copies are synced, so the segment can be freed only after this
+        // frame.
         self.frame_builder.may_free_segments = true;
     }
 

@@ -119,6 +119,8 @@ impl SegmentPool {
             Some(segment) => segment,
             None => self.wait_for_allocation()?,
         };
+
+        // The writer has a whole segment again, so the next one can be allocated slowly.
         self.bypass_guard = None;
         if self.preallocated.is_empty() {
             self.send_to_allocator(AllocatorRequest::Allocate);
@@ -166,7 +168,7 @@ impl SegmentPool {
     /// Returns whether [`SegmentPool::next_segment`] would return without waiting for the allocator thread.
     pub(super) fn is_next_ready(&mut self) -> bool {
         let SegmentSource::Thread { segment_receiver, .. } = &self.source else { return true };
-        // The thread sends an error only to a blocked writer.
+        // This discards no error, because the thread sends one only while the writer is blocked.
         if let Ok(Ok(segment)) = segment_receiver.try_recv() {
             self.preallocated.push_back(segment);
         }
@@ -212,6 +214,7 @@ impl Drop for SegmentPool {
     fn drop(&mut self) {
         let _bypass = self.throttle_bypass.engage();
         if let SegmentSource::Thread { requests, thread, .. } = &mut self.source {
+            // Closing the channel ends the thread. Without that, the join would never return.
             requests.take();
             if let Some(thread) = thread.take() {
                 let _panicked = thread.join();
@@ -253,6 +256,7 @@ impl AllocatorThread {
                     let _caller_left = waiter.send(());
                     Ok(())
                 }
+                // A retry that cannot succeed would only fill the disk again for a moment.
                 Err(RecvTimeoutError::Timeout) if !self.allocator.may_have_space() => Ok(()),
                 Err(RecvTimeoutError::Timeout) => self.try_allocate(WriterState::Running),
                 Err(RecvTimeoutError::Disconnected) => return,

@@ -54,7 +54,8 @@ impl<'a> SegmentReader<'a> {
         let Some(len) = u32::try_from(len).ok().filter(|len| *len <= remaining) else { return Ok(None) };
 
         if offset < self.window_offset || (offset - self.window_offset + len) as usize > self.window.len() {
-            // The page faults of a new buffer would cost more than the read.
+            // Reuse the old buffer if possible, because the page faults of a new one would cost more than the
+            // read.
             let mut buffer = Vec::from(std::mem::take(&mut self.window));
             let window_len = len.max(WINDOW_BYTES).min(remaining) as usize;
             if buffer.len() != window_len {

@@ -167,17 +167,24 @@ impl ShardLog {
         let mut requests = Vec::with_capacity(entries.len() + 1);
         let result: Result<(), OutOfSequence> =
             self.writer_driver.log_state.update_shard(&self.shard, |state| {
+                // Check all entries before the first is appended, so that a refused call changes nothing.
                 state.entry_range.check_contiguous(entries.iter().map(|entry| entry.log_id))?;
                 requests.extend(self.take_commit_request(state));
+
+                // Records are synced in order, so the sync of the last entry covers the whole call.
                 let last_pos = entries.len() - 1;
                 for (pos, entry) in entries.into_iter().enumerate() {
                     let record = WalRecord::Append(entry.clone());
                     let append_id = state.append(entry).expect("entries were checked to be contiguous");
                     requests.push(self.write_request(record, append_id, waiter.take_if(|_| pos == last_pos)));
                 }
+
+                // Queue them under the shard's lock, or another change could reach the disk in a different
+                // order than it had in memory.
                 self.writer_driver.log_state.queue.push(requests.drain(..));
                 Ok(())
             });
+
         match result {
             Ok(()) => {
                 debug_assert!(waiter.is_none(), "the waiter is queued with the last entry");
@@ -247,14 +254,19 @@ impl RaftLogStorage<RaftTypes> for ShardLog {
             callback.io_completed(Ok(()));
             return Ok(());
         }
+
         let bytes = entries.iter().map(entry_bytes).sum();
         let waiter = self.reserve_queue_capacity(bytes, Some(callback)).await?;
+
+        // A record cannot span segments. If one that fits in none reached the writer, it would stop the log
+        // for every shard.
         let largest_entry_bytes = entries.iter().map(entry_bytes).max().unwrap_or_default();
         let limit = self.writer_driver.log_state.options.entry_bytes_max();
         if largest_entry_bytes > limit {
             let reason = AppendRejection::EntryTooLarge { bytes: largest_entry_bytes, limit };
             return Err(self.reject_append(Some(waiter), reason));
         }
+
         self.enqueue_entries(entries, waiter)
     }
 

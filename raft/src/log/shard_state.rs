@@ -101,6 +101,7 @@ impl ShardLogState {
         if matches!(entry.payload, EntryPayload::Membership(_)) {
             self.latest_membership = Some(entry.log_id);
         }
+
         self.last_append_id += 1;
         self.slots.push_back(EntrySlot::Queued { append_id: self.last_append_id });
         self.cached_bytes += entry_bytes(&entry);
@@ -118,6 +119,8 @@ impl ShardLogState {
     pub(super) fn purge(&mut self, last: LogId) {
         let old_first_index = self.entry_range.first_index;
         self.entry_range.purge(last);
+
+        // A purge can reach beyond the last entry, when a snapshot replaces the whole log.
         let purged_count = usize::try_from(self.entry_range.first_index - old_first_index)
             .unwrap_or(usize::MAX)
             .min(self.slots.len());
@@ -141,6 +144,7 @@ impl ShardLogState {
         let len = usize::try_from(self.entry_range.next_index - self.entry_range.first_index)
             .expect("entry count fits in usize");
         self.slots.truncate(len);
+
         while self.cache.back().is_some_and(|entry| entry.log_id.index >= self.entry_range.next_index) {
             self.cached_bytes -= self.cache.pop_back().as_ref().map_or(0, entry_bytes);
         }
@@ -241,6 +245,9 @@ impl ShardLogState {
         let initial_bytes = self.cached_bytes;
         while initial_bytes - self.cached_bytes < bytes_to_free {
             let Some(oldest_cached_index) = self.cache.front().map(|entry| entry.log_id.index) else { break };
+
+            // A queued entry has no location yet, so a reader can get it only from the cache. Later entries
+            // cannot go in its place, because the cache must have no gap.
             if !matches!(self.slot(oldest_cached_index), Some(EntrySlot::Stored(_))) {
                 break;
             }

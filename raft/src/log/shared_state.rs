@@ -53,6 +53,7 @@ impl SharedLogState {
     pub(super) fn publish_segments(&self, segments: &VecDeque<Arc<Segment>>) {
         self.counters.set_segment_count(segments.len());
 
+        // Keep the preallocated segments, whose numbers follow those in use, and replace all others.
         let last_used = segments.back().map(|segment| segment.number);
         let mut known = lock(&self.segments);
         known.retain(|segment| segment.upgrade().is_some_and(|segment| Some(segment.number) > last_used));
@@ -88,6 +89,8 @@ impl SharedLogState {
         let cached_bytes_before = state.cached_bytes();
         let result = update(&mut state);
         let cached_bytes_after = state.cached_bytes();
+
+        // If the cache shrank, the difference wraps around, and so does the addition, which then subtracts.
         self.cached_bytes.fetch_add(cached_bytes_after.wrapping_sub(cached_bytes_before), Relaxed);
         result
     }
@@ -98,8 +101,10 @@ impl SharedLogState {
         if self.cached_bytes.load(Relaxed) <= self.options.cache_bytes {
             return;
         }
+
         let mut shards: Vec<_> = lock(&self.shards).values().cloned().collect();
         shards.sort_by_cached_key(|shard| std::cmp::Reverse(shard.lock_state().cached_bytes()));
+
         let target_bytes = self.options.cache_bytes / 8 * 7;
         for shard in shards {
             let excess_bytes = self.cached_bytes.load(Relaxed).saturating_sub(target_bytes);
@@ -129,10 +134,12 @@ impl SharedLogState {
     /// Puts the log into the failed state: calls the fatal-error hook once, then fails all queued writes. The
     /// hook runs first so that the process reports the root cause instead of a secondary error.
     pub(super) fn fail(&self, error: &Error) {
+        // Close the queue first. A request that arrived after the queue is emptied below would wait forever.
         self.queue.close();
         if !self.has_failed.swap(true, Relaxed) {
             self.options.on_fatal.invoke(error);
         }
+
         let mut queued = VecDeque::new();
         self.queue.try_take_batch(&mut queued);
         for waiter in queued.into_iter().filter_map(|request| request.waiter) {
@@ -144,6 +151,7 @@ impl SharedLogState {
     pub(super) fn set_allocation_error(&self, error: Option<&Error>) {
         let error = error.map(|error| Arc::from(error.to_string()));
         self.allocation_error.send_if_modified(|current| {
+            // Watchers wake only when a shortage starts or ends, and not for each failed retry.
             let is_changed = current.is_some() != error.is_some();
             *current = error;
             is_changed

@@ -15,8 +15,8 @@ use super::{entry_loading, recovery};
 use crate::disk::ReadOnlyDisk;
 use crate::types::{Entry, LogId};
 
-/// A log up to its first damage. That part is a log which the node once had, so a backup can use it, although
-/// the node must not vote with it.
+/// The part of a log before its first damage. The node's log once was exactly that, so a backup can use it.
+/// The node must not vote with it, because it may lack acknowledged entries.
 #[derive(Default)]
 pub struct StoppedLog(ReplayState);
 
@@ -29,8 +29,12 @@ impl StoppedLog {
                 Segment::open(&ReadOnlyDisk, dir, number).map(|segment| segments.push(Arc::new(segment)))
             })
         });
+
         let marker = CleanShutdownMarker::new(Arc::new(ReadOnlyDisk), dir);
         let (state, scanned) = recovery::replay_until_damage(&ReadOnlyDisk, dir, &segments, &marker);
+
+        // A log without its newest segments reads as an intact, shorter log. Only the high-water mark reveals
+        // that.
         let newest_segment = segments.last().map_or(0, |segment| segment.number);
         let missing_segment = SegmentHighWaterMark::open(&ReadOnlyDisk, dir, newest_segment)
             .err()

@@ -17,6 +17,7 @@ impl LogHandle {
         let segments = lock(&self.driver.log_state.segments).clone();
         for segment in segments.iter().take_while(|_| is_wanted()).filter_map(|segment| segment.upgrade()) {
             match self.verify_segment(&segment, throttle) {
+                // Other I/O errors, such as a lack of file descriptors, say nothing about the file.
                 Err(Error::Io { source, .. }) if !disk::is_damage(&source) => {}
                 Err(error) => segment.mark_damaged(&error),
                 Ok(()) => {}
@@ -32,8 +33,12 @@ impl LogHandle {
     }
 
     fn verify_segment(&self, segment: &Arc<Segment>, throttle: &mut IoThrottle) -> Result<(), Error> {
+        // The writer may be adding a frame. Stop at the last synced one, so that a write in progress is not
+        // taken for damage.
         let end = segment.frames_end.load(Ordering::Acquire);
         let mut reader = SegmentReader::open(segment)?;
+
+        // Opening the file by name checks its header, and that a restart would still find it.
         Segment::open(&*self.disk, &self.dir, segment.number)?;
 
         let mut offset = PAGE_BYTES;

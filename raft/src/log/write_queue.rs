@@ -93,6 +93,9 @@ impl WriteQueue {
             return;
         }
         inner.requests.extend(requests);
+
+        // A notification can cost a system call. A busy writer needs none, because it looks at the queue
+        // again after its sync.
         if inner.is_writer_waiting {
             inner.is_writer_waiting = false;
             self.not_empty.notify_one();

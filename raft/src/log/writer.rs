@@ -42,7 +42,8 @@ pub(super) struct Writer {
     /// Each shard's log state according to the records written so far.
     pub(super) written_metadata_by_shard: BTreeMap<ShardId, WrittenLogMetadata>,
     pub(super) frame_builder: FrameBuilder,
-    /// Whether entries are being copied out of the oldest segment so that it can be freed (see `cleaner`).
+    /// Whether entries are being copied out of the oldest segment so that it can be freed (see
+    /// `segment_cleaner`).
     pub(super) is_cleaning_oldest_segment: bool,
     pub(super) scrub: Option<Scrub>,
 }
@@ -106,6 +107,8 @@ impl Writer {
     pub(super) fn write(&mut self, batch: &mut VecDeque<WriteRequest>) -> Result<(), Error> {
         while !batch.is_empty() {
             if let Err(error) = self.write_frame(batch) {
+                // Fail the log before any waiter learns of the error, so that the process reports the disk
+                // error and not what a caller makes of it.
                 self.shared.fail(&error);
                 let rest = batch.drain(..).filter_map(|request| request.waiter);
                 for waiter in self.frame_builder.sync_waiters.drain(..).chain(rest) {
@@ -120,14 +123,23 @@ impl Writer {
     /// Writes one frame, filled from the front of `batch`.
     fn write_frame(&mut self, batch: &mut VecDeque<WriteRequest>) -> Result<(), Error> {
         self.start_frame()?;
+
+        // A scrub leaves the rest of the segment unused. It cannot leave an empty segment, because recovery
+        // takes a segment without a frame for the end of the log.
         if self.advance_scrub()? && self.next_frame_offset != PAGE_BYTES {
             self.rotate_segment()?;
         }
+
         while let Some(request) = batch.front() {
+            // Every frame takes at least one request. Otherwise checkpoints that fill a frame would keep the
+            // batch from ever being written.
             let is_full = self.frame_builder.len() >= self.shared.options.frame_bytes_max as usize;
             if is_full && self.frame_builder.has_caller_records {
                 break;
             }
+
+            // The segment has no room for the request. A rotation discards the frame, so requests that are
+            // already in it must be written first.
             if !self.add_request(request) {
                 if self.frame_builder.has_caller_records {
                     break;
@@ -135,9 +147,13 @@ impl Writer {
                 self.rotate_segment()?;
                 continue;
             }
+
             self.frame_builder.has_caller_records = true;
             self.frame_builder.sync_waiters.extend(batch.pop_front().and_then(|request| request.waiter));
         }
+
+        // Copies come last, so that they use only the room that the callers have left, and need no sync of
+        // their own.
         self.clean_oldest_segment();
         self.finish_frame()
     }
@@ -159,6 +175,9 @@ impl Writer {
         if self.next_frame_offset != PAGE_BYTES {
             return Ok(());
         }
+
+        // Once the older segments are freed, recovery starts here. Without the checkpoints, it would lose the
+        // vote and the index range of each shard.
         let checksum_seed = self.current_segment().checksum_seed;
         for (shard, written_metadata) in &self.written_metadata_by_shard {
             self.frame_builder.add(
@@ -167,6 +186,7 @@ impl Writer {
                 checksum_seed,
             );
         }
+
         let shard_count = self.written_metadata_by_shard.len();
         let bytes = self.frame_builder.len();
         if bytes > self.shared.options.checkpoint_bytes_max() {
@@ -190,10 +210,12 @@ impl Writer {
                 bytes: self.frame_builder.len(),
             });
         }
+
         let segment = self.segment_pool.next_segment()?;
         debug_assert_eq!(segment.number, self.current_segment().number + 1, "segment numbers have no gap");
         self.segments.push_back(segment);
         self.next_frame_offset = PAGE_BYTES;
+
         self.shared.publish_segments(&self.segments);
         self.update_is_cleaning();
         self.start_frame()
@@ -204,6 +226,7 @@ impl Writer {
         let Some(extent) = self.add_record(request.shard.id, &request.record) else {
             return false;
         };
+
         match &request.record {
             WalRecord::Append(entry) => self.frame_builder.pending_locations.push(PendingEntryLocation {
                 shard_state: Arc::clone(&request.shard),
@@ -224,18 +247,25 @@ impl Writer {
         let checksum_seed = self.current_segment().checksum_seed;
         let segment_number = self.current_segment().number;
         let remaining_bytes = self.remaining_bytes();
+
+        // A record's size is known only once it is encoded, so it is added first and taken back if it does
+        // not fit.
         let start = self.frame_builder.len();
         self.frame_builder.add(shard, record, checksum_seed);
         if self.frame_builder.len() > remaining_bytes {
             self.frame_builder.remove_last(start);
             return None;
         }
+
+        // The metadata changes before the frame is synced. That is safe, because a failed write stops the
+        // writer, and segments are freed only after the sync.
         let bytes = self.frame_builder.len() - start;
         self.written_metadata_by_shard
             .entry(shard)
             .or_default()
             .apply(record, segment_number, bytes as u64)
             .expect("records are validated before they are queued");
+
         let start = u32::try_from(start).expect("frame fits in a segment of at most 1 GiB");
         let size_bytes = u32::try_from(bytes).expect("record fits in a segment");
         Some(RecordExtent { offset: self.next_frame_offset + start, size_bytes })
@@ -255,6 +285,8 @@ impl Writer {
         );
         debug_assert!(frame_end <= segment.size_bytes, "a frame ends within its segment");
 
+        // After a crash, the mark tells recovery that no later frame was synced. A full segment has no room
+        // for one, and the next segment was created with its own.
         if frame_end < segment.size_bytes {
             self.frame_builder.add_end_mark(segment.checksum_seed, frame_end);
         }
@@ -268,7 +300,8 @@ impl Writer {
 
         let elapsed = started_at.elapsed();
         self.shared.counters.record_frame(self.frame_builder.record_count, self.frame_builder.len(), elapsed);
-        // The node acts on this figure, so a simulation must not get it from the real clock.
+        // The node's health depends on this time. A simulation must not take it from the real clock, or its
+        // runs could not be repeated.
         if self.shared.options.write_mode == WriteMode::BackgroundThreads {
             self.shared.counters.set_latest_sync_time(elapsed);
         }
@@ -283,6 +316,7 @@ impl Writer {
         self.next_sequence += 1;
         segment.frames_end.store(self.next_frame_offset, Ordering::Release);
 
+        // The waiters go first, so that no acknowledgement waits for the housekeeping below.
         self.publish_synced_frame(&segment);
         self.segment_pool
             .report_remaining_bytes(segment.size_bytes - self.next_frame_offset, segment.size_bytes);
@@ -308,6 +342,7 @@ impl Writer {
                 None => state.mark_relocated(pending.log_index, location),
             }
         }
+
         for waiter in self.frame_builder.sync_waiters.drain(..) {
             waiter.complete(Ok(()));
         }
@@ -325,6 +360,8 @@ impl Writer {
             .unwrap_or(current);
         debug_assert!(oldest_needed >= self.segments[0].number, "no freed segment holds a live entry");
 
+        // Only the oldest segment is ever freed, even if a later one is unused too, because recovery refuses
+        // a gap in the numbers.
         while let Some(oldest) =
             self.segments.pop_front_if(|oldest| oldest.number < oldest_needed.min(current))
         {
@@ -336,8 +373,9 @@ impl Writer {
     }
 }
 
-/// Writes a frame. A large one takes several system calls, between which the process can be killed. The end mark
-/// under its first page then survives, so a mere kill leaves the log in no doubt.
+/// Writes a frame. A large one takes several system calls, and the process can be killed between them. The
+/// first page overwrites the previous frame's end mark, so it is written last. Recovery after such a kill then
+/// still finds the mark, and does not put the replicas in doubt.
 fn write_first_page_last(segment: &Segment, offset: u32, bytes: &[u8]) -> io::Result<()> {
     if bytes.len() <= disk::WRITE_BYTES_MAX {
         return segment.file.write_at(offset.into(), bytes);

@@ -103,9 +103,13 @@ impl WriterDriver {
 
     /// Writes the queued records and each shard's latest commit index, then closes the queue and the writer.
     pub(super) fn close(&self) {
+        // A commit index is otherwise written only with the next record of its shard, and none will come.
         self.log_state.queue_commit_indexes();
         self.write_now();
         self.log_state.queue.close();
+
+        // The writer is either here or on its own thread. That thread writes what is still queued, and closes
+        // the writer itself.
         if let Some(writer) = lock(&self.writer).take() {
             writer.close();
         }

@@ -139,6 +139,8 @@ impl WrittenLogMetadata {
     /// Records that the entry at `index` moved to `segment`. Entries are relocated in index order, so
     /// typically the preceding span grows and the entry's old span shrinks from the front.
     fn relocate(&mut self, index: u64, segment: u64, bytes: u64) {
+        // Cut the entry out of its old span. During recovery it has none, if its old segment was already
+        // freed.
         let mut pos = self.spans.partition_point(|span| span.next_index <= index);
         if let Some(span) = self.spans.get_mut(pos).filter(|span| span.first_index <= index) {
             let old_span = *span;
@@ -152,6 +154,8 @@ impl WrittenLogMetadata {
                 self.spans.remove(pos);
             }
         }
+
+        // Extend the preceding span if possible, so that a run of copies needs one span and not one each.
         match pos.checked_sub(1).and_then(|previous_pos| self.spans.get_mut(previous_pos)) {
             Some(previous) if previous.segment == segment && previous.next_index == index => {
                 previous.next_index += 1;
@@ -167,6 +171,8 @@ impl WrittenLogMetadata {
         let first = self.entry_range.first_index;
         let next = self.entry_range.next_index;
         self.spans.retain(|span| span.first_index < next && span.next_index > first);
+
+        // The spans are in index order, so only the outer two can still reach beyond the range.
         for pos in [0, self.spans.len().saturating_sub(1)] {
             if let Some(span) = self.spans.get_mut(pos) {
                 span.shrink_to(span.first_index.max(first), span.next_index.min(next));
