@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use super::BackupSnapshotError;
 use super::exports::{LANE_PAUSE_MAX, new_export_id};
 use crate::backup::Backups;
+use crate::base::call_error::CallError;
 use crate::base::peer_call::ANY_SHARD;
 use crate::reads::remote::BackupRequest;
 
@@ -76,7 +77,7 @@ impl Backups {
         let pauses: Vec<_> = leaders.iter().map(pause).collect();
         // Wait for every reply, even after a failure, so that no node starts its pause after `EndCut` was
         // sent.
-        let mut result: Result<(), String> = join_all(pauses).await.into_iter().collect();
+        let mut result: Result<(), CallError> = join_all(pauses).await.into_iter().collect();
 
         if result.is_ok() {
             let request = |reply| BackupRequest::TakeCutSnapshot { id: cut_id, reply };
@@ -92,7 +93,7 @@ impl Backups {
         let request = |reply| BackupRequest::EndCut { id: cut_id, is_complete, reply };
         let end = |node| self.remote_reads.backup_peer_client(node).call(ANY_SHARD, request, deadline);
         join_all(leaders.into_iter().map(end)).await;
-        result.map(|()| snapshot_ids).map_err(BackupSnapshotError::Unreadable)
+        result.map(|()| snapshot_ids).map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))
     }
 
     /// Frees the disk space of a node's snapshots for a cut. If that fails, they expire later.

@@ -63,7 +63,8 @@ impl Backups {
         }
         let request = |reply| BackupRequest::OpenCutSnapshot { id: cut_id, reply };
         let handle_result = self.remote_reads.backup_peer_client(node).call(shard, request, deadline).await;
-        let snapshot_handle = handle_result.map_err(BackupSnapshotError::Unreadable)?;
+        let snapshot_handle =
+            handle_result.map_err(|error| BackupSnapshotError::Unreadable(error.to_string()))?;
         Ok(self.stream_from_node(shard, &snapshot_handle.ok_or(BackupSnapshotError::UnknownCutSnapshot)?))
     }
 

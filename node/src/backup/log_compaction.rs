@@ -8,6 +8,7 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 
 use crate::backup::Backups;
+use crate::base::call_error::CallError;
 use crate::reads::remote::RemoteRead;
 use crate::replica::Replica;
 
@@ -18,13 +19,15 @@ impl Backups {
         let compact = move |node| async move {
             let client = self.remote_reads.backup_peer_client(node);
             let response = client.send(ShardId(0), RemoteRead::CompactLog, deadline).await;
-            let no_response = |error| Err(format!("{error}; check that it is running and upgraded"));
+            let no_response =
+                |error: CallError| Err(format!("{error}; check that it is running and upgraded"));
             (node, response.unwrap_or_else(no_response))
         };
         Box::pin(join_all(self.cluster_view.nodes().into_iter().map(compact)))
     }
 
-    /// Handles [`RemoteRead::CompactLog`]. The caller drops the future at `deadline`.
+    /// Handles [`RemoteRead::CompactLog`]. The caller drops the future at `deadline`. The error is text,
+    /// because it travels in the response and is only shown to the operator.
     pub(crate) async fn compact_local_log(&self, log: &Log, deadline: Instant) -> Result<(), String> {
         for replica in self.replicas.open_replicas() {
             let result = replica.while_open(self.purge_acknowledged_entries(&replica, deadline)).await;

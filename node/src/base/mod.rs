@@ -1,5 +1,6 @@
 //! Settings, and the types that every layer uses.
 
+pub(crate) mod call_error;
 pub(crate) mod config;
 pub(crate) mod error;
 pub mod handover;

@@ -20,6 +20,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
+use crate::base::call_error::CallError;
 use crate::base::config::Config;
 use crate::base::peer_call::{Call, PerVariant, Reply, call};
 use crate::cluster::view::ClusterView;
@@ -190,13 +191,13 @@ pub(crate) struct BackupPeerClient {
 }
 
 impl BackupPeerClient {
-    /// Sends `request` and decodes the response. The error is a message for logging.
+    /// Sends `request` and decodes the response.
     pub(crate) async fn call<T: Decode<()>>(
         self,
         shard: ShardId,
         request: impl FnOnce(Reply<T>) -> BackupRequest,
         deadline: Instant,
-    ) -> Result<T, String> {
+    ) -> Result<T, CallError> {
         self.send(shard, |reply| RemoteRead::Backup(request(reply)), deadline).await
     }
 
@@ -206,16 +207,16 @@ impl BackupPeerClient {
         shard: ShardId,
         read: impl FnOnce(Reply<T>) -> RemoteRead,
         deadline: Instant,
-    ) -> Result<T, String> {
+    ) -> Result<T, CallError> {
         let body = RemoteReadRequest::to_bytes(read(Reply::new()), 0, deadline);
         let response = if self.node == self.remote_reads.node {
             let response = timeout_at(deadline, self.remote_reads.handle_call(shard, &body)).await;
-            response.unwrap_or(Err(PeerRefusal::Expired)).map_err(|refusal| refusal.to_string())?
+            response.unwrap_or(Err(PeerRefusal::Expired)).map_err(CallError::Local)?
         } else {
             let response =
                 self.remote_reads.peers.call(self.node, shard.0, RemoteReadCall::KIND, body, deadline).await;
-            response.map_err(|error| error.to_string())?
+            response.map_err(CallError::Peer)?
         };
-        codec::decode(&response).map_err(|error| error.to_string())
+        codec::decode(&response).map_err(CallError::InvalidResponse)
     }
 }

@@ -19,6 +19,7 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 use tracing::info;
 
+use crate::base::call_error::CallError;
 use crate::base::config::Role;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
 use crate::cluster::membership::change_lock::NodeReplacementLock;
@@ -368,10 +369,10 @@ impl MembershipCoordinator {
         address: Option<&str>,
         update: &ReplacementUpdate,
         deadline: Instant,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, CallError> {
         if node == self.config.node {
             let result = record_replacements(node, &self.peer_registry, &self.peers, update.clone()).await;
-            return result.map_err(|refusal| refusal.to_string());
+            return result.map_err(CallError::Local);
         }
         let response = match address {
             Some(address) => {
@@ -379,7 +380,7 @@ impl MembershipCoordinator {
             }
             None => ReplacementHistoryCall::send(&self.peers, node, ANY_SHARD, update, deadline).await,
         };
-        response.map_err(|error| error.to_string())
+        response.map_err(CallError::Peer)
     }
 
     async fn step_on_leader(
