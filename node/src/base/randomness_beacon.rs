@@ -43,6 +43,34 @@ pub struct BeaconFetchStats {
     pub invalid: AtomicU64,
 }
 
+/// Why no valid signature was fetched.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum FetchSignatureError {
+    /// No retry can succeed: an operator must configure a relay or submit the signature.
+    #[error("`draw.beacon_urls` is empty")]
+    NoRelays,
+    /// Has each relay's failure, in the configured order.
+    #[error("{}", list_failures(.0))]
+    RelaysFailed(Vec<RelayFailure>),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RelayFailure {
+    #[error("the signature is invalid")]
+    InvalidSignature,
+    /// Has the message of [`BeaconRelay::fetch`].
+    #[error("{0}")]
+    NoSignature(String),
+    #[error("timed out")]
+    TimedOut,
+}
+
+fn list_failures(failures: &[RelayFailure]) -> String {
+    let numbered =
+        failures.iter().enumerate().map(|(index, failure)| format!("relay {}: {failure}", index + 1));
+    Vec::from_iter(numbered).join("; ")
+}
+
 impl RandomnessBeacon {
     /// Returns whether `signature` is the chain's signature of `round`. Verifies on a blocking thread,
     /// because that takes a few milliseconds.
@@ -51,26 +79,30 @@ impl RandomnessBeacon {
         matches!(blocking::run(move || chain.verify(round, &signature)).await, Ok(Ok(())))
     }
 
-    /// Tries each relay once, and returns the first valid signature. The error lists each relay's failure.
+    /// Tries each relay once, and returns the first valid signature.
     pub(crate) async fn fetch_signature(
         &self,
         round: u64,
         stats: &BeaconFetchStats,
-    ) -> Result<Signature, String> {
+    ) -> Result<Signature, FetchSignatureError> {
+        if self.relays.is_empty() {
+            return Err(FetchSignatureError::NoRelays);
+        }
+
         let mut failures = Vec::new();
-        for (relay, number) in self.relays.iter().zip(1..) {
+        for relay in &self.relays {
             let (counter, failure) = match timeout(FETCH_TIMEOUT, relay.fetch(round)).await {
                 Ok(Ok(signature)) if self.is_valid_signature(round, signature).await => {
                     stats.verified.fetch_add(1, Ordering::Relaxed);
                     return Ok(signature);
                 }
-                Ok(Ok(_)) => (&stats.invalid, "the signature is invalid".to_owned()),
-                Ok(Err(cause)) => (&stats.failed, cause),
-                Err(_) => (&stats.failed, "timed out".to_owned()),
+                Ok(Ok(_)) => (&stats.invalid, RelayFailure::InvalidSignature),
+                Ok(Err(cause)) => (&stats.failed, RelayFailure::NoSignature(cause)),
+                Err(_) => (&stats.failed, RelayFailure::TimedOut),
             };
             counter.fetch_add(1, Ordering::Relaxed);
-            failures.push(format!("relay {number}: {failure}"));
+            failures.push(failure);
         }
-        Err(if failures.is_empty() { "`draw.beacon_urls` is empty".to_owned() } else { failures.join("; ") })
+        Err(FetchSignatureError::RelaysFailed(failures))
     }
 }

@@ -250,7 +250,7 @@ impl AccessJob<'_> {
             let cause = if round.chain_hash == randomness_beacon.chain.hash {
                 match randomness_beacon.fetch_signature(round.round, beacon_fetch_stats).await {
                     Ok(signature) => return signature,
-                    Err(cause) => cause,
+                    Err(error) => error.to_string(),
                 }
             } else {
                 format!(

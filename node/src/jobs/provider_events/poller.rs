@@ -15,7 +15,9 @@ use std::time::Duration;
 use engine::{AccountName, Command, DurationMillis, Feature, ProviderEventId, ShardId, UnixMillis};
 use futures_util::future::join_all;
 use payment::Provider;
-use payment::client::{CallOutcome, Event, Page, ProviderCall, ProviderObject};
+use payment::client::{
+    CallOutcome, Event, Page, ProviderCall, ProviderObject, RefusedRequest, Retry, RetryReason,
+};
 use payment::webhook::VerifiedEvent;
 use raft::fatal_exit::abort_on_panic;
 use tokio::sync::watch;
@@ -24,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
-use super::{EventOutcome, record_event};
+use super::{EventOutcome, RecordEventError, record_event};
 use crate::reads::orders::Orders;
 use crate::replica::shard::request::ShardOp;
 
@@ -121,6 +123,23 @@ async fn run(
     }
 }
 
+/// Why a poll did not record all of an account's events.
+#[derive(Debug, thiserror::Error)]
+enum PollError {
+    /// Every poll will fail until an operator acts.
+    #[error("{0}; check that the account's key may read events")]
+    NeedsOperator(Retry),
+    /// A later poll can succeed by itself.
+    #[error("{}", RetryReason::name(.0))]
+    Temporary(RetryReason),
+    #[error("{0}")]
+    Refused(Box<RefusedRequest>),
+    #[error("the provider returned no list of events")]
+    UnexpectedResponse,
+    #[error(transparent)]
+    NotRecorded(RecordEventError),
+}
+
 /// This node's progress in one account's event list.
 struct AccountPollState {
     account: AccountName,
@@ -136,8 +155,8 @@ impl AccountPollState {
         AccountPollState { account, cursor: None, recorded_events: BTreeMap::new() }
     }
 
-    /// Records all events since the cursor, then advances the cursor. An error is a description for the log.
-    async fn poll(&mut self, orders: &Orders, provider: &Provider) -> Result<(), String> {
+    /// Records all events since the cursor, then advances the cursor.
+    async fn poll(&mut self, orders: &Orders, provider: &Provider) -> Result<(), PollError> {
         let started_at = orders.replicas.log_clock_time(CURSOR_SHARD);
         let account = self.account.clone();
         let inspection =
@@ -160,7 +179,7 @@ impl AccountPollState {
                 // unavailable shard does not delay the events of other shards.
                 match self.record_if_new(orders, provider, event).await {
                     Ok(is_new) => has_new_events |= is_new,
-                    Err(cause) => result = Err(cause),
+                    Err(cause) => result = Err(PollError::NotRecorded(cause)),
                 }
             }
 
@@ -187,7 +206,7 @@ impl AccountPollState {
         provider: &Provider,
         since_secs: u64,
         after_event_id: Option<&str>,
-    ) -> Result<Page<Event>, String> {
+    ) -> Result<Page<Event>, PollError> {
         match provider
             .call(
                 &ProviderCall::list_events(&self.account, since_secs, after_event_id),
@@ -198,11 +217,11 @@ impl AccountPollState {
         {
             CallOutcome::Success(ProviderObject::Events(page)) => Ok(page),
             CallOutcome::Retry(retry) if retry.reason.needs_operator() => {
-                Err(format!("{retry}; check that the account's key may read events"))
+                Err(PollError::NeedsOperator(retry))
             }
-            CallOutcome::Retry(retry) => Err(retry.reason.name().to_owned()),
-            CallOutcome::Refused(refused) => Err(refused.to_string()),
-            _ => Err("the provider returned no list of events".to_owned()),
+            CallOutcome::Retry(retry) => Err(PollError::Temporary(retry.reason)),
+            CallOutcome::Refused(refused) => Err(PollError::Refused(Box::new(refused))),
+            _ => Err(PollError::UnexpectedResponse),
         }
     }
 
@@ -212,14 +231,12 @@ impl AccountPollState {
         orders: &Orders,
         provider: &Provider,
         listed_event: &Event,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, RecordEventError> {
         let event = VerifiedEvent::from_listed_event(&self.account, listed_event);
         let Some(event) = event.filter(|event| !self.recorded_events.contains_key(&event.id)) else {
             return Ok(false);
         };
-        let outcome = record_event(orders, provider, &event, Instant::now() + RECORD_TIMEOUT)
-            .await
-            .map_err(|error| error.to_string())?;
+        let outcome = record_event(orders, provider, &event, Instant::now() + RECORD_TIMEOUT).await?;
         // If the event's payment has no order yet, do not remember the event. The order may be created a
         // moment later, so the next poll must record the event again.
         if outcome != EventOutcome::RecordedWithoutOrder && self.recorded_events.len() < RECORDED_EVENTS_MAX {
