@@ -10,18 +10,18 @@ use raft::types::NodeId;
 
 use crate::base::placement;
 use crate::cluster::membership::change_planner::{continue_replacement_remedy, spare_remedy};
-use crate::cluster::membership::change_warnings::LOST_QUORUM_RUNBOOK;
+use crate::cluster::membership::change_refusal::ChangeRefusal;
 use crate::cluster::membership::layout::{ActiveChange, ClusterLayout, LayoutNode, PlannedMove};
 use crate::cluster::membership::node_reports::ClusterReport;
 
 /// Returns a layout in which the abort is in progress, or one without a change if there is nothing to abort.
 ///
 /// # Errors
-/// If the abort could not complete, returns a message with the reason and the remedy.
+/// Fails if the abort could not complete.
 pub(super) fn plan_abort(
     current_layout: &ClusterLayout,
     report: &ClusterReport,
-) -> Result<ClusterLayout, String> {
+) -> Result<ClusterLayout, ChangeRefusal> {
     let mut layout = current_layout.clone();
     let aborted = layout.active_change.take();
     if aborted.is_none() && report.replacements.unfinished_replacement().is_none() {
@@ -38,10 +38,7 @@ pub(super) fn plan_abort(
     let mut moves = Vec::new();
     for (shard, members) in report.shard_memberships.iter().enumerate() {
         if !members.is_quorum(&responding) {
-            return Err(format!(
-                "shard {shard} has no quorum, so its voters cannot change: start its nodes or, if they are \
-                 permanently lost, follow {LOST_QUORUM_RUNBOOK}"
-            ));
+            return Err(ChangeRefusal::NoQuorumForAbort { shard });
         }
 
         let voters = members.target_voters();
@@ -62,16 +59,11 @@ pub(super) fn plan_abort(
                 [.., old, new] => continue_replacement_remedy(old, new),
                 _ => spare_remedy(node),
             };
-            return Err(format!(
-                "node {node} is not responding, and shard {shard} cannot move back without it: bring it back, or \
-                 {remedy}"
-            ));
+            return Err(ChangeRefusal::VoterUnreachableForAbort { node, shard, remedy });
         }
 
         if target_voters.len() < usize::from(layout.replica_count) {
-            return Err(format!(
-                "too few storage nodes would remain for shard {shard}: let the change finish"
-            ));
+            return Err(ChangeRefusal::TooFewNodesAfterAbort { shard });
         }
         moves.push(PlannedMove { original_voters: voters, target_voters });
     }

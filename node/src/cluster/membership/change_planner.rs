@@ -9,6 +9,7 @@ use raft::types::NodeId;
 use crate::base::config::{Config, Role};
 use crate::base::placement;
 use crate::cluster::membership::abort;
+use crate::cluster::membership::change_refusal::ChangeRefusal;
 use crate::cluster::membership::layout::{
     ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,
 };
@@ -18,12 +19,12 @@ use crate::cluster::membership::node_reports::{ClusterReport, NodeReport};
 /// of the nodes to add.
 ///
 /// # Errors
-/// If the request is refused, returns a message with the reason and the remedy.
+/// Fails if the request is refused.
 pub(crate) fn plan_change(
     current_layout: &ClusterLayout,
     request: &ClusterChange,
     cluster_report: &ClusterReport,
-) -> Result<ClusterLayout, String> {
+) -> Result<ClusterLayout, ChangeRefusal> {
     if *request == ClusterChange::Abort {
         return abort::plan_abort(current_layout, cluster_report);
     }
@@ -68,7 +69,7 @@ pub(crate) fn plan_change(
         ClusterChange::Remove { node } | ClusterChange::Substitute { old: node, .. }
             if !layout.nodes.contains_key(node) =>
         {
-            return Err(format!("node {node} is not a member; `flashsale cluster status` lists the members"));
+            return Err(ChangeRefusal::NotMember { node: *node });
         }
         ClusterChange::Remove { node } => {
             leaving_nodes.insert(*node);
@@ -85,14 +86,12 @@ pub(crate) fn plan_change(
             }
         }
         ClusterChange::Substitute { .. } if !is_superseding => {
-            return Err("the change in progress has just ended: run the command again".to_owned());
+            return Err(ChangeRefusal::ChangeEnded);
         }
         ClusterChange::Substitute { old, new, address } => {
             add_nodes(&mut layout, &[(*new, address.clone())].into(), cluster_report)?;
             if layout.nodes[new].role == Role::Gateway {
-                return Err(format!(
-                    "node {new} is a gateway and holds no shards; give it the role \"storage\""
-                ));
+                return Err(ChangeRefusal::Gateway { node: *new });
             }
             joining_nodes.insert(*new);
             leaving_nodes.insert(*old);
@@ -157,18 +156,19 @@ fn take_superseded_change(
     layout: &mut ClusterLayout,
     request: &ClusterChange,
     cluster_report: &ClusterReport,
-) -> Result<Option<ActiveChange>, String> {
+) -> Result<Option<ActiveChange>, ChangeRefusal> {
     match (layout.active_change.take(), request, cluster_report.replacements.unfinished_replacement()) {
         (Some(change), ClusterChange::Remove { node } | ClusterChange::Substitute { old: node, .. }, _)
             if change.joining_nodes.contains(node) || !cluster_report.is_reachable(*node) =>
         {
             Ok(Some(change))
         }
-        (Some(change), ..) => Err(change.conflict_reason()),
-        (None, _, Some((old, new))) => Err(format!(
-            "node {new} is still replacing node {old}: end that with `flashsale cluster abort`, or {}",
-            continue_replacement_remedy(old, new)
-        )),
+        (Some(change), ..) => Err(ChangeRefusal::ChangeInProgress { reason: change.conflict_reason() }),
+        (None, _, Some((old, new))) => Err(ChangeRefusal::ReplacementInProgress {
+            old,
+            new,
+            remedy: continue_replacement_remedy(old, new),
+        }),
         (None, _, None) => Ok(None),
     }
 }
@@ -202,38 +202,34 @@ fn add_nodes(
     layout: &mut ClusterLayout,
     nodes: &BTreeMap<NodeId, String>,
     cluster_report: &ClusterReport,
-) -> Result<(), String> {
+) -> Result<(), ChangeRefusal> {
     if nodes.is_empty() {
-        return Err("no node was named; give the id and the peer address of each node to add".to_owned());
+        return Err(ChangeRefusal::NoNodeNamed);
     }
+
+    let mut reports = Vec::new();
     for (&id, peer) in nodes {
         if layout.removed_nodes.contains(&id) || cluster_report.replacements.retired_nodes().contains(&id) {
-            return Err(format!(
-                "node {id} was removed or replaced, and its id cannot be reused: give the new node an unused id \
-                 and an empty directory"
-            ));
+            return Err(ChangeRefusal::RetiredId { node: id });
         }
         if layout.nodes.contains_key(&id) {
-            return Err(format!("node {id} is already a member: the new node needs an unused id"));
+            return Err(ChangeRefusal::AlreadyMember { node: id });
         }
 
-        let report = cluster_report.report(id).map_err(|reason| {
-            format!(
-                "node {id} cannot join: {reason}; check that {peer} is its peer address (`peer.advertise`), and \
-                 that it runs with this cluster's name and node list"
-            )
+        let report = cluster_report.report(id).map_err(|reason| ChangeRefusal::NewNodeUnreachable {
+            node: id,
+            peer_address: peer.clone(),
+            reason,
         })?;
         layout.nodes.insert(id, LayoutNode { peer_address: peer.clone(), ..report.node.clone() });
+        reports.push((id, report));
     }
 
-    for &id in nodes.keys() {
-        check_same_cluster(layout, id, cluster_report.report(id)?, cluster_report)?;
+    for (id, report) in reports {
+        check_same_cluster(layout, id, report, cluster_report)?;
     }
     match layout.nodes.iter().find(|(_, node)| node.peer_address.is_empty()) {
-        Some((id, _)) => Err(format!(
-            "node {id} has no peer address, so other nodes cannot reach it: give it one in its configuration and \
-             restart it"
-        )),
+        Some((id, _)) => Err(ChangeRefusal::NoPeerAddress { node: *id }),
         None => Ok(()),
     }
 }
@@ -245,7 +241,7 @@ fn check_same_cluster(
     id: NodeId,
     report: &NodeReport,
     cluster_report: &ClusterReport,
-) -> Result<(), String> {
+) -> Result<(), ChangeRefusal> {
     let their_shard_count = report.shard_memberships.len();
     let our_shard_count = cluster_report.shard_memberships.len();
     if their_shard_count != our_shard_count {
@@ -254,10 +250,12 @@ fn check_same_cluster(
         let is_id_used =
             cluster_report.reports.values().flatten().any(|other| other.connected_nodes.contains(&id));
         let suffix = if is_id_used { " and an unused id" } else { "" };
-        return Err(format!(
-            "node {id} has {their_shard_count} shards, but this cluster has {our_shard_count}: correct `cluster.shards` and start it \
-             with an empty directory{suffix}"
-        ));
+        return Err(ChangeRefusal::OtherShardCount {
+            node: id,
+            theirs: their_shard_count,
+            ours: our_shard_count,
+            suffix,
+        });
     }
 
     let is_known = |node| {
@@ -269,10 +267,7 @@ fn check_same_cluster(
     let mut logged_memberships =
         report.shard_memberships.iter().filter(|members| members.log_index.is_some());
     if report.layout_version > layout.version || !logged_memberships.all(is_ours) {
-        return Err(format!(
-            "node {id} already has data from another cluster: start it with an empty directory, an unused id, and \
-             a configuration that lists this cluster's nodes"
-        ));
+        return Err(ChangeRefusal::OtherCluster { node: id });
     }
     Ok(())
 }
@@ -281,30 +276,26 @@ fn check_node_and_replica_counts(
     layout: &ClusterLayout,
     storage_node_count: usize,
     request: &ClusterChange,
-) -> Result<(), String> {
+) -> Result<(), ChangeRefusal> {
     let replica_count = layout.replica_count;
     if !Config::REPLICA_COUNTS.contains(&replica_count) {
-        return Err(format!(
-            "{replica_count} replicas are not supported: use 1, 3, 5 or 7; an even number tolerates no more failures \
-             than the odd number below it"
-        ));
+        return Err(ChangeRefusal::UnsupportedReplicaCount { replica_count });
     }
     if layout.nodes.len() > Config::NODES_MAX && matches!(request, ClusterChange::Add { .. }) {
-        return Err(format!("a cluster has at most {} nodes: remove one first", Config::NODES_MAX));
+        return Err(ChangeRefusal::TooManyNodes { nodes_max: Config::NODES_MAX });
     }
     match request {
         _ if storage_node_count >= usize::from(replica_count) => Ok(()),
         ClusterChange::Remove { node } if storage_node_count == 0 => {
-            Err(format!("node {node} is the only storage node: add another one first"))
+            Err(ChangeRefusal::OnlyStorageNode { node: *node })
         }
-        ClusterChange::Remove { node } => Err(format!(
-            "removing node {node} would leave {storage_node_count} storage nodes for {replica_count} replicas: {}",
-            replacement_remedy(*node)
-        )),
-        _ => Err(format!(
-            "{replica_count} replicas need {replica_count} storage nodes, but the cluster would have {storage_node_count}: add \
-             more nodes"
-        )),
+        ClusterChange::Remove { node } => Err(ChangeRefusal::TooFewNodesAfterRemoval {
+            node: *node,
+            storage_node_count,
+            replica_count,
+            remedy: replacement_remedy(*node),
+        }),
+        _ => Err(ChangeRefusal::TooFewNodes { storage_node_count, replica_count }),
     }
 }
 
@@ -335,7 +326,7 @@ fn check_nodes_available_for_move(
     planned_move: &PlannedMove,
     request: &ClusterChange,
     cluster_report: &ClusterReport,
-) -> Result<(), String> {
+) -> Result<(), ChangeRefusal> {
     let members = &cluster_report.shard_memberships[shard];
     let removed = if let ClusterChange::Remove { node } = request { Some(*node) } else { None };
     let find_unresponsive = |nodes: &BTreeSet<NodeId>| {
@@ -349,16 +340,10 @@ fn check_nodes_available_for_move(
         if let Some((node, reason)) = find_unresponsive(&planned_move.original_voters) {
             let suffix = removed.filter(|node| planned_move.original_voters.contains(node));
             let suffix = suffix.map_or_else(String::new, |removed| format!(" and node {removed}"));
-            return Err(format!(
-                "node {node} is not responding ({reason}): shard {shard} has no quorum without it{suffix}; bring \
-                 it back first"
-            ));
+            return Err(ChangeRefusal::NoQuorumForMove { node, shard, reason, suffix });
         }
         if let Some(node) = removed.filter(|_| responding.count() == 0) {
-            return Err(format!(
-                "node {node} has the only replica of shard {shard} and is not responding: bring it back, or use \
-                 `flashsale restore`"
-            ));
+            return Err(ChangeRefusal::OnlyReplicaUnreachable { node, shard });
         }
     }
 
@@ -389,9 +374,7 @@ fn check_nodes_available_for_move(
             } else {
                 replacement_remedy(node)
             };
-            Err(format!(
-                "node {node} is not responding ({reason}), and shard {shard} needs it: bring it back, or {remedy}"
-            ))
+            Err(ChangeRefusal::VoterUnreachableForMove { node, shard, reason, remedy })
         }
         None => Ok(()),
     }

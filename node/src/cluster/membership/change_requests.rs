@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 use tracing::info;
 
 use crate::cluster::membership::change_lock::NodeReplacementLock;
+use crate::cluster::membership::change_refusal::ChangeRefusal;
 use crate::cluster::membership::coordinator::{MembershipCoordinator, MoveStages, StoredLayout};
 use crate::cluster::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode};
 use crate::cluster::membership::node_reports::ClusterReport;
@@ -64,6 +65,12 @@ pub enum ChangeError {
     /// The change may have been recorded. Repeating the request is safe.
     #[error("{0}")]
     Unavailable(String),
+}
+
+impl From<ChangeRefusal> for ChangeError {
+    fn from(refusal: ChangeRefusal) -> ChangeError {
+        ChangeError::Refused(refusal.to_string())
+    }
 }
 
 impl MembershipCoordinator {
@@ -224,8 +231,7 @@ impl MembershipCoordinator {
             self.check_nodes_upgraded(&cluster_report).await?;
         }
 
-        let layout = change_planner::plan_change(&current_layout, request, &cluster_report)
-            .map_err(ChangeError::Refused)?;
+        let layout = change_planner::plan_change(&current_layout, request, &cluster_report)?;
         let voters = Vec::from_iter(cluster_report.shard_memberships.iter().flat_map(Members::all_voters));
         match voters.iter().find(|&node| stored_layout.is_none() && !current_layout.nodes.contains_key(node))
         {

@@ -6,6 +6,7 @@ mod address_change;
 pub(crate) mod bootstrap;
 pub(crate) mod change_lock;
 mod change_planner;
+mod change_refusal;
 pub(crate) mod change_requests;
 mod change_step;
 mod change_warnings;

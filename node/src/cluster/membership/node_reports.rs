@@ -32,6 +32,27 @@ pub(crate) struct NodeReport {
     pub(crate) layout_version: u64,
 }
 
+/// Why there is no report of a node.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ReportError {
+    #[error("it was not queried")]
+    NotQueried,
+    /// The node is running, but does not know [`NodeReportCall`].
+    #[error("it runs an older release")]
+    OlderRelease,
+    #[error(transparent)]
+    CallFailed(Error),
+}
+
+impl From<Error> for ReportError {
+    fn from(error: Error) -> ReportError {
+        match error {
+            Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. } => ReportError::OlderRelease,
+            error => ReportError::CallFailed(error),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct ClusterReport {
     /// For each shard, the newest Raft membership that any member reported.
@@ -39,12 +60,12 @@ pub(crate) struct ClusterReport {
     /// All node replacements that any member knows of.
     pub(crate) replacements: ReplacementHistory,
     /// The report of each queried node, or why there is none.
-    pub(crate) reports: BTreeMap<NodeId, Result<NodeReport, String>>,
+    pub(crate) reports: BTreeMap<NodeId, Result<NodeReport, ReportError>>,
 }
 
 impl ClusterReport {
-    pub(crate) fn report(&self, node: NodeId) -> Result<&NodeReport, String> {
-        self.reports.get(&node).ok_or("it was not queried")?.as_ref().map_err(String::clone)
+    pub(crate) fn report(&self, node: NodeId) -> Result<&NodeReport, ReportError> {
+        self.reports.get(&node).ok_or(ReportError::NotQueried)?.as_ref().map_err(ReportError::clone)
     }
 
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
@@ -88,12 +109,12 @@ impl MembershipCoordinator {
         }
     }
 
-    pub(super) async fn fetch_report(&self, node: NodeId) -> Result<NodeReport, String> {
+    pub(super) async fn fetch_report(&self, node: NodeId) -> Result<NodeReport, ReportError> {
         if node == self.config.node {
             return Ok(self.local_report());
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
-        NodeReportCall::send(&self.peers, node, ANY_SHARD, &(), deadline).await.map_err(describe_error)
+        NodeReportCall::send(&self.peers, node, ANY_SHARD, &(), deadline).await.map_err(ReportError::from)
     }
 
     /// Fetches the reports of `member_ids` and of `joining_nodes`, which maps node ids to addresses. Only the
@@ -129,14 +150,14 @@ impl MembershipCoordinator {
         &self,
         node: NodeId,
         peer_address: &str,
-    ) -> Result<NodeReport, String> {
+    ) -> Result<NodeReport, ReportError> {
         if node == self.config.node {
             return Ok(self.local_report());
         }
         let deadline = Instant::now() + STATUS_TIMEOUT;
         self.call_joining_node::<NodeReportCall>(node, peer_address, &(), deadline)
             .await
-            .map_err(describe_error)
+            .map_err(ReportError::from)
     }
 
     /// Calls a node that has not been accepted into the cluster yet. The call leaves no stored address, open
@@ -158,12 +179,5 @@ impl MembershipCoordinator {
                 self.peers.call_via_temporary_connection(node, peer_address, C::KIND, body, deadline);
             C::response(node, response.await)
         }
-    }
-}
-
-fn describe_error(error: Error) -> String {
-    match error {
-        Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. } => "it runs an older release".to_owned(),
-        error => error.to_string(),
     }
 }

@@ -6,11 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft::members::Members;
+use raft::peer::Error;
 use raft::replacement_history::ReplacementHistory;
 use raft::types::NodeId;
 use tokio::time::Instant;
 
 use crate::base::peer_call::{ANY_SHARD, Call};
+use crate::cluster::membership::change_refusal::ChangeRefusal;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::membership::layout::ClusterLayout;
 use crate::cluster::membership::status::{NodeStatusCall, PeerStatus, STATUS_TIMEOUT, StatusRequest};
@@ -23,7 +25,7 @@ pub(crate) struct ReplacementPreflight {
     /// Union of the replacement histories of all responding nodes.
     pub(crate) replacements: ReplacementHistory,
     /// Response or error from each queried node.
-    responses: BTreeMap<NodeId, Result<MemberView, String>>,
+    responses: BTreeMap<NodeId, Result<MemberView, Error>>,
 }
 
 /// The parts of a node's status that are not merged with those of other nodes.
@@ -61,18 +63,17 @@ impl MembershipCoordinator {
         }
     }
 
-    async fn fetch_status(&self, node: NodeId, deadline: Instant) -> Result<PeerStatus, String> {
+    async fn fetch_status(&self, node: NodeId, deadline: Instant) -> Result<PeerStatus, Error> {
         let request = StatusRequest { include_hash_secrets: false };
         if node == self.config.node {
             return Ok(self.cluster_view.local_status(request).await);
         }
-        let status = NodeStatusCall::send(&self.peers, node, ANY_SHARD, &request, deadline).await;
-        status.map_err(|error| error.to_string())
+        NodeStatusCall::send(&self.peers, node, ANY_SHARD, &request, deadline).await
     }
 }
 
 impl ReplacementPreflight {
-    fn record(&mut self, node: NodeId, status: Result<PeerStatus, String>) {
+    fn record(&mut self, node: NodeId, status: Result<PeerStatus, Error>) {
         let response =
             status.map(|PeerStatus { connected_peers: connected_nodes, replacements, shards, .. }| {
                 for (members, reported) in self.shard_memberships.iter_mut().zip(shards) {
@@ -94,9 +95,9 @@ impl ReplacementPreflight {
     /// # Errors
     /// Fails if another replacement must finish first. Unless this replacement has already started, it also
     /// fails if `old` is not a member or `new` is already a member.
-    pub(crate) fn outgoing_nodes(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, String> {
+    pub(crate) fn outgoing_nodes(&self, old: NodeId, new: NodeId) -> Result<BTreeSet<NodeId>, ChangeRefusal> {
         let outgoing =
-            self.replacements.nodes_to_remove(old, new).map_err(|conflict| conflict.to_string())?;
+            self.replacements.nodes_to_remove(old, new).map_err(ChangeRefusal::ConflictingReplacement)?;
         if self.replacements.is_same_lineage(old, new) {
             return Ok(outgoing);
         }
@@ -104,14 +105,10 @@ impl ReplacementPreflight {
         let is_joining =
             self.replacements.is_replacement(old) && !self.replacements.retired_nodes().contains(&old);
         if !voters.contains(&old) && !is_joining {
-            return Err(format!(
-                "node {old} is not a member, and no replacement by node {new} is recorded: `--old` names \
-                 the node to remove and `--new` the node to add; `flashsale cluster status` lists the \
-                 members"
-            ));
+            return Err(ChangeRefusal::NothingToReplace { old, new });
         }
         if voters.contains(&new) {
-            return Err(format!("node {new} is already a member: the new node needs an unused id"));
+            return Err(ChangeRefusal::AlreadyMember { node: new });
         }
         Ok(outgoing)
     }
@@ -123,21 +120,18 @@ impl ReplacementPreflight {
         layout: Option<&ClusterLayout>,
         old: NodeId,
         new: NodeId,
-    ) -> Result<(), String> {
+    ) -> Result<(), ChangeRefusal> {
         if let Some(change) = layout.and_then(|layout| layout.active_change.as_ref()) {
-            return Err(change.conflict_reason());
+            return Err(ChangeRefusal::ChangeInProgress { reason: change.conflict_reason() });
         }
         if !self.replacements.is_same_lineage(old, new)
             && layout.is_some_and(|layout| layout.nodes.contains_key(&new))
         {
-            return Err(format!("node {new} is already a member: the new node needs an unused id"));
+            return Err(ChangeRefusal::AlreadyMember { node: new });
         }
         match self.shard_memberships.iter().position(|members| members.all_voters() == BTreeSet::from([old]))
         {
-            Some(shard) => Err(format!(
-                "node {old} has the only replica of shard {shard}: use `flashsale cluster add-node`, then `flashsale \
-                 cluster remove-node {old}`"
-            )),
+            Some(shard) => Err(ChangeRefusal::OnlyReplica { old, shard }),
             None => Ok(()),
         }
     }
@@ -167,8 +161,8 @@ impl ReplacementPreflight {
             remaining.find_map(|node| {
                 let reason = match self.responses.get(node) {
                     Some(Ok(_)) => return None,
-                    Some(Err(reason)) => reason,
-                    None => "not queried",
+                    Some(Err(error)) => error.to_string(),
+                    None => "not queried".to_owned(),
                 };
                 let removed_suffix = removed.map_or_else(String::new, |removed| format!(" and node {removed}"));
                 Some(format!(
@@ -256,7 +250,9 @@ mod tests {
         for &node in up {
             preflight.record(node, Ok(peer_status(node, replacements.clone(), Vec::new())));
         }
-        down.iter().for_each(|&node| preflight.record(node, Err("connection refused".into())));
+        for &node in down {
+            preflight.record(node, Err(Error::Unreachable { node, reason: "connection refused".into() }));
+        }
         preflight
     }
 
@@ -280,7 +276,7 @@ mod tests {
         assert_eq!(outgoing, [3, 4].into());
         assert_eq!(preflight.wait_reasons(&outgoing, 5), [None, None], "neither outgoing node is needed");
         assert!(!preflight.is_complete(&outgoing, 5));
-        let reason = preflight.outgoing_nodes(3, 5).expect_err("refused");
+        let reason = preflight.outgoing_nodes(3, 5).expect_err("refused").to_string();
         assert!(reason.contains("node 4 is still replacing node 3"), "{reason}");
     }
 
@@ -323,13 +319,23 @@ mod tests {
     fn invalid_unrecorded_replacement_is_refused() {
         let shards = vec![members(&[&[1, 2, 3]], &[])];
         let preflight = preflight(shards, ReplacementHistory::default(), &[1, 2, 3], &[]);
-        let reason = preflight.outgoing_nodes(9, 3).expect_err("refused");
+        let reason = preflight.outgoing_nodes(9, 3).expect_err("refused").to_string();
         assert!(reason.contains("node 9 is not a member") && reason.contains("`--old`"), "{reason}");
         assert!(
-            preflight.outgoing_nodes(4, 3).expect_err("refused").contains("node 4 is not a member"),
+            preflight
+                .outgoing_nodes(4, 3)
+                .expect_err("refused")
+                .to_string()
+                .contains("node 4 is not a member"),
             "old and new are swapped"
         );
-        assert!(preflight.outgoing_nodes(2, 3).expect_err("refused").contains("node 3 is already a member"));
+        assert!(
+            preflight
+                .outgoing_nodes(2, 3)
+                .expect_err("refused")
+                .to_string()
+                .contains("node 3 is already a member")
+        );
         assert_eq!(preflight.outgoing_nodes(2, 4), Ok([2].into()));
     }
 

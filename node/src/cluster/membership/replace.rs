@@ -23,6 +23,7 @@ use crate::base::call_error::CallError;
 use crate::base::config::Role;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
 use crate::cluster::membership::change_lock::NodeReplacementLock;
+use crate::cluster::membership::change_refusal::ChangeRefusal;
 use crate::cluster::membership::change_requests::ChangeError;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::membership::layout::{ClusterChange, ClusterLayout};
@@ -73,6 +74,12 @@ pub enum ReplaceError {
     WrongNode,
 }
 
+impl From<ChangeRefusal> for ReplaceError {
+    fn from(refusal: ChangeRefusal) -> ReplaceError {
+        ReplaceError::Refused(refusal.to_string())
+    }
+}
+
 impl MembershipCoordinator {
     /// Advances `replacement` as far as is currently possible. Call repeatedly until it is done. Cancel safe.
     ///
@@ -108,7 +115,7 @@ impl MembershipCoordinator {
             }
         }
 
-        let outgoing_nodes = preflight.outgoing_nodes(old, new_node_id).map_err(ReplaceError::Refused)?;
+        let outgoing_nodes = preflight.outgoing_nodes(old, new_node_id)?;
         let is_complete = preflight.is_complete(&outgoing_nodes, new_node_id);
         let own_id = self.config.node;
         if outgoing_nodes.contains(&own_id) || (own_id == new_node_id && !is_complete) {
@@ -123,7 +130,7 @@ impl MembershipCoordinator {
         let involved_shards = Vec::from_iter(involved.map(|(shard, _)| shard));
 
         if !is_complete {
-            preflight.check_layout(layout.as_ref(), old, new_node_id).map_err(ReplaceError::Refused)?;
+            preflight.check_layout(layout.as_ref(), old, new_node_id)?;
             new_node_states = self.check_new_node(replacement, &preflight).await?;
             if let Some(reason) = preflight.wait_reason_if_all_blocked(&outgoing_nodes, new_node_id) {
                 return Err(ReplaceError::Refused(reason));

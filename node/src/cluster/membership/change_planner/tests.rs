@@ -1,3 +1,4 @@
+use raft::peer::Error;
 use raft::replacement_history::ReplacementHistory;
 
 use super::*;
@@ -60,7 +61,8 @@ impl Cluster {
     }
 
     fn stop_node(&mut self, id: NodeId) {
-        self.cluster_report.reports.insert(id, Err("connection refused".into()));
+        let error = Error::Unreachable { node: id, reason: "connection refused".into() };
+        self.cluster_report.reports.insert(id, Err(error.into()));
     }
 
     /// Starts the requested cluster change, and returns the nodes that will hold replicas afterwards.
@@ -93,8 +95,9 @@ impl Cluster {
 
     #[track_caller]
     fn assert_refuses(&self, request: &ClusterChange, expected_reason: &str) {
-        let reason =
-            plan_change(&self.layout, request, &self.cluster_report).expect_err("the change is refused");
+        let reason = plan_change(&self.layout, request, &self.cluster_report)
+            .expect_err("the change is refused")
+            .to_string();
         assert!(reason.contains(expected_reason), "{reason}");
     }
 }
@@ -151,7 +154,7 @@ fn node_of_another_cluster_is_refused() {
     cluster.stop_node(8);
     cluster.assert_refuses(
         &add_nodes_request(&[8], None),
-        "cannot join: connection refused; check that node-8:9080 is",
+        "cannot join: node 8 is unreachable, request not sent: connection refused; check that node-8:9080 is",
     );
     // An empty node learns this cluster's memberships as soon as it connects.
     cluster.node_report_mut(9).shard_memberships[0] = members_with_voters(&[1, 2, 3].into());
