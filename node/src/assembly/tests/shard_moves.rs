@@ -26,7 +26,7 @@ use crate::cluster::audit::log_loss_check;
 use crate::cluster::failover::leadership;
 use crate::cluster::membership::change_lock::NodeReplacementLock;
 use crate::cluster::membership::layout::ClusterChange;
-use crate::cluster::membership::replace::NodeReplacement;
+use crate::cluster::membership::replace::{NodeReplacement, WriteOutcome};
 use crate::replica::Replica;
 use crate::replica::replicas::ReplicaSlot;
 use crate::replica::shard::leader::payment_admission::AdmitAllPayments;
@@ -319,7 +319,7 @@ async fn node_replacement_and_rebalance_never_start_together() {
     let set_claim = async |claim| {
         let result =
             first.membership.set_replacement_lock(Some(claim), None, Instant::now() + TEST_TIMEOUT).await;
-        result == Ok(None)
+        result == Ok(WriteOutcome::Stored)
     };
     wait_until("the register is claimed", async || set_claim(NodeReplacementLock::new(3, 4)).await).await;
     let refusal = second.membership.change_cluster(&change, false).await.unwrap_err().to_string();

@@ -17,7 +17,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::cluster::membership::change_requests::ChangeError;
 use crate::cluster::membership::coordinator::{MembershipCoordinator, StoredLayout};
 use crate::cluster::membership::layout::ClusterLayout;
-use crate::cluster::membership::replace::ReplaceError;
+use crate::cluster::membership::replace::{ReplaceError, WriteOutcome};
 use crate::replica::shard::clock::ClockReading;
 
 /// Time after which a lock counts as abandoned. A wrong clock can make a lock expire early and let a change
@@ -56,14 +56,13 @@ impl MembershipCoordinator {
     }
 
     /// Stores the given lock with the layout, or releases the lock if given `None`. `validated_layout` is the
-    /// layout against which the replacement was checked. Returns `None` on success, and a reason to retry
-    /// later if the write is not known to have succeeded.
+    /// layout against which the replacement was checked.
     pub(crate) async fn set_replacement_lock(
         &self,
         replacement_lock: Option<NodeReplacementLock>,
         validated_layout: Option<&ClusterLayout>,
         deadline: Instant,
-    ) -> Result<Option<String>, ReplaceError> {
+    ) -> Result<WriteOutcome, ReplaceError> {
         let write = async {
             let StoredLayout { version, mut layout, .. } = self.read_layout().await?;
             if let Some(change) = layout.as_ref().and_then(|layout| layout.active_change.as_ref()) {
@@ -75,10 +74,13 @@ impl MembershipCoordinator {
             self.write_layout_and_lock(version, layout.as_mut(), replacement_lock).await
         };
         match timeout_at(deadline, Box::pin(write)).await {
-            Ok(Ok(is_stored)) => Ok((!is_stored).then(|| "the layout changed concurrently".to_owned())),
+            Ok(Ok(true)) => Ok(WriteOutcome::Stored),
+            Ok(Ok(false)) => Ok(WriteOutcome::Retry("the layout changed concurrently".to_owned())),
             Ok(Err(ChangeError::Refused(reason))) => Err(ReplaceError::Refused(reason)),
-            Ok(Err(ChangeError::Unavailable(reason))) => Ok(Some(reason)),
-            Err(_) => Ok(Some("shard 0, which stores the layout, did not respond in time".to_owned())),
+            Ok(Err(ChangeError::Unavailable(reason))) => Ok(WriteOutcome::Retry(reason)),
+            Err(_) => Ok(WriteOutcome::Retry(
+                "shard 0, which stores the layout, did not respond in time".to_owned(),
+            )),
         }
     }
 }

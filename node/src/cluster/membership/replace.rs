@@ -74,6 +74,14 @@ pub enum ReplaceError {
     WrongNode,
 }
 
+/// The result of a write that a replacement needs before it can go on, unless the write is refused.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum WriteOutcome {
+    Stored,
+    /// The write is not known to have succeeded, for the given reason. Repeating the request is safe.
+    Retry(String),
+}
+
 impl From<ChangeRefusal> for ReplaceError {
     fn from(refusal: ChangeRefusal) -> ReplaceError {
         ReplaceError::Refused(refusal.to_string())
@@ -138,7 +146,7 @@ impl MembershipCoordinator {
 
             let start =
                 self.start_exclusively(replacement, &preflight, &outgoing_nodes, layout.as_ref(), deadline);
-            if let Some(reason) = start.await? {
+            if let WriteOutcome::Retry(reason) = start.await? {
                 return Ok(waiting_progress(&involved_shards, &reason));
             }
 
@@ -311,7 +319,7 @@ impl MembershipCoordinator {
         outgoing_nodes: &BTreeSet<NodeId>,
         layout: Option<&ClusterLayout>,
         deadline: Instant,
-    ) -> Result<Option<String>, ReplaceError> {
+    ) -> Result<WriteOutcome, ReplaceError> {
         let NodeReplacement { old, new, .. } = *replacement;
         let has_joined = preflight
             .shard_memberships
@@ -320,18 +328,22 @@ impl MembershipCoordinator {
         if has_joined || !self.can_record_change() {
             return self.record_start(replacement, preflight, outgoing_nodes, deadline).await;
         }
-        if let Some(reason) =
-            self.set_replacement_lock(Some(NodeReplacementLock::new(old, new)), layout, deadline).await?
-        {
-            return Ok(Some(reason));
+
+        let lock = NodeReplacementLock::new(old, new);
+        if let WriteOutcome::Retry(reason) = self.set_replacement_lock(Some(lock), layout, deadline).await? {
+            return Ok(WriteOutcome::Retry(reason));
         }
+
+        // Release the lock even if recording fails, or it would refuse other changes until it expires.
         let recorded = self.record_start(replacement, preflight, outgoing_nodes, deadline).await;
         let released = self.set_replacement_lock(None, layout, deadline).await;
-        Ok(recorded?.or(released?))
+        match (recorded?, released?) {
+            (WriteOutcome::Stored, released) => Ok(released),
+            (retry, _) => Ok(retry),
+        }
     }
 
-    /// Persists the replacement on the new node, then on each responding member in id order. Returns the
-    /// reason to wait if a node fails to persist it.
+    /// Persists the replacement on the new node, then on each responding member in id order.
     ///
     /// The fixed order decides between two conflicting replacements that run concurrently. If both add the
     /// same node, the first to reach that node wins. Otherwise, the winner is the first to reach the
@@ -342,7 +354,7 @@ impl MembershipCoordinator {
         preflight: &ReplacementPreflight,
         outgoing_nodes: &BTreeSet<NodeId>,
         deadline: Instant,
-    ) -> Result<Option<String>, ReplaceError> {
+    ) -> Result<WriteOutcome, ReplaceError> {
         let NodeReplacement { old, new, .. } = *replacement;
         let mut history = preflight.replacements.clone();
         if !history.is_same_lineage(old, new) {
@@ -358,13 +370,13 @@ impl MembershipCoordinator {
                 Ok(None) => {}
                 Ok(Some(conflict)) => return Err(ReplaceError::Refused(conflict)),
                 Err(reason) => {
-                    return Ok(Some(format!(
+                    return Ok(WriteOutcome::Retry(format!(
                         "node {node} has not yet recorded that node {new} replaces node {old}: {reason}"
                     )));
                 }
             }
         }
-        Ok(None)
+        Ok(WriteOutcome::Stored)
     }
 
     /// Sends a replacement update to `node`. Returns `Ok(Some(reason))` if it conflicts with that node's
