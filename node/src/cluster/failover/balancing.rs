@@ -49,8 +49,14 @@ struct Balancer<'a> {
     replica: Arc<Replica>,
     cluster_view: &'a ClusterView,
     health: &'a Health,
-    /// The time and the backoff of the last transfer to each node, if it failed.
-    failures: BTreeMap<NodeId, (Instant, Duration)>,
+    /// The last transfer to each node, if it failed.
+    failures: BTreeMap<NodeId, FailedTransfer>,
+}
+
+struct FailedTransfer {
+    at: Instant,
+    /// How long the node is not chosen again.
+    backoff: Duration,
 }
 
 impl Balancer<'_> {
@@ -106,7 +112,7 @@ impl Balancer<'_> {
                 && self
                     .failures
                     .get(node)
-                    .is_none_or(|&(at, backoff)| at.elapsed() >= backoff.min(backoff_max))
+                    .is_none_or(|failure| failure.at.elapsed() >= failure.backoff.min(backoff_max))
         };
         let mut candidates = self.replica.membership.failover_order(*raft.node_id(), self.replica.shard.0);
         candidates.retain(is_available);
@@ -144,9 +150,9 @@ impl Balancer<'_> {
 
         let last_failure = self.failures.remove(&node);
         if self.leader_after(term) != Some(node) {
-            let backoff = last_failure.map_or(BACKOFF_MIN, |(_, backoff)| (2 * backoff).min(BACKOFF_MAX));
+            let backoff = last_failure.map_or(BACKOFF_MIN, |failure| (2 * failure.backoff).min(BACKOFF_MAX));
             warn!(%shard, to = node, ?backoff, "leadership transfer failed; check that node's disk and network");
-            self.failures.insert(node, (Instant::now(), backoff));
+            self.failures.insert(node, FailedTransfer { at: Instant::now(), backoff });
         }
     }
 }

@@ -70,10 +70,40 @@ impl DiskHealth {
     }
 }
 
-type Sample = (Duration, DiskProblem);
+/// The longest delay at one tick. Samples are ordered by their delay, and then by their cause.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Sample {
+    delay: Duration,
+    cause: DiskProblem,
+}
 
-/// How long each kind of work has stayed at its position.
-type Waits = BTreeMap<(DiskProblem, Option<ShardId>), (u64, Duration)>;
+/// Work that can be kept waiting.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Work {
+    Log,
+    Journal(ShardId),
+    Apply(ShardId),
+}
+
+impl Work {
+    fn problem_if_slow(self) -> DiskProblem {
+        match self {
+            Work::Log => DiskProblem::SlowLog,
+            Work::Journal(_) => DiskProblem::SlowJournal,
+            Work::Apply(_) => DiskProblem::SlowApply,
+        }
+    }
+}
+
+/// How long some work has made no progress.
+struct Wait {
+    /// A number that changes whenever the work advances.
+    position: u64,
+    duration: Duration,
+}
+
+/// Has no entry for work that is idle.
+type Waits = BTreeMap<Work, Wait>;
 
 impl Health {
     pub(super) async fn watch_disk(&self) {
@@ -81,8 +111,7 @@ impl Health {
         let mut history = History::default();
         loop {
             let mut disk = history.add(self.sample(&mut waits));
-            disk.log_wait =
-                waits.get(&(DiskProblem::SlowLog, None)).map_or(Duration::ZERO, |(_, wait)| *wait);
+            disk.log_wait = waits.get(&Work::Log).map_or(Duration::ZERO, |wait| wait.duration);
 
             let before = std::mem::replace(&mut self.state().disk, disk);
             match (before.problem, disk.describe_problem()) {
@@ -101,21 +130,21 @@ impl Health {
     /// Returns the longest current delay, and its cause.
     fn sample(&self, waits: &mut Waits) -> Sample {
         let before = std::mem::take(waits);
-        let mut record = |work, position: Option<u64>| {
+        let mut record = |work: Work, position: Option<u64>| {
             let Some(position) = position else { return };
-            let unmoved = before.get(&work).filter(|(known, _)| *known == position);
-            waits.insert(work, (position, unmoved.map_or(Duration::ZERO, |(_, wait)| *wait + TICK)));
+            let unmoved = before.get(&work).filter(|wait| wait.position == position);
+            let duration = unmoved.map_or(Duration::ZERO, |wait| wait.duration + TICK);
+            waits.insert(work, Wait { position, duration });
         };
 
         let log = self.log.stats();
-        let mut worst = (log.latest_sync_time, DiskProblem::SlowLog);
-        record((DiskProblem::SlowLog, None), (log.queued_bytes > 0).then_some(log.frames_written));
+        let mut worst = Sample { delay: log.latest_sync_time, cause: DiskProblem::SlowLog };
+        record(Work::Log, (log.queued_bytes > 0).then_some(log.frames_written));
 
         for replica in self.cluster_view.replicas.open_replicas() {
-            let shard = Some(replica.shard);
-            record((DiskProblem::SlowJournal, shard), replica.event_journal.running_flush());
+            record(Work::Journal(replica.shard), replica.event_journal.running_flush());
             if replica.event_journal.is_write_failing() {
-                worst = (FAILING_DELAY, DiskProblem::FailingJournal);
+                worst = Sample { delay: FAILING_DELAY, cause: DiskProblem::FailingJournal };
             }
 
             let applied = replica.stats.applied_index();
@@ -124,13 +153,15 @@ impl Health {
             let stored =
                 self.cluster_view.replicas.slot(replica.shard).and_then(|slot| slot.log.last_log_id());
             let has_work = committed.min(stored).is_some_and(|last| last.index > applied);
-            record((DiskProblem::SlowApply, shard), has_work.then_some(applied));
+            record(Work::Apply(replica.shard), has_work.then_some(applied));
         }
 
         if self.disk_shortage().is_some() {
-            return (FAILING_DELAY, DiskProblem::Full);
+            return Sample { delay: FAILING_DELAY, cause: DiskProblem::Full };
         }
-        waits.iter().map(|(&(problem, _), &(_, wait))| (wait, problem)).fold(worst, Sample::max)
+        let samples =
+            waits.iter().map(|(work, wait)| Sample { delay: wait.duration, cause: work.problem_if_slow() });
+        samples.fold(worst, Sample::max)
     }
 
     /// An idle log would otherwise be judged by its last sync forever.
@@ -183,21 +214,20 @@ struct History {
 impl History {
     fn add(&mut self, latest: Sample) -> DiskHealth {
         self.samples.push_front(latest);
-        self.samples.resize(WINDOW_TICKS, (Duration::ZERO, DiskProblem::SlowLog));
+        self.samples.resize(WINDOW_TICKS, Sample { delay: Duration::ZERO, cause: DiskProblem::SlowLog });
         let mut sorted = Vec::from(self.samples.clone());
         sorted.sort_unstable();
 
-        let (latest_delay, _) = latest;
-        let (usual_delay, cause) = if latest_delay == FAILING_DELAY { latest } else { sorted[IGNORED_TICKS] };
-        let problem = (usual_delay >= SLOW_DELAY_MIN).then_some(cause);
+        let usual = if latest.delay == FAILING_DELAY { latest } else { sorted[IGNORED_TICKS] };
+        let problem = (usual.delay >= SLOW_DELAY_MIN).then_some(usual.cause);
         self.update_probation(problem.is_some());
 
         DiskHealth {
             problem,
-            usual_delay,
-            worst_delay: sorted[WINDOW_TICKS - 1].0,
+            usual_delay: usual.delay,
+            worst_delay: sorted[WINDOW_TICKS - 1].delay,
             log_wait: Duration::ZERO,
-            is_settled: self.since_problem > self.probation && latest_delay < SLOW_DELAY_MIN,
+            is_settled: self.since_problem > self.probation && latest.delay < SLOW_DELAY_MIN,
         }
     }
 
@@ -218,7 +248,8 @@ mod tests {
     fn after(history: &mut History, ticks: usize, delay_ms: u64) -> DiskHealth {
         let mut health = DiskHealth::default();
         for _ in 0..ticks {
-            health = history.add((Duration::from_millis(delay_ms), DiskProblem::SlowLog));
+            health =
+                history.add(Sample { delay: Duration::from_millis(delay_ms), cause: DiskProblem::SlowLog });
         }
         health
     }
