@@ -19,8 +19,8 @@ use crate::replica::shard::inbox::InternalWork;
 use crate::replica::shard::message::ShardMessage;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How many checks in a row must choose the same node, unless the leader's disk has a problem. This outlasts the
-/// reports' age, and keeps leadership away from a flapping node.
+/// How many checks in a row must choose the same node, unless the leader's disk has a problem. They take longer
+/// than a poll of the peers, so neither one outdated report nor a flapping node moves a leadership.
 const AGREEING_CHECKS_MIN: u32 = 6;
 /// Maximum lag of a transfer target, in entries. The shard is unavailable until the target has caught up.
 const TRANSFER_LAG_MAX: u64 = 64;
@@ -65,6 +65,9 @@ impl Balancer<'_> {
         let mut agreeing_checks = 0;
         loop {
             sleep(CHECK_INTERVAL).await;
+
+            // While this node's log is stuck, Raft cannot store a new term, and keeps naming the old leader.
+            // Requests would go there and time out.
             let later_leader = self.leader_after(self.term());
             if let Some(leader) = later_leader.filter(|_| self.health.is_left_behind()) {
                 self.follow(leader);
@@ -76,6 +79,8 @@ impl Balancer<'_> {
             last_choice = choice;
 
             let Some((node, reason)) = choice else { continue };
+            // A leader with a slow disk delays every write, so it transfers at once. The other reasons can
+            // wait until the choice is stable and the target confirms that it can lead.
             if reason == Reason::Disk
                 || (agreeing_checks >= AGREEING_CHECKS_MIN && can_lead(&self.cluster_view.peers, node).await)
             {
@@ -89,7 +94,8 @@ impl Balancer<'_> {
         self.replica.raft.metrics().borrow_watched().current_term
     }
 
-    /// Raft syncs a new term before it reports it, so a node with a slow disk learns of it from its peers first.
+    /// Returns the shard's leader, if one is known in a later term than `term`. It uses the cluster view,
+    /// because Raft reports a new term only after syncing it, which takes long on a slow disk.
     fn leader_after(&self, term: u64) -> Option<NodeId> {
         let leader = self.cluster_view.reported_leader(self.replica.shard)?;
         (leader.term > term).then_some(leader.node)
@@ -143,6 +149,9 @@ impl Balancer<'_> {
                 sleep(CHECK_INTERVAL / 10).await;
             }
         };
+
+        // The election needs syncs on the target. Allow for them, or a transfer to a slow but better disk
+        // would count as failed.
         let sync_time =
             self.health.peer_reports().get(&node).map_or(Duration::ZERO, |peer| peer.disk.usual_delay);
         let time_limit = Duration::from_millis(3 * raft.config().election_timeout_max) + 4 * sync_time;
@@ -167,7 +176,8 @@ struct Situation {
 }
 
 impl Situation {
-    /// Of equally good candidates, the first wins.
+    /// Returns the best candidate that there is a reason to transfer to. Disks count first, then links, and
+    /// then the preference. Among equally good candidates, the first wins.
     fn choose(&self, candidates: &[NodeId]) -> Option<(NodeId, Reason)> {
         let choices = candidates.iter().filter_map(|&node| Some((node, self.reason_for(node)?)));
         choices.min_by_key(|(node, _)| {
@@ -183,6 +193,9 @@ impl Situation {
             let is_better = peer.disk.is_better_than(&self.own.disk) && self.has_working_quorum(peer);
             return is_better.then_some(Reason::Disk);
         }
+
+        // This leader is healthy. Better links or the preference justify neither a degraded leader nor an
+        // election during a change of the voters.
         if peer.disk.problem.is_some() || self.members.is_joint() {
             return None;
         }
@@ -201,6 +214,8 @@ impl Situation {
 
     /// Returns whether `target` could commit without a log that is as slow as this node's disk.
     fn has_working_quorum(&self, target: &HealthReport) -> bool {
+        // A commit waits only for logs, so a slow journal or apply does not count. A node without a report is
+        // assumed to work.
         let has_working_log = |node: &NodeId| {
             let report = if *node == self.leader { Some(&self.own) } else { self.peers.get(node) };
             report.is_none_or(|HealthReport { disk, .. }| {

@@ -13,13 +13,16 @@ use super::Health;
 
 /// Waits are counted in ticks, so that a pause of the process is not blamed on the disk.
 const TICK: Duration = Duration::from_millis(250);
+/// The number of samples by which a disk is judged. They cover three seconds.
 const WINDOW_TICKS: usize = 12;
-/// The best ticks of a window, which do not count toward the usual delay.
+/// How many of the fastest samples in the window are ignored, so that a slow disk does not look healthy
+/// because it has just finished one write.
 const IGNORED_TICKS: usize = 2;
+/// A node is degraded if its usual delay is at least this long.
 const SLOW_DELAY_MIN: Duration = Duration::from_millis(100);
-/// The delay of a disk that fails instead of waiting.
+/// Stands for an endless delay, so that a full or failing disk compares as worse than any slow one.
 const FAILING_DELAY: Duration = Duration::from_secs(86_400);
-/// A smaller difference between two disks is not worth an election.
+/// How many times faster a disk must be to count as better. A smaller gain is not worth an election.
 const BETTER_FACTOR: u32 = 4;
 /// How long a disk must work before leaderships return. It doubles with each relapse.
 const PROBATION_MIN: Duration = Duration::from_secs(5);
@@ -29,7 +32,8 @@ const SHORTAGE_DEBOUNCE: Duration = Duration::from_millis(250);
 /// How long space must be available before a shortage is over.
 const SHORTAGE_RECOVERY: Duration = Duration::from_secs(10);
 
-/// Of several with the same delay, the last is reported, because it can cause the others.
+/// Why a node is degraded. If several problems have the same delay, the one that is declared last is
+/// reported, because it can cause the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum DiskProblem {
     SlowApply,
@@ -129,6 +133,8 @@ impl Health {
 
     /// Returns the longest current delay, and its cause.
     fn sample(&self, waits: &mut Waits) -> Sample {
+        // Start from an empty table, so that work which has finished, or whose replica has closed, is
+        // forgotten.
         let before = std::mem::take(waits);
         let mut record = |work: Work, position: Option<u64>| {
             let Some(position) = position else { return };
@@ -137,6 +143,8 @@ impl Health {
             waits.insert(work, Wait { position, duration });
         };
 
+        // The latest sync shows a slow disk. A hung one finishes no sync, and shows only as queued records
+        // with no new frame.
         let log = self.log.stats();
         let mut worst = Sample { delay: log.latest_sync_time, cause: DiskProblem::SlowLog };
         record(Work::Log, (log.queued_bytes > 0).then_some(log.frames_written));
@@ -149,7 +157,8 @@ impl Health {
 
             let applied = replica.stats.applied_index();
             let committed = replica.raft.metrics().borrow_watched().local_committed;
-            // Entries that the log lacks arrive in a snapshot, which takes its time.
+            // Count only committed entries that the log has. The others may have to arrive in a snapshot, and
+            // a long transfer is no fault of this disk.
             let stored =
                 self.cluster_view.replicas.slot(replica.shard).and_then(|slot| slot.log.last_log_id());
             let has_work = committed.min(stored).is_some_and(|last| last.index > applied);
@@ -164,18 +173,22 @@ impl Health {
         samples.fold(worst, Sample::max)
     }
 
-    /// An idle log would otherwise be judged by its last sync forever.
+    /// Repeats a sync while the latest one was slow. An idle log would otherwise be judged by that sync
+    /// forever, and its node would stay degraded after the disk has recovered.
     pub(super) async fn remeasure_slow_syncs(&self) {
         loop {
             sleep(TICK).await;
             let is_slow = self.log.stats().latest_sync_time >= SLOW_DELAY_MIN;
+            // Each measurement writes a frame. During a shortage, that would use up the last segment and stop
+            // the node.
             if is_slow && self.disk_shortage().is_none() && self.log.measure_sync().await.is_err() {
                 return;
             }
         }
     }
 
-    /// Publishes each shortage of space that lasts.
+    /// Publishes a shortage of disk space once it has lasted for [`SHORTAGE_DEBOUNCE`], and withdraws it once
+    /// space has been available for [`SHORTAGE_RECOVERY`].
     pub(super) async fn watch_space(&self) {
         let mut errors = self.log.watch_allocation_error();
         loop {
@@ -193,6 +206,8 @@ impl Health {
             );
             self.state().shortage = Some(reason);
 
+            // A disk that is nearly full can fail again at once. Ending the shortage at the first success
+            // would move leaderships back and forth.
             while errors.wait_for(Option::is_none).await.is_ok() {
                 if timeout(SHORTAGE_RECOVERY, errors.wait_for(Option::is_some)).await.is_err() {
                     break;
@@ -206,37 +221,58 @@ impl Health {
 
 #[derive(Default)]
 struct History {
+    /// Newest first.
     samples: VecDeque<Sample>,
+    /// The time since the last tick with a problem.
     since_problem: Duration,
+    /// How long the disk must work without a problem before it is settled.
     probation: Duration,
 }
 
 impl History {
     fn add(&mut self, latest: Sample) -> DiskHealth {
+        // Resizing drops the oldest sample. After a start, it fills the window with samples without a delay,
+        // so that one slow sync does not degrade the node.
         self.samples.push_front(latest);
         self.samples.resize(WINDOW_TICKS, Sample { delay: Duration::ZERO, cause: DiskProblem::SlowLog });
         let mut sorted = Vec::from(self.samples.clone());
         sorted.sort_unstable();
 
+        // A delay counts only once it has lasted for most of the window. A failure is no noise, so it counts
+        // at once.
         let usual = if latest.delay == FAILING_DELAY { latest } else { sorted[IGNORED_TICKS] };
         let problem = (usual.delay >= SLOW_DELAY_MIN).then_some(usual.cause);
         self.update_probation(problem.is_some());
 
-        DiskHealth {
+        let health = DiskHealth {
             problem,
             usual_delay: usual.delay,
             worst_delay: sorted[WINDOW_TICKS - 1].delay,
             log_wait: Duration::ZERO,
             is_settled: self.since_problem > self.probation && latest.delay < SLOW_DELAY_MIN,
-        }
+        };
+        debug_assert!(
+            health.usual_delay <= health.worst_delay,
+            "the usual delay is at most the worst, so two disks cannot each be better than the other"
+        );
+        debug_assert!(problem.is_none() || !health.is_settled, "a disk with a problem is not settled");
+        health
     }
 
     fn update_probation(&mut self, has_problem: bool) {
+        // The probation grows only if the disk had passed the previous one. Otherwise it would double at
+        // every tick of a single problem.
         if has_problem && self.since_problem >= self.probation {
+            // A disk that has worked for long enough starts again with the shortest probation.
             let is_relapse = self.since_problem < 2 * PROBATION_MAX;
             let probation = if is_relapse { 2 * self.probation } else { Duration::ZERO };
             self.probation = probation.clamp(PROBATION_MIN, PROBATION_MAX);
         }
+        debug_assert!(
+            !has_problem || self.probation >= PROBATION_MIN,
+            "every problem is followed by a probation"
+        );
+
         self.since_problem = if has_problem { Duration::ZERO } else { self.since_problem + TICK };
     }
 }

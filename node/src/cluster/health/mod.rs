@@ -21,7 +21,8 @@ use crate::cluster::view::ClusterView;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
-/// With a longer delay, the node's replicas are too far behind to serve reads.
+/// The log counts as stuck once a write takes this long. The node's replicas may then be too far behind to
+/// serve reads.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
 
 call!(pub(crate) HealthCall = 43: () => HealthReport);
@@ -30,7 +31,7 @@ call!(pub(crate) HealthCall = 43: () => HealthReport);
 pub struct HealthReport {
     pub disk: DiskHealth,
     pub(crate) is_stopping: bool,
-    /// To each peer that the node has connected to.
+    /// The round-trip time to each connected peer that has answered a ping.
     pub round_trips: BTreeMap<NodeId, Duration>,
     /// The node itself, and the members with which it has connections in both directions. `None` if unknown.
     pub(crate) linked_nodes: Option<BTreeSet<NodeId>>,
@@ -74,13 +75,16 @@ impl Health {
         self.disk().is_settled && !self.draining.is_cancelled()
     }
 
-    /// Returns whether the log is stuck while a quorum's work. Raft's own state may then stand still.
+    /// Returns whether this node's log is stuck on its disk, while a quorum of one of its shards has better
+    /// disks. That shard can go on without this node, whose Raft state may then be outdated without showing
+    /// it.
     pub(crate) fn is_left_behind(&self) -> bool {
         let disk = self.disk();
         if disk.problem.is_none() || disk.log_wait.max(self.log.stats().latest_sync_time) < STUCK_AFTER {
             return false;
         }
 
+        // If every quorum is as slow, the shards wait too, and this node misses nothing.
         let better = self.peer_reports().into_iter().filter(|(_, peer)| peer.disk.is_better_than(&disk));
         let better = better.map(|(node, _)| node).collect();
         self.cluster_view
@@ -96,7 +100,8 @@ impl Health {
         let mut linked = self.cluster_view.nodes();
 
         let state = self.state();
-        // A late report is no sign of a broken link.
+        // A link counts as broken only if the peer's own report lacks this node. A missing report may just be
+        // late, and an older release reports no links.
         let reaches_back = |node: &NodeId| {
             let report = state.peer_reports.get(node).filter(|report| report.linked_nodes.is_some());
             report.is_none_or(|report| report.round_trips.contains_key(&own_id))
@@ -119,6 +124,7 @@ impl Health {
     /// Returns a new report of this node, and of each peer that responds and supports them.
     pub async fn fetch_reports(&self) -> BTreeMap<NodeId, HealthReport> {
         let mut reports = self.fetch_peer_reports().await;
+        // A report without links only stands in for an older release, and has no measurements to show.
         reports.retain(|_, report| report.linked_nodes.is_some());
         reports.insert(self.cluster_view.config.node, self.own_report());
         reports
@@ -130,6 +136,8 @@ impl Health {
             // Only a node that can lead needs the reports.
             if !self.cluster_view.replicas.open_replicas().is_empty() {
                 let reports = self.fetch_peer_reports().await;
+                // Replace all reports, so that a peer that has stopped answering is not chosen for its
+                // earlier health.
                 self.state().peer_reports = reports;
             }
         }
@@ -145,7 +153,8 @@ impl Health {
     async fn fetch_report(&self, node: NodeId) -> Option<HealthReport> {
         let peers = &self.cluster_view.peers;
         match HealthCall::send(peers, node, ANY_SHARD, &(), Instant::now() + POLL_TIMEOUT).await {
-            // Releases up to 0.4.0 only say whether they can lead.
+            // Releases up to 0.4.0 only say whether they can lead. Those that can get an empty report, so
+            // that they remain candidates during an upgrade.
             Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => {
                 leadership::can_lead(peers, node).await.then(HealthReport::default)
             }
