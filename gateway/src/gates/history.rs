@@ -35,6 +35,7 @@ impl History {
             active: gate.queue.active_count,
         };
         samples.push_back((Instant::now(), sample));
+        debug_assert!(samples.len() <= SAMPLES_MAX, "a full history drops a sample for each new one");
     }
 
     pub(super) fn samples(&self) -> Vec<GateSampleJson> {

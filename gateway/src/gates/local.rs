@@ -216,6 +216,8 @@ impl Usage {
             self.tracked_count.fetch_add(1, Ordering::Relaxed);
             PassUsage { pass, used_at: now, is_unreported: true, has_exited: false, refilled_at: now }
         });
+        debug_assert!(usage.used_at <= now, "the uses of a pass are counted in the order of their times");
+
         usage.has_exited = is_exit || (usage.has_exited && usage.pass == pass);
         usage.pass = pass;
         usage.used_at = now;
@@ -227,13 +229,18 @@ impl Usage {
         if is_allowed {
             usage.refilled_at = refilled_at;
         }
+        debug_assert!(
+            usage.refilled_at <= now + RATE_PERIOD,
+            "a pass has its whole allowance again within one period"
+        );
         is_allowed
     }
 
     fn retain(&self, is_valid: impl Fn(Pass) -> bool) {
         for mut passes in self.lock_each_part() {
             let removed_count = passes.extract_if(|_, usage| !is_valid(usage.pass)).count();
-            self.tracked_count.fetch_sub(removed_count, Ordering::Relaxed);
+            let previous_count = self.tracked_count.fetch_sub(removed_count, Ordering::Relaxed);
+            debug_assert!(previous_count >= removed_count, "every entry was counted when it was inserted");
         }
     }
 }
@@ -351,12 +358,20 @@ impl LocalGate {
         let soon = time::now().after(DurationMillis(idle.0 / 2));
         self.usage.retain(|pass| self.is_valid(pass));
 
-        let is_due = |usage: &PassUsage| match usage.pass {
-            Pass::Admitted { number, .. } if usage.is_unreported => {
-                usage.has_exited || self.deadline(number).is_some_and(|deadline| deadline <= soon)
+        let is_due = |usage: &PassUsage| {
+            debug_assert!(
+                usage.is_unreported || !usage.has_exited,
+                "an exit is forgotten once it is reported"
+            );
+            match usage.pass {
+                Pass::Admitted { number, .. } if usage.is_unreported => {
+                    usage.has_exited || self.deadline(number).is_some_and(|deadline| deadline <= soon)
+                }
+                Pass::FailedOpen { expires_at } if usage.is_unreported => {
+                    usage.has_exited || expires_at <= soon
+                }
+                _ => false,
             }
-            Pass::FailedOpen { expires_at } if usage.is_unreported => usage.has_exited || expires_at <= soon,
-            _ => false,
         };
         if !self.usage.lock_each_part().any(|passes| passes.values().any(is_due)) {
             return Vec::new();
