@@ -201,17 +201,17 @@ impl RequestWithoutPass<'_> {
     }
 }
 
-/// For a method that a redirect cannot take to the waiting page.
+/// Refuses a browser's request whose method a redirect cannot take to the waiting page.
 fn refuse_browser() -> Response {
     try_later("This request was not processed. Reload the page to enter the waiting room.\n")
 }
 
-/// Plain text, because proxies show it to the visitor.
+/// Returns a 429 in plain text, because proxies show its body to the visitor.
 fn try_later(text: &'static str) -> Response {
     (StatusCode::TOO_MANY_REQUESTS, [NO_STORE, RETRY_SOON], text).into_response()
 }
 
-/// nginx understands this status, so it never becomes 401.
+/// Refuses a blocked address. nginx understands 403, so `status=401` does not apply to it.
 pub(super) fn blocked() -> Response {
     (StatusCode::FORBIDDEN, [NO_STORE], "This site does not accept visitors from your address.\n")
         .into_response()
@@ -225,7 +225,7 @@ pub(super) fn waiting_url(origin: &str, return_uri: &[u8]) -> String {
     )
 }
 
-/// After a 302, a browser would repeat a form's `POST` as a `GET`.
+/// Redirects to `url`. A form gets a 307, because after a 302 a browser would repeat its `POST` as a `GET`.
 pub(super) fn redirect(url: &str, is_form: bool) -> Response {
     let status = if is_form { StatusCode::TEMPORARY_REDIRECT } else { StatusCode::FOUND };
     (status, [NO_STORE], [(LOCATION, url)]).into_response()

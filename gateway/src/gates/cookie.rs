@@ -11,10 +11,11 @@ use ring::hmac;
 use siphasher::sip128::SipHasher24;
 use subtle::ConstantTimeEq;
 
-/// A visitor can join long before the opening.
+/// The cookie's lifetime. It is long, because a visitor can join a queue long before the gate opens.
 const MAX_AGE_SECS: u32 = 30 * 86_400;
 const BYTES_MAX: usize = 64;
-/// A parent domain can set cookies of the same name.
+/// How many cookies with the gate's name are tried. A request can have several, because a parent domain can
+/// set one of the same name.
 const CANDIDATES_MAX: usize = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -38,7 +39,8 @@ pub(super) enum Pass {
         number: u32,
         clock: PassClock,
     },
-    /// From a node without a quorum. The shard does not know it, so nothing renews it.
+    /// Issued by a node that was cut off from the quorum. The shard does not know this pass, so nothing
+    /// renews it.
     FailedOpen {
         expires_at: UnixMillis,
     },
@@ -77,7 +79,8 @@ pub(super) struct CookieSigner {
 
 impl CookieSigner {
     pub(super) fn new(gate: &GroupId, shard_key: &[u8; 32]) -> CookieSigner {
-        // The key also hashes codes, whose messages start with a group. No group has a colon.
+        // The shard's key also hashes access codes, in messages that start with a group's name. No such name
+        // has a colon, so no code's hash can equal this key.
         let key =
             hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, shard_key), format!("gate:{gate}").as_bytes());
         let name = format!("flashsale_gate_{gate}");

@@ -1,4 +1,5 @@
-//! A node's copy of each gate and its passes, and the use of those passes that the shard does not know yet.
+//! A node's copy of each gate and its passes, and the visitors' activity that it has not yet reported to the
+//! shard.
 
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
@@ -27,14 +28,19 @@ use crate::http::limits::any_network_contains;
 use crate::http::problem::{ErrorCode, Problem};
 use crate::http::time;
 
-/// The age at which a copy means that this node has no quorum. It outlasts an election.
+/// If its copy of a gate is this old, a node assumes that it is cut off from the shard's quorum. The time is
+/// longer than an election, so that a failover does not count as an outage.
 const OUTAGE_MIN: Duration = Duration::from_secs(10);
-/// The most passes from failing open whose rate is limited. The shard bounds the others.
+/// Once the node tracks this many passes of a gate, it stops counting the requests of passes from failing
+/// open. Nothing else bounds their number, whereas the shard bounds the passes that it issues.
 const TRACKED_PASSES_MAX: usize = 4 * PASSES_MAX as usize;
-/// A pass can spend the requests of this period at once.
+/// The period of a pass's rate limit. A pass can make all the requests of one period in a single burst.
 const RATE_PERIOD: Duration = Duration::from_secs(60);
+/// The tables of visitors are split into this many parts, so that concurrent checks rarely wait for a lock.
 const USAGE_PART_COUNT: usize = 32;
-/// In each part. Together, that is several seconds of the polls of the longest line.
+/// The most unreported polls that one part of the table keeps. Further polls are dropped. All parts together
+/// hold the polls that the longest possible queue sends in several seconds, and a report empties them about
+/// once a second.
 const UNREPORTED_POLLS_MAX: usize = 8_192;
 
 #[derive(Default)]
@@ -43,7 +49,7 @@ pub(crate) struct LocalGates {
     pub(super) waiting_pages: WaitingPages,
 }
 
-/// One reading of a gate.
+/// A copy of a gate, as one read from its shard returned it. The next read replaces it.
 pub(super) struct LocalGate {
     pub(super) view: GateView,
     pub(super) shard: ShardId,
@@ -51,20 +57,26 @@ pub(super) struct LocalGate {
     pub(super) cookie: CookieSigner,
     bypassed_networks: Vec<IpNet>,
     blocked_networks: Vec<IpNet>,
-    /// Each pass's number and deadline, sorted.
+    /// Each pass's number and the time at which it becomes idle, sorted by number. The time is 0 for a turn
+    /// that its visitor has not claimed yet.
     passes: Vec<(u32, UnixMillis)>,
+    /// When the read was sent. The copy has every change that was acknowledged before then.
     requested_at: Instant,
-    /// Shared by all readings.
+    /// Each copy of the gate takes this over from the previous one.
     pub(super) usage: Arc<Usage>,
 }
 
+/// What this node has seen of a gate's visitors.
 #[derive(Default)]
 pub(super) struct Usage {
-    /// Each part has its own lock. A visitor is always in the same one, so a pass's limit is exact.
+    /// The latest use of each visitor's pass. A visitor always belongs to the same part, so one lock covers
+    /// all their requests, and their rate limit is exact.
     parts: [Mutex<UsedPasses>; USAGE_PART_COUNT],
-    /// The entries in all parts.
+    /// The number of entries in all parts, kept apart so that reading it needs no lock.
     tracked_count: AtomicUsize,
+    /// The number of passes that this node has issued by failing open, and not yet reported.
     pub(super) unreported_failed_open: AtomicU64,
+    /// For each waiting visitor who has polled, how long they now count as present.
     unreported_polls: [Mutex<HashMap<VisitorId, DurationMillis>>; USAGE_PART_COUNT],
     /// When the shard was last too busy to be read.
     overloaded_at: Mutex<Option<Instant>>,
@@ -96,7 +108,7 @@ impl LocalGates {
         self.by_name.read().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
     }
 
-    /// Returns this node's copy. Only a new gate needs the leader.
+    /// Returns this node's copy of a gate. If it has none yet, reads the gate from the leader.
     pub(super) async fn gate(
         &self,
         context: &HandlerContext,
@@ -106,6 +118,8 @@ impl LocalGates {
         if let Some(gate) = self.get(name) {
             return Ok(gate);
         }
+
+        // Anyone can ask for a name that is no gate, and each such request would reach the leader.
         let _permit = context
             .limiter
             .poll_limits
@@ -131,12 +145,15 @@ impl LocalGates {
                 return Err(no_such_gate());
             }
             Err(problem) => {
+                // The copy ages under overload as it does in an outage. Remember the cause, or a crowd could
+                // open the gate by overloading its shard.
                 if let Some(gate) = self.get(name).filter(|_| problem.code() == ErrorCode::Overloaded) {
                     *lock(&gate.usage.overloaded_at) = Some(Instant::now());
                 }
                 return Err(problem);
             }
         };
+
         passes.sort_unstable();
         let key = context.backend.shard_client.access_code_key(shard).ok_or(SubmitError::Unavailable)?;
         let paths = PathRules::new(&view.settings);
@@ -147,9 +164,12 @@ impl LocalGates {
 
         let mut gates = gates();
         let old = gates.get(name);
+        // Concurrent reads can finish in any order. An older result must not bring back passes that have
+        // ended.
         if let Some(newer) = old.filter(|old| old.requested_at > requested_at) {
             return Ok(Arc::clone(newer));
         }
+
         let usage = old.map(|old| Arc::clone(&old.usage)).unwrap_or_default();
         let gate = Arc::new(LocalGate {
             view,
@@ -171,7 +191,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Ids are random, so any byte spreads them evenly.
+/// Returns the part of the tables that has a visitor. Ids are random, so their first byte spreads them
+/// evenly.
 fn part_of(id: VisitorId) -> usize {
     usize::from(id.0[0]) % USAGE_PART_COUNT
 }
@@ -187,6 +208,7 @@ impl Usage {
 
     pub(super) fn record_poll(&self, id: VisitorId, presence: DurationMillis) {
         let mut polls = lock(&self.unreported_polls[part_of(id)]);
+        // A dropped poll is like a lost report, and a visitor's presence is long enough to outlast one.
         if polls.len() < UNREPORTED_POLLS_MAX {
             polls.insert(id, presence);
         }
@@ -196,7 +218,8 @@ impl Usage {
         self.unreported_polls.iter().flat_map(|part| take(&mut *lock(part))).collect()
     }
 
-    /// Records that a visitor has fetched their pass. It takes nothing from the pass's rate.
+    /// Records that a visitor has fetched their pass, so that the shard does not end their turn as unclaimed.
+    /// This does not count toward the pass's rate limit.
     pub(super) fn record_claim(&self, id: VisitorId, pass: Pass) {
         self.count(id, pass, false, None);
     }
@@ -209,7 +232,8 @@ impl Usage {
             return true;
         }
 
-        // Reading the clock under the lock keeps a pass's times in order.
+        // Read the clock under the lock. Otherwise a thread that had waited for it could store an older time
+        // over a newer one.
         let mut passes = self.lock_part(id);
         let now = Instant::now();
         let usage = passes.entry(id).or_insert_with(|| {
@@ -218,11 +242,15 @@ impl Usage {
         });
         debug_assert!(usage.used_at <= now, "the uses of a pass are counted in the order of their times");
 
+        // The last page still loads its files after an exit, and those requests must not undo it. A new pass
+        // starts without the exit of the previous one.
         usage.has_exited = is_exit || (usage.has_exited && usage.pass == pass);
         usage.pass = pass;
         usage.used_at = now;
         usage.is_unreported = true;
 
+        // Each request delays the refill by its share of the period. A refused request does not, so a client
+        // that keeps trying still gets its rate.
         let refilled_at = usage.refilled_at.max(now)
             + requests_per_minute.map_or(Duration::ZERO, |rate| RATE_PERIOD / rate.max(1));
         let is_allowed = refilled_at <= now + RATE_PERIOD;
@@ -284,7 +312,8 @@ impl LocalGate {
         contains_client(&self.blocked_networks, client)
     }
 
-    /// Comparing hashes reveals nothing about the secret.
+    /// Returns whether the address or the bypass secret lets a request skip the gate. The comparison need not
+    /// take constant time, because it compares hashes, whose prefix reveals nothing about the secret.
     pub(super) fn is_bypassed_by(&self, headers: &HeaderMap, client: ClientLookup<'_>) -> bool {
         let has_secret =
             |hash| headers.get("flashsale-bypass").is_some_and(|it| hash_secret(it.as_bytes()) == hash);
@@ -292,7 +321,8 @@ impl LocalGate {
             || self.view.options().bypass_secret_hash.is_some_and(has_secret)
     }
 
-    /// Returns whether the shard may still wait for the visitor of a pass.
+    /// Returns whether the shard may still be waiting for a visitor to claim the pass with this number. That
+    /// includes a pass that is newer than this copy.
     pub(super) fn may_be_unclaimed(&self, number: u32) -> bool {
         self.view.options().keep_place_for.is_some()
             && self.deadline(number).is_none_or(|time| time == UnixMillis(0))
@@ -302,7 +332,8 @@ impl LocalGate {
         self.requested_at.elapsed() >= OUTAGE_MIN
     }
 
-    /// An outage does not open a gate that the operator or the stock has closed, and overload is no outage.
+    /// Returns whether this node may issue passes by itself during an outage. It may not if the operator or a
+    /// lack of stock has closed the gate, or if the shard was recently overloaded rather than down.
     pub(super) fn may_fail_open(&self) -> bool {
         let GateView { settings, queue, slot_count, .. } = &self.view;
         let is_closed = queue.settings.paused
@@ -333,11 +364,14 @@ impl LocalGate {
             .map(|index| self.passes[index].1)
     }
 
-    /// Ignores the deadline, so that only the shard ends a pass, and an outage ends none.
+    /// Returns whether a pass admits its visitor. The deadline of a pass from the shard is ignored: only the
+    /// shard ends such a pass, so that visitors keep theirs during an outage.
     pub(super) fn is_valid(&self, pass: Pass) -> bool {
         let own = self.view.clock;
         match pass {
             Pass::Admitted { number, clock } => {
+                // Numbers start again in each epoch. Within one, a pass that was issued after this copy was
+                // read cannot be in it, and must work nevertheless.
                 clock.epoch == own.epoch
                     && (clock.issued_total > own.issued_total || self.deadline(number).is_some())
             }
@@ -356,6 +390,8 @@ impl LocalGate {
     pub(super) fn take_visits(&self) -> Vec<(VisitorId, Visit)> {
         let idle = self.view.queue.settings.admission_duration;
         let soon = time::now().after(DurationMillis(idle.0 / 2));
+
+        // Nothing else removes the entries of passes that have ended.
         self.usage.retain(|pass| self.is_valid(pass));
 
         let is_due = |usage: &PassUsage| {
@@ -383,6 +419,7 @@ impl LocalGate {
             for (&id, usage) in passes.iter_mut().filter(|(_, usage)| usage.is_unreported) {
                 usage.is_unreported = false;
                 let number = usage.pass.number();
+                // Report an age and not a time, because this node's clock can differ from log time.
                 let age = DurationMillis((now - usage.used_at).as_millis().try_into().unwrap_or(u64::MAX));
                 visits.push((
                     id,
@@ -393,9 +430,10 @@ impl LocalGate {
         visits
     }
 
-    /// Keeps visits whose report failed for the next one.
+    /// Marks visits as unreported again after their report has failed, so that the next report includes them.
     pub(super) fn put_back(&self, visits: &[(VisitorId, Visit)]) {
         for (id, visit) in visits {
+            // The visitor may have a new pass by now, which the old pass's exit must not end.
             if let Some(usage) = self.usage.lock_part(*id).get_mut(id)
                 && usage.pass.number() == visit.number
             {

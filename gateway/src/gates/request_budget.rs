@@ -8,12 +8,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use engine::types::gate::VisitorAddress;
 use tokio::time::Instant;
 
-/// The requests of this time can come at once.
+/// The requests that the rate allows in this time can all come in one burst.
 const BURST_US: u64 = 10_000_000;
-/// Addresses share these, so that a crowd takes no memory.
+/// Addresses are hashed to this many buckets, so that memory does not grow with the number of clients.
 const BUCKET_COUNT: usize = 1_024;
 
-/// Each bucket is the time at which it is full again.
+/// Token buckets for all requests and for each address. A bucket is stored as the time at which it is full
+/// again, in microseconds since `started_at`, so one atomic update can take from it.
 pub(super) struct RequestBudget {
     started_at: Instant,
     total: AtomicU64,
@@ -33,7 +34,8 @@ impl Default for RequestBudget {
 }
 
 impl RequestBudget {
-    /// One address gets half the rate, so that a scraper cannot lock out the others.
+    /// Counts a request, and returns whether it is within the budget. One address gets at most half the rate,
+    /// so that a scraper cannot lock out the others.
     pub(super) fn take(&self, per_minute: u32, client: Option<IpAddr>) -> bool {
         let now_us = u64::try_from(self.started_at.elapsed().as_micros()).unwrap_or(u64::MAX);
         let interval_us = 60_000_000 / u64::from(per_minute.max(1));
@@ -43,6 +45,8 @@ impl RequestBudget {
             bucket.fetch_update(Relaxed, Relaxed, spend).is_ok()
         };
 
+        // The address's bucket comes first, so that the requests which it refuses take nothing from the
+        // total.
         client.is_none_or(|client| take(self.bucket_of(client), 2 * interval_us))
             && take(&self.total, interval_us)
     }

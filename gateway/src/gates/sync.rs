@@ -21,10 +21,12 @@ use crate::handler::context::{HandlerContext, with_deadline};
 use crate::http::problem::ErrorCode;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// A request for a new gate loads it at once. This prepares a node that gets its first request during an outage.
+/// How often a node looks for gates that it has no copy of. A request also loads a gate, but cannot do so
+/// during an outage, so the node needs its copy beforehand.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// Bounds the work per second. Further products of a group do not count.
+/// The most products of a group whose stock a gate follows. It bounds the work of each round, and the stock
+/// of further products is ignored.
 const FOLLOWED_PRODUCTS_MAX: usize = 10_000;
 
 /// Runs until it is dropped. Each gate has its own loop, so that a shard without a quorum delays no other.
@@ -82,6 +84,7 @@ async fn follow(context: &HandlerContext, gates: &LocalGates, name: GroupId) -> 
                 report(context, &gate).await;
             }
         };
+        // The pause runs during the round, so that a slow round does not delay the next one further.
         tokio::join!(round, sleep(INTERVAL));
     }
     name
@@ -92,12 +95,16 @@ async fn report(context: &HandlerContext, gate: &LocalGate) {
         let command = AccessCommand::Gate(gate.view.name.clone(), GateAction::Report(report));
         context.submit(gate.shard, Command::Access(Box::new(command)), None, deadline())
     };
+
+    // Take the activity even if the gate is deleted, so that the tables do not keep it.
     let visits = gate.take_visits();
     let polls = gate.usage.take_polls();
     if gate.view.is_deleted {
         return;
     }
 
+    // A failed report is repeated even if it may have been applied. That is harmless, whereas a lost one
+    // could end the pass or the place of an active visitor.
     let reporting_visits = join_all(visits.chunks(VISITS_PER_REPORT).map(|part| async {
         let visits = part.iter().map(|(_, visit)| visit.clone()).collect();
         if submit(GateReport { visits, ..GateReport::default() }).await.is_err() {
@@ -117,9 +124,13 @@ async fn report(context: &HandlerContext, gate: &LocalGate) {
     }));
     tokio::join!(reporting_visits, reporting_polls);
 
+    // Report the stock only if it has changed, or every node would write a log entry in every round.
     let known = gate.view.stock.as_ref().map(|stock| (stock.units, stock.is_sold_out));
     let stock =
         read_stock(context, gate).await.filter(|stock| Some((stock.units, stock.is_sold_out)) != known);
+
+    // The shard adds this count to a total, so it is reported again only if the report certainly had no
+    // effect.
     let failed_open_count = gate.usage.unreported_failed_open.swap(0, Ordering::Relaxed);
     if (stock.is_some() || failed_open_count > 0)
         && let Err(problem) = submit(GateReport { stock, failed_open_count, ..GateReport::default() }).await
@@ -139,10 +150,14 @@ async fn read_stock(context: &HandlerContext, gate: &LocalGate) -> Option<GateSt
     };
     let filter = ProductFilter { sku: None, group: Some(group.clone()) };
     let mut products = context.backend.shard_client.cached_products(&filter, None, FOLLOWED_PRODUCTS_MAX);
+
+    // The version lets the shard ignore a node whose cache lags. It is summed before products are filtered
+    // out, so that it does not fall when one closes.
     let version = products.iter().map(|product| product.stock.version).reduce(u64::saturating_add)?;
     products.retain(|it| {
         !*it.details.requires_code && !matches!(it.status, ProductStatus::Closed | ProductStatus::Archived)
     });
+
     let on_sale = |product: &ProductView| {
         if product.status == ProductStatus::Open { product.stock.available } else { 0 }
     };

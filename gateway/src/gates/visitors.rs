@@ -174,13 +174,15 @@ async fn enter(
     let mut visitor = VisitorRequest { context, gate, id, request };
     let pass = match visitor.pass_in_outage() {
         Some(pass) => Some(pass),
-        // The page reports errors, and retries.
+        // An error is dropped here. The visitor gets the waiting page, which asks again and shows any error.
         None => visitor.enter_if_room().await.ok().and_then(|place| pass_of(&place)),
     };
     Ok(if pass.is_some() { visitor.with_pass(pass, to_site) } else { refusal })
 }
 
-/// Returns the value of `to` that counts, and its URL. After an origin and a slash, no text can name another host.
+/// Returns the accepted value of `to`, and its URL. Any other value is replaced by the home page, so that the
+/// gate cannot redirect to a foreign site. Each URL starts with one of the gate's origins and a slash, so the
+/// rest cannot change the host.
 fn return_target(gate: &LocalGate, origin: &str, to: Option<String>) -> (String, String) {
     let is_on_site =
         |url: &str| url.match_indices('/').nth(2).is_some_and(|(at, _)| gate.has_origin(&url[..at]));
@@ -224,6 +226,7 @@ async fn join(
     if let Some(response) = visitor.answer_without_shard() {
         return Ok(response);
     }
+
     let buyer = BuyerId::from(visitor.id);
     let product_or_group = &ProductId::from(&name);
     let level = visitor.admit_join()?.max(1);
@@ -233,6 +236,7 @@ async fn join(
         .challenge_enforcer
         .enforce_always(&*context.backend.shard_client, &visitor.request.headers, scope, level)
         .await?;
+
     let place = match code {
         None => visitor.join(Entrance::Queue).await?,
         Some(code) => {
@@ -292,15 +296,18 @@ impl VisitorRequest {
         Ok(VisitorRequest { context, gate, id, request })
     }
 
-    /// During an outage, returns the visitor's pass, or a new one if the gate fails open. They keep any place.
+    /// During an outage, returns the visitor's pass, or a new one if the gate fails open. The visitor's id
+    /// does not change, so they keep any place in the queue.
     fn pass_in_outage(&self) -> Option<Pass> {
         if !self.gate.is_cut_off() {
             return None;
         }
+
         let own = self.gate.cookie.read(&self.request.headers)?.pass.filter(|&pass| self.gate.is_valid(pass));
         if own.is_some() || !self.gate.may_fail_open() {
             return own;
         }
+
         self.gate.usage.unreported_failed_open.fetch_add(1, Ordering::Relaxed);
         self.context.metrics.gate_failed_open.inc();
         Some(Pass::FailedOpen {
@@ -326,6 +333,8 @@ impl VisitorRequest {
     }
 
     async fn enter_if_room(&mut self) -> Result<Box<GatePlace>, Problem> {
+        // A join without a challenge is only for an unsuspicious client while nobody waits. Anyone else may
+        // already have a place or a pass, which a read finds without a log entry.
         if self.gate.view.queue.waiting_count == 0 && self.admit_join().is_ok_and(|level| level == 0) {
             return self.join(Entrance::IfRoom).await;
         }
@@ -342,14 +351,17 @@ impl VisitorRequest {
             query_replica_or_leader(&self.context, self.gate.shard, query, client_ip, deadline).await?,
         )?;
 
+        // A visitor who was absent, or whose pass went idle, must join again to get their position back. They
+        // solved no new challenge, so the entrance must not give them a new place in the queue.
         if place.is_away() {
             return self.join(Entrance::IfRoom).await.map_err(|problem| match problem.code() {
-                // The entry has just been purged.
+                // The entry was purged after the read, so the visitor has no place to return to.
                 ErrorCode::NotAdmitted => Problem::not_found(),
                 _ => problem,
             });
         }
-        // A replica that lags can still have a pass that the check refuses, which would be a redirect loop.
+        // A replica that lags can still have a pass that has ended. The check would refuse it and send the
+        // visitor back here, in a loop of redirects.
         if pass_of(&place).is_some_and(|pass| !self.gate.is_valid(pass)) {
             return Err(Problem::not_found());
         }
@@ -358,6 +370,8 @@ impl VisitorRequest {
         Ok(place)
     }
 
+    /// Notes for the next report that the visitor is still there. Without it, the shard would mark a waiting visitor
+    /// absent, or end a turn as unclaimed.
     fn record_presence(&self, place: &GatePlace) {
         if let Some(presence) = place.presence_to_report() {
             self.gate.usage.record_poll(self.id, presence);
@@ -373,6 +387,7 @@ impl VisitorRequest {
             .limiter
             .acquire_shard_permit(shard, || context.backend.shard_client.queue_delay(shard))?;
 
+        // A shard on older rules does not accept a join that has an address.
         let address = self.request.client_ip.filter(|_| context.has(Feature::GateOptions, shard));
         let action = GateAction::join(self.id.into(), address.map(Into::into), entrance);
         let command = Command::Access(Box::new(AccessCommand::Gate(self.gate.view.name.clone(), action)));
