@@ -58,7 +58,7 @@ pub(super) struct LocalGate {
     bypassed_networks: Vec<IpNet>,
     blocked_networks: Vec<IpNet>,
     /// Each pass's number and the time at which it becomes idle, sorted by number. The time is 0 for a turn
-    /// that its visitor has not claimed yet.
+    /// that its visitor has not claimed yet, and never comes for a pass that no use can extend.
     passes: Vec<(u32, UnixMillis)>,
     /// When the read was sent. The copy has every change that was acknowledged before then.
     requested_at: Instant,

@@ -370,8 +370,8 @@ impl VisitorRequest {
         Ok(place)
     }
 
-    /// Notes for the next report that the visitor is still there. Without it, the shard would mark a waiting visitor
-    /// absent, or end a turn as unclaimed.
+    /// Notes for the next report that the visitor is still there. Without it, the shard would mark a waiting
+    /// visitor absent, or end a turn as unclaimed.
     fn record_presence(&self, place: &GatePlace) {
         if let Some(presence) = place.presence_to_report() {
             self.gate.usage.record_poll(self.id, presence);

@@ -49,7 +49,8 @@ fn can_coalesce(adjacent_entries: &[(u64, EntryLocation)], location: &EntryLocat
         return true;
     };
 
-    // Cleaning can store an entry before its predecessor. There is then no gap, and it needs its own read.
+    // Cleaning can move an entry behind its successor. The subtraction then fails, and the two are read
+    // separately.
     let gap = location.offset.checked_sub(last.offset + last.record_bytes);
     Arc::ptr_eq(&last.segment, &location.segment)
         && gap.is_some_and(|gap| gap <= GAP_BYTES_MAX)

@@ -104,7 +104,8 @@ pub(super) fn replay_until_damage(
     (scanner.replay_state, result)
 }
 
-/// A frame header whose sequence number is higher than the expected one. It proves that a synced frame was lost.
+/// A frame header whose sequence number is higher than the expected one. It proves that a synced frame was
+/// lost.
 struct LaterFrame {
     offset: u32,
     sequence: u64,

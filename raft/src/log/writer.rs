@@ -124,7 +124,7 @@ impl Writer {
     fn write_frame(&mut self, batch: &mut VecDeque<WriteRequest>) -> Result<(), Error> {
         self.start_frame()?;
 
-        // A scrub leaves the rest of the segment unused. It cannot leave an empty segment, because recovery
+        // A scrub leaves the rest of the segment unused. It must not skip an empty one, because recovery
         // takes a segment without a frame for the end of the log.
         if self.advance_scrub()? && self.next_frame_offset != PAGE_BYTES {
             self.rotate_segment()?;

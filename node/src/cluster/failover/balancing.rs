@@ -19,8 +19,8 @@ use crate::replica::shard::inbox::InternalWork;
 use crate::replica::shard::message::ShardMessage;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How many checks in a row must choose the same node, unless the leader's disk has a problem. They take longer
-/// than a poll of the peers, so neither one outdated report nor a flapping node moves a leadership.
+/// How many checks in a row must choose the same node, unless the leader's disk has a problem. They take
+/// longer than a poll of the peers, so neither one outdated report nor a flapping node moves a leadership.
 const AGREEING_CHECKS_MIN: u32 = 6;
 /// Maximum lag of a transfer target, in entries. The shard is unavailable until the target has caught up.
 const TRANSFER_LAG_MAX: u64 = 64;
