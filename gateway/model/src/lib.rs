@@ -81,7 +81,7 @@ impl<T> ListPageJson<T> {
 }
 
 /// The latest time that RFC 3339 can represent: the end of the year 9999.
-const RFC3339_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
+pub const RFC3339_MAX: UnixMillis = UnixMillis(253_402_300_799_999);
 
 /// Formats a time with millisecond precision.
 pub fn format_rfc3339(time: UnixMillis) -> humantime::Rfc3339Timestamp {

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::fmt;
 
-use api_model::format_rfc3339;
+use api_model::{RFC3339_MAX, format_rfc3339};
 use bytes::Bytes;
 use engine::{Metadata, UnixMillis};
 use serde::ser::{Serialize, Serializer};
@@ -30,6 +30,41 @@ impl Serialize for MetadataJson<'_> {
 /// Serializes a time as RFC 3339 in UTC, with milliseconds.
 #[derive(Clone, Copy)]
 pub(crate) struct Timestamp(pub(crate) UnixMillis);
+
+impl Timestamp {
+    /// Writes the same bytes as `Serialize`. Formatting the date is most of that work, so the last one is reused.
+    pub(crate) fn write(self, json: &mut Vec<u8>) {
+        const DAY_MS: u64 = 86_400_000;
+        thread_local! {
+            /// Days since the Unix epoch, and their date.
+            static LAST_DATE: Cell<(u64, [u8; 10])> = const { Cell::new((0, *b"1970-01-01")) };
+        }
+
+        let time = self.0.min(RFC3339_MAX).0;
+        let (last_day, mut date) = LAST_DATE.get();
+        if time / DAY_MS != last_day {
+            date.copy_from_slice(&self.to_string().as_bytes()[..10]);
+            LAST_DATE.set((time / DAY_MS, date));
+        }
+
+        let ms = time % DAY_MS;
+        let mut text = *b"0000-00-00T00:00:00.000Z";
+        text[..10].copy_from_slice(&date);
+        write_digits(&mut text[11..13], ms / 3_600_000);
+        write_digits(&mut text[14..16], ms / 60_000 % 60);
+        write_digits(&mut text[17..19], ms / 1_000 % 60);
+        write_digits(&mut text[20..23], ms % 1_000);
+        write_unescaped(json, &text);
+    }
+}
+
+#[inline(always)]
+fn write_digits(digits: &mut [u8], mut number: u64) {
+    for digit in digits.iter_mut().rev() {
+        *digit = b'0' + (number % 10) as u8;
+        number /= 10;
+    }
+}
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -81,4 +116,22 @@ pub(crate) fn collect_json(
         BUFFER.set(buffer);
     }
     result
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timestamp_writes_what_it_serializes() {
+        // The step is under a day, so dates are both reused and replaced. The range includes a leap day.
+        let steps = (0..2_000).map(|step| 1_830_000_000_000 + step * 25_013_077);
+        for time in steps.chain([0, 86_399_999, 86_400_000, RFC3339_MAX.0, u64::MAX, 1]) {
+            let timestamp = Timestamp(UnixMillis(time));
+            let mut json = Vec::new();
+            timestamp.write(&mut json);
+
+            assert_eq!(json, serde_json::to_vec(&timestamp).expect("a string"), "{timestamp}");
+        }
+    }
 }

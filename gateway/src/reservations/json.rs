@@ -1,7 +1,5 @@
 //! The JSON form of a reservation and its payment.
 
-use std::io::Write;
-
 use api_model::{ApiEnum, ChargeJson, PaymentErrorJson, PaymentJson, schemas, time_text};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -143,8 +141,8 @@ impl<'a> ReservationJson<'a> {
         write_unescaped(after(json, r#","currency":"#), self.currency.0.as_bytes());
         to_writer(after(json, r#","reference":"#), &self.reference)?;
         write_unescaped(after(json, r#","status":"#), self.status.as_bytes());
-        write!(json, r#","created_at":"{}","expires_at":"{}""#, self.created_at, self.expires_at)
-            .map_err(serde_json::Error::io)?;
+        self.created_at.write(after(json, r#","created_at":"#));
+        self.expires_at.write(after(json, r#","expires_at":"#));
         to_writer(after(json, r#","order_id":"#), &self.order_id)?;
         match &self.stream_url {
             Some(url) => write_unescaped(after(json, r#","stream_url":"#), url.as_bytes()),
