@@ -1,5 +1,7 @@
 //! The pages that describe the routes of an HTTP listener: `/openapi.json`, `/docs` and the home page.
 
+use std::sync::{Arc, LazyLock};
+
 use axum::extract::State;
 use axum::http::header;
 use axum::routing::{self, MethodRouter};
@@ -14,10 +16,13 @@ use crate::http::html::{self, ContentSecurityPolicy, HtmlPage, escape};
 /// rendered only after all routes are added. `Bytes` lets concurrent responses share one buffer.
 #[derive(Clone)]
 pub(super) struct DocsPages {
-    openapi_json: Bytes,
+    /// Rendered on first use, because that is a large part of a node's start, and most nodes never serve it.
+    openapi_json: Arc<LazyLock<Bytes, RenderJson>>,
     api_reference: HtmlPage,
     home: HtmlPage,
 }
+
+type RenderJson = Box<dyn FnOnce() -> Bytes + Send>;
 
 /// A route, as listed on the home page.
 pub(super) struct HomePageRoute {
@@ -37,11 +42,11 @@ const HOME_PAGE_LINKS: [(&str, &str, &str); 3] = [
 
 impl DocsPages {
     /// Renders the pages. In `routes`, entries with the same `section` must be adjacent.
-    pub(super) fn render(assets: &Assets, document: &OpenApi, routes: &[HomePageRoute]) -> DocsPages {
+    pub(super) fn render(assets: &Assets, document: OpenApi, routes: &[HomePageRoute]) -> DocsPages {
         // The OpenAPI viewer's markup has inline `style` attributes, so its policy must allow them.
         let viewer_csp = ContentSecurityPolicy::default().allow("style-src-attr", &["'unsafe-inline'"]);
         DocsPages {
-            openapi_json: openapi::to_json(document).into(),
+            openapi_json: Arc::new(LazyLock::new(Box::new(move || openapi::to_json(&document).into()))),
             api_reference: html::render_app_shell(assets, "API reference · flashsale", "docs", &viewer_csp),
             home: render_home_page(assets, routes),
         }
@@ -57,7 +62,7 @@ pub(super) fn routes() -> [(ApiOperation, MethodRouter<DocsPages>); 3] {
             get("/openapi.json", "get_openapi", "Retrieve the OpenAPI document")
                 .raw_response(JSON, "Returns this document."),
             routing::get(async |State(docs): State<DocsPages>| {
-                ([(header::CONTENT_TYPE, JSON)], docs.openapi_json)
+                ([(header::CONTENT_TYPE, JSON)], Bytes::clone(&docs.openapi_json))
             }),
         ),
         (

@@ -184,7 +184,7 @@ fn build_router(routes: Vec<Route>, route_set: RouteSet, buyer_auth: &BuyerAuth,
     }
     let (router, document) = router.split_for_parts();
     let router = router.method_not_allowed_fallback(method_not_allowed).fallback(route_not_found);
-    router.with_state(DocsPages::render(assets, &document, &home_page_routes))
+    router.with_state(DocsPages::render(assets, document, &home_page_routes))
 }
 
 fn home_page_route(Route { operation, tag, .. }: &Route) -> HomePageRoute {
