@@ -1,5 +1,6 @@
 //! Helpers for running work on tokio's blocking thread pool and for locking mutexes.
 
+use std::any::Any;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Error returned when a blocking task panics or the runtime is shutting down.
@@ -23,7 +24,16 @@ pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
         tokio::time::sleep(delay).await;
         return Ok(work());
     }
-    Ok(tokio::task::spawn_blocking(work).await?)
+
+    let result = spawn(Box::new(move || Box::new(work()))).await?;
+    Ok(*result.downcast().expect("the task returns what `work` returned"))
+}
+
+type AnyResult = Box<dyn Any + Send>;
+
+/// Not generic, because tokio's task code would be compiled again for each closure (ADR 31).
+fn spawn(work: Box<dyn FnOnce() -> AnyResult + Send>) -> tokio::task::JoinHandle<AnyResult> {
+    tokio::task::spawn_blocking(work)
 }
 
 /// Locks `mutex` even if it is poisoned, so that a panic in one thread does not stop other threads from

@@ -28,7 +28,7 @@ impl AccessBackend for NodeAccessBackend {
         shard: ShardId,
         query: Query,
     ) -> BoxFuture<'_, Option<Result<ShardResponse, Refusal>>> {
-        Box::pin(self.node.remote_cache.local_query(shard, query))
+        self.node.remote_cache.local_query(shard, query)
     }
 
     fn next_beacon_round(&self, time: UnixMillis) -> BeaconRound {

@@ -14,6 +14,7 @@ use engine::archive::ArchiveFileId;
 use engine::record_lists::{ListCursor, ListPage};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{BuyerId, ConsumerName, OrderId, ReservationId, ShardId, SubmitError, UnixMillis, codec};
+use futures_util::future::BoxFuture;
 use raft::peer::{PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::sync::{mpsc, oneshot};
@@ -169,9 +170,7 @@ impl RemoteReadState {
         let deadline = Instant::now() + timeout;
         let body =
             RemoteReadRequest::to_bytes(read(Reply::new()), sequence_min.load(Ordering::Relaxed), deadline);
-        // Boxed so that this path does not enlarge the futures of local reads.
-        let response =
-            Box::pin(self.cluster_view.call_replica(shard, RemoteReadCall::KIND, body, deadline)).await?;
+        let response = self.cluster_view.call_replica(shard, RemoteReadCall::KIND, body, deadline).await?;
         codec::decode(&response).map_err(|error| {
             debug!(%shard, %error, "cannot decode the response to a remote read");
             SubmitError::Unavailable
@@ -209,14 +208,24 @@ impl BackupPeerClient {
         deadline: Instant,
     ) -> Result<T, CallError> {
         let body = RemoteReadRequest::to_bytes(read(Reply::new()), 0, deadline);
-        let response = if self.node == self.remote_reads.node {
-            let response = timeout_at(deadline, self.remote_reads.handle_call(shard, &body)).await;
-            response.unwrap_or(Err(PeerRefusal::Expired)).map_err(CallError::Local)?
-        } else {
-            let response =
-                self.remote_reads.peers.call(self.node, shard.0, RemoteReadCall::KIND, body, deadline).await;
-            response.map_err(CallError::Peer)?
-        };
+        let response = self.send_body(shard, body, deadline).await?;
         codec::decode(&response).map_err(CallError::InvalidResponse)
+    }
+
+    fn send_body(
+        &self,
+        shard: ShardId,
+        body: Bytes,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Bytes, CallError>> {
+        Box::pin(async move {
+            if self.node == self.remote_reads.node {
+                let response = timeout_at(deadline, self.remote_reads.handle_call(shard, &body)).await;
+                return response.unwrap_or(Err(PeerRefusal::Expired)).map_err(CallError::Local);
+            }
+
+            let call = self.remote_reads.peers.call(self.node, shard.0, RemoteReadCall::KIND, body, deadline);
+            call.await.map_err(CallError::Peer)
+        })
     }
 }

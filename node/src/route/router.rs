@@ -6,6 +6,7 @@ use std::time::Duration;
 use engine::{
     AttemptKey, Command, CommandResult, KeyScope, Query, Refusal, ShardId, ShardResponse, SubmitError,
 };
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use raft::fatal_exit::abort_on_panic;
@@ -139,13 +140,14 @@ impl ShardRouter {
     ///
     /// # Errors
     /// [`SubmitError`] indicates whether the operation may have taken effect.
-    pub async fn request(
+    pub fn request(
         &self,
         shard: ShardId,
         op: ShardOp,
         deadline: Instant,
-    ) -> Result<CommandResult, SubmitError> {
-        self.dated_request(shard, op, None, deadline).await
+    ) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
+        // The block delays the request's date until it is first polled.
+        Box::pin(async move { self.dated_request(shard, op, None, deadline).await })
     }
 
     /// Fetches the sequence number of the newest event from the shard's leader.

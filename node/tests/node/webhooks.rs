@@ -5,6 +5,7 @@ use std::future::{IntoFuture, pending};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use axum::Router;
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
@@ -71,6 +72,7 @@ struct ScriptedDestination {
     deliveries: mpsc::Sender<(Vec<u64>, ConsumerPosition, DeliveryResultSender)>,
 }
 
+#[async_trait]
 impl EventDestination for ScriptedDestination {
     fn batch_events_max(&self) -> usize {
         2
@@ -234,6 +236,7 @@ async fn replay_interrupts_delivery_and_skips_events_only_when_starting_from_now
 /// A destination that stores only its cursor: the sequence number of the last event that it received.
 struct CursorOnlyDestination(AtomicU64);
 
+#[async_trait]
 impl EventDestination for CursorOnlyDestination {
     fn batch_events_max(&self) -> usize {
         100

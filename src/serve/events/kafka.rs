@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
+use async_trait::async_trait;
 use engine::access::AccessListName;
 use engine::view::ReservationStatus;
 use engine::{
@@ -191,6 +192,7 @@ fn created_hold_id(event: &Event) -> Option<ReservationId> {
     is_new.then_some(hold.id)
 }
 
+#[async_trait]
 impl EventDestination for KafkaDestination {
     fn batch_events_max(&self) -> usize {
         BATCH_EVENTS_MAX

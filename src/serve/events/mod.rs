@@ -13,9 +13,11 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use config::{Config, SinkConfig, SinkKind, outbound_http};
 use engine::ShardId;
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use gateway::backend_api::SinkAdmin;
 use node::Node;
 use node::jobs::delivery::{
@@ -157,6 +159,7 @@ impl EventDeliveryTasks {
     }
 
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let task: BoxFuture<'static, ()> = Box::pin(task);
         self.tasks.spawn_on(self.stop_token.clone().run_until_cancelled_owned(task), &self.runtime);
     }
 
@@ -177,6 +180,7 @@ impl EventDeliveryTasks {
 /// events stay on disk, and the error is reported as a failed delivery.
 struct UnusableSink(DeliveryError);
 
+#[async_trait]
 impl EventDestination for UnusableSink {
     fn batch_events_max(&self) -> usize {
         1

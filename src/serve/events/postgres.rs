@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, Weak};
 
+use async_trait::async_trait;
 use engine::archive::{ArchiveFile, ArchivedOrder};
 use engine::{ErasedBuyers, ShardId, StateSnapshot};
 use node::Node;
@@ -67,6 +68,7 @@ impl PostgresDestination {
     }
 }
 
+#[async_trait]
 impl EventDestination for PostgresDestination {
     fn batch_events_max(&self) -> usize {
         postgres::BATCH_EVENTS_MAX

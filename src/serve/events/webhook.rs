@@ -3,6 +3,7 @@
 use std::sync::Weak;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use engine::{Event, ShardId, UnixMillis};
 use gateway::EventType;
 use node::Node;
@@ -19,6 +20,7 @@ pub(super) struct WebhookDestination {
     pub(super) node: Weak<Node>,
 }
 
+#[async_trait]
 impl EventDestination for WebhookDestination {
     fn batch_events_max(&self) -> usize {
         self.config.batch_size

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use engine::{ConsumerName, Event, EventPayload, ShardId};
 use futures_util::future::join;
 use node::Node;
@@ -196,6 +197,7 @@ fn unreachable_error() -> DeliveryError {
     DeliveryError::Unreachable("no response".to_owned())
 }
 
+#[async_trait]
 impl EventDestination for SimDestination {
     fn batch_events_max(&self) -> usize {
         self.receiver.settings.batch_events_max

@@ -157,8 +157,7 @@ impl MembershipCoordinator {
     }
 
     async fn request_layout_shard(&self, op: ShardOp) -> Result<CommandResult, ChangeError> {
-        let result =
-            Box::pin(self.router.request(LAYOUT_SHARD, op, Instant::now() + LAYOUT_REQUEST_TIMEOUT)).await;
+        let result = self.router.request(LAYOUT_SHARD, op, Instant::now() + LAYOUT_REQUEST_TIMEOUT).await;
         result.map_err(|error| ChangeError::Unavailable(format!("shard 0, which stores the layout: {error}")))
     }
 

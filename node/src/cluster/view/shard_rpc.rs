@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engine::{ShardId, SubmitError};
+use futures_util::future::BoxFuture;
 use raft::members::Members;
 use raft::peer::{CallKind, Error, PeerRefusal};
 use raft::types::NodeId;
@@ -61,7 +62,17 @@ impl ClusterView {
     /// # Errors
     /// Fails at `deadline`. Fails earlier if a replica rejects the call permanently and no other voter
     /// answers it.
-    pub(crate) async fn call_replica(
+    pub(crate) fn call_replica(
+        &self,
+        shard: ShardId,
+        kind: CallKind,
+        body: Bytes,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<Bytes, SubmitError>> {
+        Box::pin(self.call_voters_in_turn(shard, kind, body, deadline))
+    }
+
+    async fn call_voters_in_turn(
         &self,
         shard: ShardId,
         kind: CallKind,

@@ -32,7 +32,7 @@ pub(super) async fn read_next_batch(
     shard: ShardId,
     cursor: u64,
     last_sequence: u64,
-    destination: &impl EventDestination,
+    destination: &dyn EventDestination,
 ) -> PendingEvents {
     let mut batch = PendingEvents::default();
     let mut batch_bytes = 0;

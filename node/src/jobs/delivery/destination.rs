@@ -1,5 +1,6 @@
 //! The interface for delivering a shard's events to an external system, such as a webhook or a database.
 
+use async_trait::async_trait;
 use engine::{Event, ShardId};
 
 use crate::jobs::delivery::ConsumerPosition;
@@ -33,6 +34,7 @@ pub enum DeliveryError {
 }
 
 /// A receiver of events. Calls for different shards run concurrently, and any call may be cancelled.
+#[async_trait]
 pub trait EventDestination: Send + Sync + 'static {
     /// Returns the maximum events per batch, counting only those that `wants` accepts. A batch also ends at
     /// about 4 MiB.
@@ -48,38 +50,30 @@ pub trait EventDestination: Send + Sync + 'static {
     /// Returns the cursor after which delivery continues. This method is called when this node becomes the
     /// shard's leader, after an operator starts a replay, and after [`DeliveryError::CursorMoved`]. It may
     /// take long, and is retried if it fails.
-    fn resume_cursor(
-        &self,
-        _shard: ShardId,
-        position: ConsumerPosition,
-    ) -> impl Future<Output = Result<u64, DeliveryError>> + Send {
-        async move { Ok(position.cursor) }
+    async fn resume_cursor(&self, _shard: ShardId, position: ConsumerPosition) -> Result<u64, DeliveryError> {
+        Ok(position.cursor)
     }
 
     /// If the destination stores its own cursor, checks that the cursor is still at `position`. This method
     /// is called while the shard has no new events, because data loss at the destination would otherwise go
     /// unnoticed until the next batch.
-    fn verify_cursor(
-        &self,
-        _shard: ShardId,
-        _position: ConsumerPosition,
-    ) -> impl Future<Output = Result<(), DeliveryError>> + Send {
-        async { Ok(()) }
+    async fn verify_cursor(&self, _shard: ShardId, _position: ConsumerPosition) -> Result<(), DeliveryError> {
+        Ok(())
     }
 
     /// Delivers `batch` durably, or fails within a bounded time.
-    fn deliver(&self, batch: &EventBatch) -> impl Future<Output = Result<(), DeliveryError>> + Send;
+    async fn deliver(&self, batch: &EventBatch) -> Result<(), DeliveryError>;
 
     /// Tells the destination that the `_missed_count` events after `_start_position` were deleted before
     /// delivery. This method is called only if no later event is available to deliver yet. Returns whether
     /// the cursor may advance past the deleted events. If it may not, the next batch reports them in its
     /// `missed_count`.
-    fn report_missed(
+    async fn report_missed(
         &self,
         _shard: ShardId,
         _start_position: ConsumerPosition,
         _missed_count: u64,
-    ) -> impl Future<Output = Result<bool, DeliveryError>> + Send {
-        async { Ok(false) }
+    ) -> Result<bool, DeliveryError> {
+        Ok(false)
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use engine::command::AcknowledgeEvents;
 use engine::{Command, ConsumerName, OmittedIfDefault, ShardId};
+use futures_util::future::BoxFuture;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
@@ -31,10 +32,19 @@ const BATCHES_IN_MEMORY_MAX: usize = 64;
 
 /// Delivers to `destination` the events of the shards that this node leads, until the future is dropped.
 /// Delivery starts once [`super::sync_subscriptions`] has subscribed `consumer`.
-pub async fn deliver(
+pub fn deliver<'a>(
+    delivery: &'a Delivery,
+    consumer: &'a Consumer,
+    destination: &'a dyn EventDestination,
+    policy: DeliveryTiming,
+) -> BoxFuture<'a, ()> {
+    Box::pin(deliver_each_shard(delivery, consumer, destination, policy))
+}
+
+async fn deliver_each_shard(
     delivery: &Delivery,
     consumer: &Consumer,
-    destination: &impl EventDestination,
+    destination: &dyn EventDestination,
     policy: DeliveryTiming,
 ) {
     let progress = &*delivery.register(consumer);
@@ -58,12 +68,12 @@ pub async fn deliver(
     loops.await;
 }
 
-struct ShardDeliveryLoop<'a, D> {
+struct ShardDeliveryLoop<'a> {
     delivery: &'a Delivery,
     replica: &'a Replica,
     shard: ShardId,
     consumer_name: &'a ConsumerName,
-    destination: &'a D,
+    destination: &'a dyn EventDestination,
     policy: DeliveryTiming,
     progress: &'a DeliveryProgress,
     /// Limits the consumer's batches in memory, across all shards, to [`BATCHES_IN_MEMORY_MAX`].
@@ -87,7 +97,7 @@ enum DeliveryOutcome {
     },
 }
 
-impl<D: EventDestination> ShardDeliveryLoop<'_, D> {
+impl ShardDeliveryLoop<'_> {
     async fn run(self) {
         while run_while_leader(self.replica, self.run_until_cursor_reset()).await {
             self.progress.reset(self.shard);

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engine::{Query, Refusal, ShardId, ShardResponse, codec};
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use raft::peer::{CallKind, PeerPool, PeerRefusal};
 use tokio::sync::watch;
@@ -181,11 +182,17 @@ impl RemoteShardCache {
     /// Answers `query` from the local replica, or from another node if this node has no voting replica of the
     /// shard. The answer may lack the latest writes. Returns `None` if the replica may be far behind, because
     /// it is out of contact with a leader or still catching up.
-    pub async fn local_query(&self, shard: ShardId, query: Query) -> Option<Result<ShardResponse, Refusal>> {
-        if !self.replicas.serves_shard(shard) {
-            return Box::pin(self.shard(shard)?.queries.query(query)).await;
-        }
-        let replica = self.up_to_date_replica(shard)?;
-        run_queries(&replica, 1, move |engine| answer_query(engine, &query)).await?
+    pub fn local_query(
+        &self,
+        shard: ShardId,
+        query: Query,
+    ) -> BoxFuture<'_, Option<Result<ShardResponse, Refusal>>> {
+        Box::pin(async move {
+            if !self.replicas.serves_shard(shard) {
+                return Box::pin(self.shard(shard)?.queries.query(query)).await;
+            }
+            let replica = self.up_to_date_replica(shard)?;
+            run_queries(&replica, 1, move |engine| answer_query(engine, &query)).await?
+        })
     }
 }

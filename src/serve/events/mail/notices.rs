@@ -5,6 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use engine::view::{CaptureStatus, OrderStatus, OrderView, RefundStatus, ReservationStatus};
 use engine::{BuyerId, DurationMillis, Event, EventPayload, ProductId, ShardId};
 use futures_util::{StreamExt, stream};
@@ -291,6 +292,7 @@ impl NoticeDestination {
     }
 }
 
+#[async_trait]
 impl EventDestination for NoticeDestination {
     /// Small, because a failover repeats the batch.
     fn batch_events_max(&self) -> usize {
