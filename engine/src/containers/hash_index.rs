@@ -49,6 +49,14 @@ impl Default for HashIndex {
     }
 }
 
+// Without this, each crate that drops a shard compiles its own loop over the partitions. The tests' crates are not
+// optimized, and would spend a sixth of their time in it.
+impl Drop for HashIndex {
+    fn drop(&mut self) {
+        self.partitions = Box::default();
+    }
+}
+
 impl HashIndex {
     /// Returns the slot with this hash for which `is_match` is true.
     pub(crate) fn find(&self, hash: u64, is_match: impl FnMut(StorageSlot) -> bool) -> Option<StorageSlot> {

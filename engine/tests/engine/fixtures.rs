@@ -274,6 +274,13 @@ pub(crate) fn env_number(name: &str) -> Option<u64> {
         .map(|value| value.to_string_lossy().parse().expect("the variable must be a number"))
 }
 
+/// Returns how many of a randomized test's `usual` cases to run. `.ci/run` runs them all, and a plain `cargo test` a
+/// fifth.
+pub(crate) fn case_count(usual: u32) -> u32 {
+    let runs_all = ["FLASHSALE_ALL_CASES", "FLASHSALE_FULL"].iter().any(|name| env_number(name) == Some(1));
+    if runs_all { usual } else { usual.div_ceil(5) }
+}
+
 pub(crate) fn image_id(number: u16) -> ImageId {
     ImageId { format: ImageFormat::Png, hash: number.into() }
 }

@@ -23,8 +23,9 @@ use engine::{
 };
 
 use crate::fixtures::{
-    ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, activity, apply, create_token,
-    env_number, load_snapshot, parse_valid, refund_id, reserve_one_unit, return_id, upload, usd,
+    ApplyOutput, INIT_SHARD, START_TIME, UPGRADE_STATE_MACHINE_TO_V2, activity, apply, case_count,
+    create_token, env_number, load_snapshot, parse_valid, refund_id, reserve_one_unit, return_id, upload,
+    usd,
 };
 use crate::{sample_access, sample_shards};
 
@@ -291,8 +292,8 @@ fn smallest_commands_decode_at_any_batch_length() {
 /// Runs `try_decode` on mutated samples. Asserts that it never panics and rejects at least one input.
 fn fuzz_decoder(samples: &[Vec<u8>], try_decode: impl Fn(&[u8]) -> bool) {
     samples.iter().for_each(|sample| assert!(try_decode(sample), "unmodified samples should decode"));
-    let (first_seed, cases) =
-        (env_number("FUZZ_SEED").unwrap_or(1), env_number("FUZZ_CASES").unwrap_or(30_000));
+    let first_seed = env_number("FUZZ_SEED").unwrap_or(1);
+    let cases = env_number("FUZZ_CASES").unwrap_or(case_count(30_000).into());
     let mut rejections = 0;
     for seed in first_seed..first_seed + cases {
         let mut random = SplitMix64(seed);

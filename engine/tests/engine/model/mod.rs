@@ -67,23 +67,23 @@ use proptest::test_runner::{RngAlgorithm, TestCaseError, TestError, TestRng, Tes
 use runner::{InitialState, LockstepRunner, TestCase};
 use steps::TimePace;
 
-use crate::fixtures::env_number;
+use crate::fixtures::{case_count, env_number};
 
 /// The number of command sequences that the main test runs in a full run and in a default run.
 const FULL_RUN_CASE_COUNT: u64 = 4_600;
-const DEFAULT_CASE_COUNT: u64 = 200;
+const DEFAULT_CASE_COUNT: u32 = 200;
 const AVERAGE_STEPS_PER_CASE: usize = 200;
 /// The minimum number of random commands in a full run.
 const FULL_RUN_COMMANDS_MIN: u64 = 200_000;
 /// The number of sequences that archive orders and erase buyers, in a full run and in a default run.
 const FULL_RUN_ARCHIVE_CASE_COUNT: u64 = 800;
-const DEFAULT_ARCHIVE_CASE_COUNT: u64 = 25;
+const DEFAULT_ARCHIVE_CASE_COUNT: u32 = 25;
 /// The number of sequences with queues, waitlists and draws, in a full run and in a default run.
 const FULL_RUN_ACCESS_CASE_COUNT: u64 = 280;
-const DEFAULT_ACCESS_CASE_COUNT: u64 = 30;
+const DEFAULT_ACCESS_CASE_COUNT: u32 = 30;
 /// The number of sequences with restores, in a full run and in a default run.
 const FULL_RUN_RESTORE_CASE_COUNT: u64 = 500;
-const DEFAULT_RESTORE_CASE_COUNT: u64 = 30;
+const DEFAULT_RESTORE_CASE_COUNT: u32 = 30;
 /// Without optimization, the nested strategies overflow a thread's default stack.
 const WORKER_STACK_BYTES: usize = 16 << 20;
 
@@ -144,11 +144,12 @@ fn restores_match_reference_model() {
 fn run_selected_seeds<S: Strategy<Value = TestCase>>(
     name: &str,
     case_strategy: fn() -> S,
-    short_count: u64,
+    short_count: u32,
     full_count: u64,
 ) -> Option<Coverage> {
     let first_seed = env_number("MODEL_SEED");
-    let default_count = if env_number("FLASHSALE_FULL") == Some(1) { full_count } else { short_count };
+    let default_count =
+        if env_number("FLASHSALE_FULL") == Some(1) { full_count } else { case_count(short_count).into() };
     let count = env_number("MODEL_CASES").unwrap_or(if first_seed.is_some() { 1 } else { default_count });
     let seeds = first_seed.unwrap_or(0)..first_seed.unwrap_or(0) + count;
     log_uncaptured(&format!("{name}: seeds {} to {}", seeds.start, seeds.end - 1));

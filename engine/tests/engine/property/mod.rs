@@ -25,10 +25,12 @@ use replica::Replica;
 use saga_simulation::{SagaSimulation, actions_strategy};
 use stock_oracle::StockOracle;
 
+use crate::fixtures::{case_count, env_number};
+
 fn proptest_settings() -> ProptestConfig {
     let regressions_file = FileFailurePersistence::Direct("tests/engine/property/regressions.txt");
     ProptestConfig {
-        cases: ProptestConfig::default().cases.max(400),
+        cases: env_number("PROPTEST_CASES").map_or(case_count(400), |cases| cases.try_into().expect("fits")),
         max_shrink_iters: 4_000,
         failure_persistence: Some(Box::new(regressions_file)),
         ..ProptestConfig::default()
