@@ -33,12 +33,12 @@ up *args:
 
 # Runs seeded fault simulations: `just simulate --seeds 1000`.
 simulate *args:
-    CARGO_PROFILE_RELEASE_LTO=off cargo run --release -p simulation -- run {{args}}
+    cargo run --profile simulation -p simulation -- run {{args}}
 
 # Compares the server with its baselines: `just compare table`, `just compare batch --quick`.
 compare *args:
-    cargo build --release
-    cargo run --release -p harness --features compare -- {{args}}
+    cargo build --profile production
+    cargo run --profile production -p harness --features compare -- {{args}}
 
 # Benchmarks the state machine: `just bench lists --quick`.
 bench *args:

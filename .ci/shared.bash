@@ -35,7 +35,7 @@ require_known() {
 # Sets CARGO_TARGET_DIR to a directory outside the clone, where dependencies and tools outlast it. It falls back to
 # target/ if that directory is not writable or another run has it.
 use_warm_target() {
-    local warm=${XDG_CACHE_HOME:-$HOME/.cache}/flashsale/target clone
+    local warm=${XDG_CACHE_HOME:-$HOME/.cache}/flashsale/target clone profile
     if [ -n "${CARGO_TARGET_DIR:-}" ]; then
         CARGO_TARGET_DIR=$(realpath -m "$CARGO_TARGET_DIR")
     elif mkdir -p "$warm" 2>/dev/null && [ -w "$warm" ] && exec 9>"$warm/ci.lock" && flock --nonblock 9; then
@@ -43,8 +43,9 @@ use_warm_target() {
         # Cargo compares modification times, so it could take another clone's build for a current one.
         clone=$(stat --format '%n %i %w' "$PWD")
         if [ "$clone" != "$(cat "$warm/ci.clone" 2>/dev/null)" ]; then
-            cargo clean --quiet --locked --workspace --target-dir "$warm"
-            cargo clean --quiet --locked --workspace --target-dir "$warm" --release
+            for profile in dev release production simulation; do
+                cargo clean --quiet --locked --workspace --target-dir "$warm" --profile "$profile"
+            done
             rm -rf "$warm"/{aarch64-apple-darwin,fuzz,profiled}
             printf '%s\n' "$clone" >"$warm/ci.clone"
         fi
