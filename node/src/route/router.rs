@@ -146,7 +146,7 @@ impl ShardRouter {
         op: ShardOp,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
-        // The block delays the request's date until it is first polled.
+        // `dated_request` reads the clock when it is called. The async block postpones that until the first poll.
         Box::pin(async move { self.dated_request(shard, op, None, deadline).await })
     }
 

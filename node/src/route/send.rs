@@ -120,7 +120,8 @@ impl ShardRoute {
         };
 
         let (reply_to, reply) = ReplyTo::local();
-        let build_request = request_builder(target.leader, times, timeout, false);
+        let is_minimal = false;
+        let build_request = request_builder(target.leader, times, timeout, is_minimal);
         if target.is_local {
             handover::send(&self.inbox, (build_request(op), reply_to));
         } else {

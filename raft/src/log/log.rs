@@ -100,7 +100,7 @@ impl Log {
         )?;
 
         if segments.is_empty() {
-            // No log sync can be delayed yet, so throttling would only slow the start.
+            // Throttling protects the log's syncs. There are none yet, so it would only slow the start.
             let _bypass = allocator.throttle_bypass().engage();
             let first = preallocated_segments.pop_front().map_or_else(|| allocator.allocate(), Ok)?;
             segments.push_back(Arc::new(first));

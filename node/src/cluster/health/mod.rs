@@ -100,7 +100,7 @@ impl Health {
         let mut linked = self.cluster_view.nodes();
 
         let state = self.state();
-        // A link counts as broken only if the peer's own report lacks this node. A missing report may just be
+        // The way back counts as broken only if the peer's own report lacks this node. A missing report may just be
         // late, and an older release reports no links.
         let reaches_back = |node: &NodeId| {
             let report = state.peer_reports.get(node).filter(|report| report.linked_nodes.is_some());

@@ -231,7 +231,7 @@ impl<R> ShardCore<R> {
         }
 
         if let Some(leader) = self.leader_state.take() {
-            // The next leader continues from the best estimate in a quorum, and no node has a better one.
+            // Keep this term's clock as this node's estimate, so that the next leader can continue from it.
             if let Some(clock) = leader.clock.get() {
                 self.leader_clock_estimate.record(
                     ctx.clock_reading,

@@ -91,7 +91,8 @@ pub struct LeaderRequest {
     pub not_after: UnixMillis,
 }
 
-/// A lower bound, in log time, on when the caller first made a request. Retries do not reset it.
+/// When a request first reached a node's machine, in log time. The node's retries do not reset it. It can be up to
+/// 100 ms late (ADR 5).
 ///
 /// It has its own type because the key fence compares it with the time of a refusal. Given the current time instead,
 /// the fence would let every delayed duplicate pass.

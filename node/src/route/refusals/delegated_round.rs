@@ -79,8 +79,8 @@ impl Delegates {
             return None;
         }
 
-        // The leader has a turn too, in which the attempts are simply forwarded. So has a follower that cannot be
-        // asked, whose share would otherwise go to the next one.
+        // In the leader's turn, or that of a follower that cannot be asked, the attempts are forwarded. Skipping the
+        // turn would double the next follower's load.
         let voters = self.membership.get().all_voters();
         state.turn = (state.turn + 1).checked_rem(voters.len())?;
         let node = *voters.iter().nth(state.turn).filter(|&&node| can_ask(node))?;

@@ -40,8 +40,8 @@ pub(crate) struct IdempotencyKeyFence {
 }
 
 impl IdempotencyKeyFence {
-    /// Records that an idempotency key was refused. `now` must have been read after the refused request arrived. The
-    /// client sent its earlier copies before that, so they are all fenced.
+    /// Records that an idempotency key was refused. `now` must have been read after the refused request arrived. Every
+    /// copy that reached a node before then is fenced.
     pub(crate) fn record_refusal(&mut self, key_hash: [u8; 16], now: UnixMillis) {
         if self.current_generation.len() >= KEYS_PER_GENERATION_MAX
             || now.since(self.rotated_at) > SENT_REQUEST_TTL
@@ -58,8 +58,8 @@ impl IdempotencyKeyFence {
         self.current_generation.clear();
         self.current_generation.shrink_to(self.previous_generation.len());
 
-        // The evicted refusals were all made before the last rotation. Their keys are gone, so every key counts as
-        // refused at that time.
+        // The evicted refusals were made no later than the last rotation. Their keys are gone, so every request that
+        // was sent before then is rejected.
         self.reject_all_before = self.rotated_at;
         self.rotated_at = now;
     }

@@ -9,9 +9,13 @@
 //! | Is queued, parked or proposed | Waits for it and shares its result | [`inflight_keys`] |
 //! | Was refused | Is never granted, if it was sent before that refusal | [`key_fence`] |
 //!
-//! A key goes from one row to another within one step of the actor, so no copy finds it in none of them. Only the
-//! first row survives an election. A new leader replaces the second by applying all earlier entries before it serves,
-//! and the third by fencing every request that was sent before its term.
+//! A key goes from one row to another within one step of the actor, so a copy always finds it. Only the first row
+//! survives an election. A new leader replaces the second by applying all earlier entries before it serves, and the
+//! third by fencing every request that was sent before its term.
+//!
+//! The keys of a lost batch that may still commit are in no row. Raft reports such a loss when this node has been
+//! deposed or is stopping. For the rest of the term, the short path and rounds refuse nothing. Admission's refusals
+//! wait for a confirmation that a deposed leader cannot get, and apply replays a copy that is proposed again.
 
 pub(super) mod inflight_keys;
 pub mod key_fence;

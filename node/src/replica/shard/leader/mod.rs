@@ -9,7 +9,7 @@
 //! 4. [`batch_completion`] replies when a batch is applied or lost.
 //!
 //! Until its reply, a command can hold three things: its key in [`InflightKeys`], a claim on units, and a payment slot.
-//! Every way out, including a timeout and the end of the term, must release them.
+//! Every way out must release the key and the claim. The slot is released only if the payment certainly did not start.
 
 mod admission;
 mod batch_completion;

@@ -27,7 +27,7 @@ pub(crate) struct HashedAttempt {
     pub(crate) scope_hash: [u8; 16],
 }
 
-/// They are shared, because the sender needs those that are not refused for the full path.
+/// The attempts of one HTTP request. The sender keeps a reference, to send those that are not refused on the full path.
 pub(crate) type HashedAttempts = Arc<[HashedAttempt]>;
 
 /// The attempts of one HTTP request that will probably be refused. Dropping it sends them all on the full path.

@@ -14,7 +14,7 @@
 //! |---|---|---|
 //! | Admission, and parked requests | [`super::leader`], with [`RefusalGuard::fence_and_reply`] | [`RefusalGuard::reply_when_confirmed`] |
 //! | The leader's short path | [`RefusalContext::refuse_candidates`] | The same, once for all candidates |
-//! | The three kinds of round | [`RefusalContext::confirm_round`] | `handle_round_call`, before the others |
+//! | The three kinds of round | [`RefusalContext::confirm_round`] | `handle_round_call`, before conditions 1 to 3 are checked |
 //!
 //! [`crate::route::refusals`] is the side of the node that received the attempt.
 

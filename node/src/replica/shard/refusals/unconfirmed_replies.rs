@@ -65,8 +65,8 @@ impl<R> UnconfirmedReplies<R> {
         }
         debug_assert!(self.in_check.is_empty(), "the last check's replies were sent or queued again");
 
-        // Replies that are computed from now on must wait for another check. The quorum may answer this one before a
-        // new leader is elected and writes what they should have shown.
+        // A later reply must wait for the next check, because its request may have arrived after a voter answered
+        // this one.
         self.check_number += 1;
         self.is_check_running = true;
         self.in_check.append(&mut self.for_next_check);
