@@ -21,6 +21,7 @@ use crate::state::optional_fields::OptionalFields;
 use crate::state::products::stock::{self, StockCounter};
 use crate::state::reservation::Reservation;
 use crate::state::state_hash;
+use crate::state::timers::TimerKey;
 use crate::types::command::Reserve;
 use crate::types::view::ReservationStatus;
 use crate::types::{
@@ -212,7 +213,7 @@ fn store(
         status: ReservationStatus::Held,
     };
 
-    let timer = (reservation.expires_at(), shard.now);
+    let timer = TimerKey { deadline: reservation.expires_at(), created_at: shard.now };
     shard.digest.add(reservation.digest(product.id_hash, buyer_hash));
     let slot = shard.reservations.add(reservation);
     shard.timers.arm(timer, slot);

@@ -4,6 +4,7 @@ use super::context::{ApplyContext, IdempotencyTarget};
 use crate::containers::{NO_SLOT, StorageSlot};
 use crate::state::InvariantViolation;
 use crate::state::products::stock::StockCounter;
+use crate::state::timers::TimerKey;
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::view::ReservationStatus;
 use crate::types::{CommandSuccess, ConflictingStatus, Refusal};
@@ -35,7 +36,9 @@ impl ApplyContext<'_> {
         if self.shard.reservations.at(slot).order_slot != NO_SLOT {
             return Err(InvariantViolation);
         }
-        self.shard.timers.check_armed((deadline, self.shard.reservations.at(slot).created_at), slot)
+        self.shard
+            .timers
+            .check_armed(TimerKey { deadline, created_at: self.shard.reservations.at(slot).created_at }, slot)
     }
 
     pub(crate) fn free_held_units(&mut self, slot: StorageSlot) -> Result<(), InvariantViolation> {

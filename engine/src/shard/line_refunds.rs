@@ -14,6 +14,9 @@ use crate::types::view::{OrderStatus, OrderView, RefundStatus, RefundView};
 use crate::types::{ConflictingStatus, EventPayload, Feature, InvalidField, ProductId, Refusal};
 
 /// Returns the units that no refund has named yet.
+///
+/// This module's differences saturate without an assertion, because an order can come from an archive file, which
+/// apply cannot verify.
 pub(super) fn remaining_units(order: &OrderView) -> Vec<(ProductId, u32)> {
     let lines = order.lines().into_iter().enumerate();
     lines

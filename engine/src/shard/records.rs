@@ -14,6 +14,7 @@ use crate::state::products::cancellations::RecordId;
 use crate::state::reservation::Reservation;
 use crate::state::state_hash;
 use crate::state::state_hash::cas_value_digest;
+use crate::state::timers::TimerKey;
 use crate::types::command::CasRegister;
 use crate::types::{AccountName, ReservationId, UnixMillis};
 
@@ -109,11 +110,11 @@ impl Shard {
     }
 
     pub(crate) fn arm_timer(&mut self, deadline: UnixMillis, slot: StorageSlot) {
-        self.timers.arm((deadline, self.reservations.at(slot).created_at), slot);
+        self.timers.arm(TimerKey { deadline, created_at: self.reservations.at(slot).created_at }, slot);
     }
 
     pub(crate) fn disarm_timer(&mut self, deadline: UnixMillis, slot: StorageSlot) {
-        self.timers.disarm((deadline, self.reservations.at(slot).created_at), slot);
+        self.timers.disarm(TimerKey { deadline, created_at: self.reservations.at(slot).created_at }, slot);
     }
 
     /// Returns when a `Held` or `Paying` reservation times out, or `None` for any other status.

@@ -12,11 +12,15 @@ use crate::containers::slot_lists::SlotLists;
 use crate::containers::{NO_SLOT, StorageSlot};
 use crate::types::UnixMillis;
 
-/// A deadline, and the time at which the reservation was created.
+/// Orders timers by their deadline, and then by the time at which the reservation was created.
 ///
 /// Edits can give any number of reservations one deadline, but only a few batches share a creation time. Every
 /// replica can therefore fire the same bounded part of them, without sorting them all.
-pub(crate) type TimerKey = (UnixMillis, UnixMillis);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TimerKey {
+    pub(crate) deadline: UnixMillis,
+    pub(crate) created_at: UnixMillis,
+}
 
 /// The reservations with the same key.
 struct DeadlineBucket {
@@ -90,14 +94,16 @@ impl ReservationTimers {
     }
 
     pub(crate) fn next_deadline(&self) -> Option<UnixMillis> {
-        self.buckets_by_deadline.first_key_value().map(|(&(deadline, _), _)| deadline)
+        self.buckets_by_deadline.first_key_value().map(|(key, _)| key.deadline)
     }
 
     /// Returns the first keys with this deadline that have `count` timers together, or all of them.
     pub(crate) fn first_keys(&self, deadline: UnixMillis, mut count: usize) -> Vec<TimerKey> {
         let mut keys = Vec::new();
-        for (&key, bucket) in self.buckets_by_deadline.range((deadline, UnixMillis(0))..) {
-            if key.0 != deadline || count == 0 {
+        for (&key, bucket) in
+            self.buckets_by_deadline.range(TimerKey { deadline, created_at: UnixMillis(0) }..)
+        {
+            if key.deadline != deadline || count == 0 {
                 break;
             }
             keys.push(key);
@@ -123,7 +129,7 @@ impl ReservationTimers {
 
     /// Iterates over the deadlines in order, each with a number of timers. A deadline can repeat.
     pub(crate) fn deadline_counts(&self) -> impl Iterator<Item = (UnixMillis, usize)> {
-        self.buckets_by_deadline.iter().map(|(&(deadline, _), bucket)| (deadline, bucket.count as usize))
+        self.buckets_by_deadline.iter().map(|(key, bucket)| (key.deadline, bucket.count as usize))
     }
 
     /// Starts or restarts an ended reservation's retention by moving it to the back of the retained list.
@@ -151,7 +157,7 @@ mod tests {
     use super::*;
 
     fn key(deadline: u64) -> TimerKey {
-        (UnixMillis(deadline), UnixMillis(0))
+        TimerKey { deadline: UnixMillis(deadline), created_at: UnixMillis(0) }
     }
 
     #[test]

@@ -140,6 +140,8 @@ impl Reports {
             report.taxes.insert(index, TaxTotal { amount: 0, refunded_amount: 0, ..new });
             index
         });
+
+        // A sum that has saturated can later be less than an amount that it contains.
         let tax = &mut report.taxes[index];
         tax.amount = tax.amount.saturating_add(new.amount).saturating_sub(old.amount);
         tax.refunded_amount =
