@@ -15,8 +15,9 @@ pub(crate) enum ChangeRefusal {
     #[error("node {node} is not a member; `flashsale cluster status` lists the members")]
     NotMember { node: NodeId },
     #[error(
-        "node {old} is not a member, and no replacement by node {new} is recorded: `--old` names the node to \
-         remove and `--new` the node to add; `flashsale cluster status` lists the members"
+        "node {old} is not a member with shards, and no replacement by node {new} is recorded: `--old` names the \
+         node to remove and `--new` the node to add; `flashsale cluster status` lists the members; to replace a \
+         gateway, remove it and add one with a new id"
     )]
     NothingToReplace { old: NodeId, new: NodeId },
     #[error("node {node} is already a member: the new node needs an unused id")]
