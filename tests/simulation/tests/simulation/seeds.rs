@@ -71,7 +71,7 @@ fn three_node_runs_keep_invariants_and_cover_every_fault() {
 
     let effective_fault_counts =
         summary.counts.iter().filter(|(kind, _)| is_checked_fault(kind) && !is_lasting(kind));
-    assert_eq!(effective_fault_counts.clone().count(), 21, "{:#?}", summary.counts);
+    assert_eq!(effective_fault_counts.clone().count(), 23, "{:#?}", summary.counts);
     assert!(
         effective_fault_counts.map(|(_, count)| *count).all(|count| count >= total_seeds / 40),
         "{:#?}",
