@@ -110,7 +110,8 @@ pub(crate) fn run(args: &CampaignArgs) -> ExitCode {
             bar.inc(1);
             if let Some(violation) = summary.record(seed, result) {
                 let replay_args = replay_arguments(&args.options, seed).join(" ");
-                let command = format!("cargo run --release -p simulation -- {replay_args} --story");
+                let command =
+                    format!("cargo run --profile simulation -p simulation -- {replay_args} --story");
                 bar.suspend(|| eprintln!("seed {seed}: {violation}\n    reproduce: {command}"));
             }
             if bar.is_hidden() && summary.seeds.is_multiple_of(SEEDS_PER_PROGRESS_LINE) {
