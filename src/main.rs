@@ -21,11 +21,14 @@ fn main() -> ExitCode {
         Ok(command) => command,
         Err(code) => return code,
     };
-    match command.run() {
+
+    let code = match command.run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            cli::output::print_error(&error);
+            serve::logging::print_line(&cli::output::error_line(&error));
             error.exit_code()
         }
-    }
+    };
+    serve::logging::flush();
+    code
 }

@@ -7,13 +7,14 @@ use futures_util::FutureExt;
 
 const EXIT_FAILURE: i32 = 1;
 
-/// Logs `reason` and exits immediately with code 1, so that the node acknowledges no more writes.
+/// Logs `reason` and exits with code 1, so that the node acknowledges no more writes.
 pub fn exit_with_error(reason: &str) -> ! {
     tracing::error!("{reason}");
     #[cfg(feature = "simulation")]
     if crate::simulation::current_host().is_some() {
         abort();
     }
+    telemetry::log_queue::flush();
     std::process::exit(EXIT_FAILURE)
 }
 
@@ -24,6 +25,7 @@ pub(crate) fn abort() -> ! {
         host.terminate();
         std::panic::resume_unwind(Box::new("simulated process aborted"));
     }
+    telemetry::log_queue::flush();
     std::process::abort();
 }
 

@@ -36,7 +36,12 @@ pub fn print_note(text: impl Display) {
 
 /// Prints an error to stderr on one line.
 pub fn print_error(error: &dyn Display) {
-    print_note(format_args!("flashsale: {}", error.to_string().replace('\n', " ")));
+    print_note(error_line(error));
+}
+
+/// Returns the line that [`print_error`] prints.
+pub fn error_line(error: &dyn Display) -> String {
+    escape_lines(&format!("flashsale: {}", error.to_string().replace('\n', " ")))
 }
 
 /// Escapes control and bidirectional formatting characters in one value. Newlines are escaped too, so the

@@ -71,11 +71,12 @@ use platform::signals;
 /// `Arc<Node>`.
 const NODE_RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Runs node `id` until SIGTERM or SIGINT, then shuts it down gracefully.
+/// Runs node `id` until SIGTERM or SIGINT, then shuts it down gracefully. Call [`logging::flush`] before exiting.
 pub fn run(config: Config, id: u64) -> Result<(), Error> {
     threads::install_abort_hook();
     log_platform();
     open_file_limit::grow_descriptor_table(config.limits.connections);
+    telemetry::log_queue::start().map_err(Error::RuntimeStart)?;
 
     let mut runtime = runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build_local(LocalOptions::default()).map_err(Error::RuntimeStart)?;

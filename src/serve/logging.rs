@@ -1,11 +1,13 @@
 //! Sets up `tracing`. Logs are filtered by `RUST_LOG` and go to stderr; sampled spans go to OpenTelemetry.
 
 use std::fmt;
+use std::io::Write as _;
 
 use gateway::RequestId;
 use opentelemetry::global::{self, BoxedSpan};
 use opentelemetry::trace::{SpanBuilder, Tracer};
-use telemetry::traces;
+pub use telemetry::log_queue::flush;
+use telemetry::{log_queue, traces};
 use tracing::dispatcher::set_global_default;
 use tracing::{Dispatch, Event, Level, Subscriber};
 use tracing_subscriber::filter::{FilterExt, filter_fn};
@@ -37,7 +39,13 @@ pub fn init(format: LogFormat) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let is_terminal = std::io::IsTerminal::is_terminal(&std::io::stderr());
     // Fails only if a subscriber is already installed.
-    let _ = set_global_default(build_subscriber(std::io::stderr, filter, format, is_terminal));
+    let _ = set_global_default(build_subscriber(|| log_queue::Stderr, filter, format, is_terminal));
+}
+
+/// Prints `text` after the queued log lines. Unlike `eprintln!`, it cannot block a node.
+pub fn print_line(text: &str) {
+    // A failure to write to stderr cannot be reported anywhere.
+    let _ = log_queue::Stderr.write_all(format!("{text}\n").as_bytes());
 }
 
 fn build_subscriber<W>(writer: W, filter: EnvFilter, format: LogFormat, use_ansi: bool) -> Dispatch

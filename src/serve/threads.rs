@@ -1,12 +1,15 @@
 //! Starts the threads that serve HTTP connections alongside the node's main thread. Also installs the panic
 //! hook for the whole process.
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io;
 use std::thread::{Builder, JoinHandle};
 
 use node::base::handover;
 use tokio::runtime::{self, Handle};
 use tokio_util::sync::CancellationToken;
+
+use crate::logging;
 
 /// Worker threads, each with its own runtime. Dropping this stops and joins them.
 #[derive(Default)]
@@ -58,10 +61,18 @@ impl Drop for HttpWorkerThreads {
 /// Panics inside tasks are already handled. An HTTP handler returns an error response, and a critical task
 /// such as a shard actor exits the process. Other tasks rebuild their index or reopen their connection.
 pub(super) fn install_abort_hook() {
-    let previous_hook = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        previous_hook(panic);
+    std::panic::set_hook(Box::new(|panic| {
+        // The default hook writes to standard error itself, which can block.
+        let thread = std::thread::current();
+        let mut report = format!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
+        let backtrace = Backtrace::capture();
+        if backtrace.status() == BacktraceStatus::Captured {
+            report += &format!("\nstack backtrace:\n{backtrace}");
+        }
+        logging::print_line(&report);
+
         if tokio::task::try_id().is_none() {
+            logging::flush();
             std::process::abort();
         }
     }));

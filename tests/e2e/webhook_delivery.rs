@@ -180,6 +180,10 @@ async fn outage_shows_on_every_node_and_backlog_arrives_in_full_batches() {
     assert_eq!((&status["lag_seconds"], &status["shards"][shard]["error"]), (&json!(0.0), &Value::Null));
     assert_eq!(fetch_lag_metric().await, Some(0));
     let count_in_logs = |line| cluster.nodes.iter().map(|node| node.count_in_log(line)).sum::<usize>();
+    wait_until("the recovery is logged", WAIT_TIMEOUT, || {
+        ready(count_in_logs("webhook delivery recovered") > 0)
+    })
+    .await;
     assert_eq!(
         ["webhook delivery failed, retrying", "webhook delivery recovered"].map(count_in_logs),
         [1, 1]

@@ -55,7 +55,7 @@ async fn assert_untrusted_peers_rejected(cluster: &Cluster, untrusted_cert_and_k
         .expect("node closes the connection")
         .ok();
     assert!(received.len() <= 7, "expected at most a TLS alert: {received:?}");
-    assert!(cluster.nodes[1].count_in_log("rejected a connection") > 0);
+    cluster.nodes[1].wait_for_log("rejected a connection").await;
 }
 
 #[tokio::test]

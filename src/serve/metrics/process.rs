@@ -15,6 +15,8 @@ pub(super) fn write_process_metrics(
     writer.write_gauge("flashsale_cpus", "CPUs available to this process", cpu_count)?;
     let help = "Time that the node's main thread was busy";
     writer.write_counter("flashsale_node_busy_seconds", help, main_thread_busy_time.as_secs_f64())?;
+    let help = "Log lines that were dropped because standard error did not take them";
+    writer.write_counter("flashsale_stderr_dropped_lines", help, telemetry::log_queue::dropped_count())?;
 
     let Ok(usage) = platform::current().process_usage() else { return Ok(()) };
     let help = "User and system CPU time of this process";

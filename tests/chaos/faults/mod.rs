@@ -21,5 +21,6 @@ mod stale_nodes;
 mod startup_errors;
 mod state_divergence;
 mod unreachable_peer_logging;
+mod unread_log;
 mod wall_clock;
 mod webhook_delivery;

@@ -55,6 +55,7 @@ async fn restart_rebuilds_a_deleted_or_damaged_index() {
     for node in NODE_IDS {
         assert_serves_orders(&sale, node, &orders).await;
     }
+    sale.cluster.node(2).wait_for_log("rebuilding the damaged archive index").await;
     let rebuild_counts =
         NODE_IDS.map(|node| sale.cluster.node(node).count_in_log("rebuilding the damaged archive index"));
     assert_eq!(rebuild_counts, [0, 1, 0]);

@@ -35,6 +35,8 @@ async fn logs_have_request_ids_and_no_secrets() {
         .await;
     let (_, request_id) = bob.send(Method::GET, "/v1/payment-config", None).await;
 
+    cluster.node(1).wait_for_log("request_id=cart-77").await;
+    cluster.node(3).wait_for_log(&format!("request_id={request_id}")).await;
     let logs: Vec<String> = NODE_IDS
         .map(|node| std::fs::read_to_string(&cluster.node(node).log_path).expect("read log file"))
         .into();

@@ -77,13 +77,15 @@ async fn request_failure_is_logged_and_does_not_count_toward_attempt_limit() {
         failure_count += count.expect("node responds");
     }
     assert_eq!(failure_count, 3);
-    let logs: String = cluster.nodes.iter().map(|node| node.log_tail(usize::MAX) + "\n").collect();
     for param in ["amount", "return_url"] {
         let parts =
             [&reservation_id, "status 400", &format!("param \"{param}\""), "message \"", "Request-Id \"req_"];
         // Remove backslashes, because the log may escape the quotes.
         let has_all = |line: &str| parts.iter().all(|part| line.replace('\\', "").contains(part));
-        assert!(logs.lines().any(has_all), "no log line has {parts:?}");
+        wait_until(&format!("a log line has {parts:?}"), PAYMENT_WAIT_TIMEOUT, async || {
+            cluster.nodes.iter().any(|node| node.log_tail(usize::MAX).lines().any(has_all))
+        })
+        .await;
     }
 }
 
