@@ -246,7 +246,7 @@ impl NodeEnvironment {
             disk: Arc::new(RealDisk),
             write_mode: WriteMode::BackgroundThreads,
             on_fatal: FatalErrorHook::exit_process(),
-            transport: Arc::new(TcpTransport),
+            transport: Arc::new(TcpTransport::default()),
             tls: None,
             archive_index_storage: IndexStorage::Disk,
             randomness_beacon: RandomnessBeacon::default(),

@@ -73,12 +73,12 @@ impl Transport for FaultyTransport {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
             if !self.partitioned_addresses.iter().any(|partitioned| partitioned == address) {
-                return TcpTransport.dial(address).await;
+                return TcpTransport::default().dial(address).await;
             }
             if self.partition_trigger.is_cancelled() {
                 return pending().await;
             }
-            let SplitStream { mut reader, mut writer } = TcpTransport.dial(address).await?;
+            let SplitStream { mut reader, mut writer } = TcpTransport::default().dial(address).await?;
             let (client_stream, proxy_stream) = duplex(1 << 20);
             let partition_trigger = self.partition_trigger.clone();
             tokio::spawn(async move {

@@ -19,6 +19,7 @@ mod error;
 mod incoming;
 mod instance_registry;
 mod log_limiter;
+mod name_cache;
 mod options;
 mod outgoing;
 mod snapshot;

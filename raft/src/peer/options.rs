@@ -68,7 +68,7 @@ impl Options {
             node,
             peer_registry: PeerRegistry::in_memory(node),
             read_counts: ReadCounts::default(),
-            transport: Arc::new(TcpTransport),
+            transport: Arc::new(TcpTransport::default()),
             tls: None,
             frame_bytes_max: 8 * MIB,
             connect_timeout: Duration::from_secs(1),

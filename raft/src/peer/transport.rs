@@ -7,6 +7,8 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 
+use super::name_cache::{NameCache, Resolution};
+
 /// One end of a connection, split into read and write halves.
 pub struct SplitStream {
     pub reader: Box<dyn AsyncRead + Send + Unpin>,
@@ -14,7 +16,7 @@ pub struct SplitStream {
 }
 
 pub trait Transport: fmt::Debug + Send + Sync {
-    /// Connects to `host:port`, resolving the name each time. The caller must apply a timeout.
+    /// Connects to `host:port`. The caller must apply a timeout.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<SplitStream>>;
 }
 
@@ -29,12 +31,43 @@ pub trait Listener: Send + 'static {
     fn address(&self) -> io::Result<SocketAddr>;
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-pub struct TcpTransport;
+#[derive(Debug, Default)]
+pub struct TcpTransport {
+    names: NameCache,
+}
 
 impl Transport for TcpTransport {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<SplitStream>> {
-        Box::pin(async move { split_stream(TcpStream::connect(address).await?) })
+        Box::pin(async move {
+            let stream = match address.parse::<SocketAddr>() {
+                Ok(address) => TcpStream::connect(address).await?,
+                Err(_) => self.connect_by_name(address).await?,
+            };
+            split_stream(stream)
+        })
+    }
+}
+
+impl TcpTransport {
+    /// Connects to the last known addresses of `name`, while it is looked up again.
+    async fn connect_by_name(&self, name: &str) -> io::Result<TcpStream> {
+        let mut resolution = self.names.refresh(name);
+        loop {
+            let has_result = |known: &Resolution| !known.addresses.is_empty() || !known.is_pending;
+            let addresses = match &*resolution.wait_for(has_result).await.map_err(io::Error::other)? {
+                Resolution { addresses, error: Some(error), .. } if addresses.is_empty() => {
+                    return Err(io::Error::other(error.clone()));
+                }
+                known => known.addresses.clone(),
+            };
+
+            // A peer's former address often does not answer at all, and would use up the dial's time.
+            let has_moved = |known: &Resolution| known.addresses.iter().any(|new| !addresses.contains(new));
+            tokio::select! {
+                stream = TcpStream::connect(&*addresses) => return stream,
+                Ok(_) = resolution.wait_for(has_moved) => {}
+            }
+        }
     }
 }
 

@@ -17,6 +17,8 @@ mod lagging_leader;
 mod leader_paused;
 mod lost_data_directory;
 mod sick_machines;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod slow_resolver;
 mod stale_nodes;
 mod startup_errors;
 mod state_divergence;
