@@ -26,12 +26,13 @@ pub struct Options {
     /// Maximum delay between attempts to connect to a peer.
     pub backoff_max: Duration,
     pub ping_interval: Duration,
-    /// Number of ping intervals without a frame from the peer after which the connection is closed.
+    /// Number of ping intervals without a byte from the peer after which the connection is closed.
     pub silent_intervals_max: u32,
-    /// Timeout for writing one batch of frames. The connection is closed when it expires.
+    /// Timeout for a write that makes no progress. The connection is closed when it expires.
     pub write_timeout: Duration,
     /// Timeout for the response to an append (`AppendEntries` request). It is independent of openraft's
-    /// heartbeat interval, so that a slow disk does not cause entries to be resent.
+    /// heartbeat interval, so that a slow disk does not cause entries to be resent. It starts again while a slow link
+    /// is moving a backlog.
     pub append_timeout: Duration,
     /// Maximum in-flight appends per shard and follower.
     pub appends_in_flight_max: usize,
@@ -45,7 +46,7 @@ pub struct Options {
     pub call_bytes_max: usize,
     /// Maximum in-flight votes, pre-votes, heartbeats and leadership transfers per connection.
     pub urgent_requests_max: usize,
-    /// Size of a snapshot chunk in bytes. Snapshots are sent in chunks so that heartbeats can pass in
+    /// Maximum size of a snapshot chunk in bytes. Snapshots are sent in chunks so that heartbeats can pass in
     /// between.
     pub snapshot_chunk_bytes: usize,
     /// Timeout for the response to one snapshot chunk.

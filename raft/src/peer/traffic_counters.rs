@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
+use tokio::sync::watch;
+
 use super::{CallKind, FrameKind};
 use crate::blocking::lock;
 use crate::types::NodeId;
@@ -22,15 +24,34 @@ pub enum Direction {
 
 /// Counts the reads from each peer, on all of its connections in both directions. Clones share the counts.
 #[derive(Debug, Clone, Default)]
-pub struct ReadCounts(Arc<Mutex<BTreeMap<NodeId, Weak<AtomicU64>>>>);
+pub struct ReadCounts(Arc<Mutex<BTreeMap<NodeId, Weak<ReadCount>>>>);
+
+/// Shared by the readers of one peer's connections, and dropped with the last of them.
+#[derive(Debug, Default)]
+pub(crate) struct ReadCount {
+    pub(crate) reads: AtomicU64,
+    /// Never sends. Its receivers wait for it to be dropped.
+    alive: watch::Sender<()>,
+}
 
 impl ReadCounts {
     /// Returns a number that changes whenever bytes arrive from `node`, or `None` if it is not connected.
     pub fn get(&self, node: NodeId) -> Option<u64> {
-        Some(lock(&self.0).get(&node)?.upgrade()?.load(Ordering::Relaxed))
+        Some(self.existing_counter(node)?.reads.load(Ordering::Relaxed))
     }
 
-    pub(crate) fn counter(&self, node: NodeId) -> Arc<AtomicU64> {
+    /// Waits until no connection with `node` is open, in either direction.
+    pub(crate) async fn wait_until_disconnected(&self, node: NodeId) {
+        while let Some(mut alive) = self.existing_counter(node).map(|count| count.alive.subscribe()) {
+            let _dropped = alive.changed().await;
+        }
+    }
+
+    fn existing_counter(&self, node: NodeId) -> Option<Arc<ReadCount>> {
+        lock(&self.0).get(&node)?.upgrade()
+    }
+
+    pub(crate) fn counter(&self, node: NodeId) -> Arc<ReadCount> {
         let mut counts = lock(&self.0);
         counts.retain(|_, count| count.strong_count() > 0);
         let count = counts.get(&node).and_then(Weak::upgrade).unwrap_or_default();

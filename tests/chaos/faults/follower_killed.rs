@@ -10,6 +10,8 @@ use cluster::{
     ReservationAttempt, if_short_run_else, wait_until,
 };
 
+use super::lagging_leader::bulky_batch;
+
 const INITIAL_STOCK: u64 = 5_000;
 const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 const INSTALLED: &str = "installed the leader's snapshot";
@@ -87,6 +89,45 @@ async fn follower_killed_during_snapshot_transfer_recovers() {
     check_cluster_state(&cluster, &request_history).await;
     assert!(!has_partial_snapshot(), "the partial snapshot must be removed");
     cluster.node(follower).wait_for_log(INSTALLED).await;
+}
+
+#[tokio::test]
+async fn follower_catches_up_over_a_link_that_needs_seconds_for_one_frame() {
+    let settings = ClusterSettings { shard_count: 1, ..ClusterSettings::light_load() };
+    let mut cluster = Cluster::start_with_proxies(settings).await;
+    cluster.api.put_product(&Product::new("hat", INITIAL_STOCK)).await;
+    cluster.kill(&[3]);
+    for number in 0..3 {
+        assert!(cluster.api.call(1, &bulky_batch(number)).await.is_success());
+    }
+    let last_index = replica_state(&cluster, 1, 1).await.applied_index;
+
+    cluster.set_node_links(3, LinkState::Throttled { bytes_per_second: 300_000 });
+    cluster.start_node(3);
+    wait_until("node 3 has caught up", WAIT_TIMEOUT, async || {
+        let replica = cluster.api.shard(3, 0).await.and_then(|shard| shard.replica(3));
+        replica.is_some_and(|replica| replica.applied_index >= last_index)
+    })
+    .await;
+    assert_eq!(cluster.node(1).count_in_log("no data received"), 0, "the connection stays open");
+}
+
+#[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
+async fn snapshot_crosses_a_slow_link_to_a_follower_that_the_quorum_needs() {
+    let settings = ClusterSettings { shard_count: 1, ..ClusterSettings::with_small_log() };
+    let mut cluster = Cluster::start_with_proxies(settings).await;
+    cluster.api.put_product(&Product::new("hat", INITIAL_STOCK)).await;
+    assert!(cluster.api.call(1, &bulky_batch(0)).await.is_success());
+    let profile = LoadProfile { buyer_count: 4, ..LoadProfile::default() };
+    let load = BuyerLoad::start(&cluster, Product::new("shoe", INITIAL_STOCK), profile).await;
+    cluster.kill(&[3]);
+    sell_until_purged(&mut cluster, load).await;
+
+    cluster.kill(&[2]);
+    cluster.set_node_links(3, LinkState::Throttled { bytes_per_second: 100_000 });
+    cluster.start_node(3);
+    cluster.node(3).wait_for_log(INSTALLED).await;
 }
 
 /// Returns the state of the replica on `node`, as `leader` reports it.

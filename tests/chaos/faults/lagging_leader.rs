@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const OBSERVATION_TIME: Duration = Duration::from_secs(1);
 
 /// Returns a batch of 50 attempts with 600 KB of metadata.
-fn bulky_batch(number: u64) -> ApiRequest {
+pub(super) fn bulky_batch(number: u64) -> ApiRequest {
     let attempts = (0..50).map(|index| {
         let buyer = format!("filler-{number}-{index}");
         let metadata: Value = (0..24).map(|key| (key.to_string(), format!("{buyer:x<500}"))).collect();

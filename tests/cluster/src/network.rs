@@ -1,5 +1,5 @@
 //! Network fault injection. Each ordered pair of nodes has its own TCP proxy, so each link can be
-//! disconnected, blocked, delayed or made lossy independently.
+//! disconnected, blocked, delayed, throttled or made lossy independently.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -25,6 +25,7 @@ const BUFFERED_CHUNKS_MAX: usize = 256;
 /// retransmission, so later chunks wait too.
 const RETRANSMIT_MS_MIN: u64 = 40;
 const RETRANSMIT_JITTER_MS: u64 = 160;
+const SMALL_PACKET_BYTES_MAX: usize = 1_400;
 
 /// Simulated condition of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,6 +44,10 @@ pub enum LinkState {
     /// Each chunk is retransmitted late with probability `lost_percent` / 100, or closes the connection with
     /// probability `reset_permille` / 1000.
     Lossy { lost_percent: u64, reset_permille: u64 },
+    /// Each direction of a connection forwards at most this much.
+    Throttled { bytes_per_second: u32 },
+    /// A connection stalls at its first chunk that needs a full packet, as with a wrong MTU.
+    DropsFullPackets,
 }
 
 /// Direction of data within a connection.
@@ -59,7 +64,7 @@ impl LinkState {
         match self {
             LinkState::Disconnected | LinkState::Blackhole => false,
             LinkState::OneWay => direction == Direction::Forward,
-            LinkState::Healthy | LinkState::Delayed(_) | LinkState::Lossy { .. } => true,
+            _ => true,
         }
     }
 }
@@ -161,6 +166,18 @@ impl TrafficShaper {
             .is_ok()
     }
 
+    /// Waits for as long as a chunk occupies the link.
+    async fn transmit(&mut self, bytes: usize) {
+        if bytes > SMALL_PACKET_BYTES_MAX {
+            drop(self.state.wait_for(|state| *state != LinkState::DropsFullPackets).await);
+        }
+
+        let state = *self.state.borrow();
+        if let LinkState::Throttled { bytes_per_second } = state {
+            tokio::time::sleep(Duration::from_secs(bytes as u64) / bytes_per_second).await;
+        }
+    }
+
     /// Returns when the next chunk should be delivered, or `None` to reset the connection.
     fn delivery_time(&mut self) -> Option<Instant> {
         let (now, state) = (Instant::now(), *self.state.borrow());
@@ -232,6 +249,7 @@ async fn relay(
     let write = async {
         while let Some((deliver_at, bytes)) = chunks.recv().await {
             tokio::time::sleep_until(deliver_at).await;
+            write_shaper.transmit(bytes.len()).await;
             if !write_shaper.wait_until_allowed(direction).await || to.write_all(&bytes).await.is_err() {
                 return;
             }

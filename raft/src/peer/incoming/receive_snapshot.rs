@@ -7,11 +7,12 @@ use bytes::Bytes;
 use openraft::Raft;
 use openraft::storage::{RaftStateMachine, Snapshot};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::PeerRequestHandler;
 use super::responder::Responder;
+use crate::peer::stream::Backlog;
 use crate::peer::{PeerRefusal, SnapshotSink, wire};
 use crate::types::{RaftTypes, SnapshotMeta, Vote};
 
@@ -39,6 +40,8 @@ pub(super) enum SnapshotMessage {
 pub(super) struct SnapshotTransferLimits {
     /// Timeout for the next `SnapshotMessage`.
     pub(super) idle_timeout: Duration,
+    /// Extends that timeout, because the message may be behind the entries of other shards.
+    pub(super) backlog: Backlog,
     /// Timeout for openraft to install the snapshot.
     pub(super) install_timeout: Duration,
     /// Cancelled when the connection closes.
@@ -102,7 +105,7 @@ async fn receive_and_install<H: PeerRequestHandler>(
     responder.respond(&()).await;
 
     let mut received_bytes = 0;
-    while let Ok(Some((message, responder))) = timeout(limits.idle_timeout, messages.recv()).await {
+    while let Some((message, responder)) = next_message(&mut messages, &limits).await {
         match message {
             SnapshotMessage::End => return install(&raft, info, sink, responder, limits).await,
             SnapshotMessage::Chunk { offset, .. } if offset != received_bytes => {
@@ -117,6 +120,19 @@ async fn receive_and_install<H: PeerRequestHandler>(
                 };
                 responder.respond(&()).await;
             }
+        }
+    }
+}
+
+async fn next_message(
+    messages: &mut mpsc::Receiver<(SnapshotMessage, Responder)>,
+    limits: &SnapshotTransferLimits,
+) -> Option<(SnapshotMessage, Responder)> {
+    let mut deadline = Instant::now() + limits.idle_timeout;
+    loop {
+        match timeout_at(deadline, messages.recv()).await {
+            Ok(message) => return message,
+            Err(_) => deadline = limits.backlog.extended_deadline(limits.idle_timeout)?,
         }
     }
 }

@@ -22,8 +22,9 @@ use super::responder::{CallResponder, Responder, ResponseSink};
 use crate::peer::instance_registry::RegisterError;
 use crate::peer::log_limiter::LogLimiter;
 use crate::peer::stream::{
-    EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader, InflightBudget,
-    OutgoingFrame, Priority, ReadError, UnregisteredPeer, body_bytes_max, new_send_queue, write_frames,
+    Backlog, EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader, InflightBudget,
+    OutgoingFrame, Priority, ReadError, ReadProgress, UnregisteredPeer, body_bytes_max, new_send_queue,
+    pong_body, write_frames,
 };
 use crate::peer::wire::{self, DecodeError, check_sender};
 use crate::peer::{CallKind, Options, PeerRefusal, TrafficCounters};
@@ -72,6 +73,9 @@ struct Session<H> {
     raft_budget: InflightBudget,
     call_budget: InflightBudget,
     urgent_budget: InflightBudget,
+    backlog: Backlog,
+    last_ping_id: u64,
+    intervals_since_ping: u32,
     append_queues: HashMap<u16, AppendQueue>,
     /// Snapshot transfers by the id of the request that started them.
     snapshot_transfers: HashMap<u64, IncomingSnapshot>,
@@ -110,6 +114,9 @@ where
         raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
         call_budget: InflightBudget::new(options.calls_in_flight_max, options.call_bytes_max),
         urgent_budget: InflightBudget::new(options.urgent_requests_max, usize::MAX),
+        backlog: Backlog::default(),
+        last_ping_id: 0,
+        intervals_since_ping: 0,
         append_queues: HashMap::new(),
         snapshot_transfers: HashMap::new(),
         tasks: JoinSet::new(),
@@ -183,7 +190,6 @@ impl<H: PeerRequestHandler> Session<H> {
             tokio::select! {
                 frame = reader.next() => match frame {
                     Ok(Some(frame)) => {
-                        silent_intervals = 0;
                         let dispatched = match self.unregistered_peer {
                             None => self.dispatch(frame).and_then(|()| self.dispatch_buffered(&mut reader)),
                             Some(peer) => self.dispatch_unregistered(peer, frame).await,
@@ -199,6 +205,12 @@ impl<H: PeerRequestHandler> Session<H> {
                 },
                 Some(finished) = self.tasks.join_next() => self.reap_finished_tasks(finished),
                 _ = ticks.tick() => {
+                    let progress = reader.take_progress();
+                    if progress != ReadProgress::Nothing {
+                        silent_intervals = 0;
+                    }
+                    self.report_backlog(progress);
+
                     // The peer sends the pings, so it should be the first to detect a dead connection. This
                     // side therefore waits twice as long.
                     if silent_intervals > 2 * self.options.silent_intervals_max {
@@ -208,6 +220,24 @@ impl<H: PeerRequestHandler> Session<H> {
                 }
             }
         }
+    }
+
+    /// Repeats the last pong while bytes arrive ahead of the peer's next ping. On a slow link, the peer would otherwise
+    /// hear nothing, and close a connection that is making progress.
+    fn report_backlog(&mut self, progress: ReadProgress) {
+        // One interval can end without a ping by chance, because the peer's intervals have the same length.
+        let is_ping_late = self.intervals_since_ping >= 2;
+        self.intervals_since_ping = self.intervals_since_ping.saturating_add(1);
+
+        if progress == ReadProgress::PartOfFrame || (progress == ReadProgress::WholeFrames && is_ping_late) {
+            self.backlog.record_progress();
+            self.send_pong(FrameBody::new());
+        }
+    }
+
+    fn send_pong(&self, body: FrameBody) {
+        let header = FrameHeader::without_shard_or_deadline(FrameKind::Pong, self.last_ping_id);
+        self.response_sink.send_queue.send_or_drop(Priority::Urgent, OutgoingFrame::new(header, body));
     }
 
     /// Dispatches one frame. Never waits, so a request cannot delay the frames after it.
@@ -221,11 +251,9 @@ impl<H: PeerRequestHandler> Session<H> {
 
         match kind {
             FrameKind::Ping => {
-                let pong = OutgoingFrame::new(
-                    FrameHeader::without_shard_or_deadline(FrameKind::Pong, header.request_id),
-                    FrameBody::new(),
-                );
-                self.response_sink.send_queue.send_or_drop(Priority::Urgent, pong);
+                self.last_ping_id = header.request_id;
+                self.intervals_since_ping = 0;
+                self.send_pong(pong_body(&body));
                 Ok(())
             }
             FrameKind::Append => self.dispatch_append(header, body).map_err(malformed),
@@ -370,6 +398,7 @@ impl<H: PeerRequestHandler> Session<H> {
         let info = SnapshotTransferInfo { shard, vote, meta };
         let limits = SnapshotTransferLimits {
             idle_timeout: self.options.snapshot_chunk_timeout * 2,
+            backlog: self.backlog.clone(),
             install_timeout: self.options.snapshot_install_timeout,
             connection_closed: self.closed.clone(),
         };

@@ -122,12 +122,11 @@ where
         loop {
             let has_capacity = self.in_flight.len() < self.options.appends_in_flight_max
                 && self.in_flight_bytes < self.options.frame_bytes_max;
-            let deadline = self.last_response_at + self.options.append_timeout;
             let has_input = self.input.is_some();
             let is_delaying_entries = has_input && self.delay_entries_until.is_some();
             tokio::select! {
                 biased;
-                body = wait_for_oldest_response(&mut self.in_flight, deadline, &self.options), if !self.in_flight.is_empty() => {
+                body = wait_for_oldest_response(&mut self.in_flight, self.last_response_at, &self.options), if !self.in_flight.is_empty() => {
                     let response = self.complete_oldest(body);
                     let is_ok = matches!(response, Ok(Ok(_)));
                     return Some((response, is_ok.then_some(self)));
@@ -211,13 +210,13 @@ where
 /// previous response arrived, whichever is later.
 async fn wait_for_oldest_response(
     in_flight: &mut VecDeque<InFlightAppend>,
-    progress_deadline: Instant,
+    last_response_at: Instant,
     options: &Options,
 ) -> Result<Bytes, Error> {
     match in_flight.front_mut() {
         Some(oldest) => {
-            let deadline = progress_deadline.max(oldest.sent_at + options.append_timeout);
-            oldest.request.wait_for_response(deadline).await
+            let started_at = last_response_at.max(oldest.sent_at);
+            oldest.request.wait_through_backlog(started_at, options.append_timeout).await
         }
         None => std::future::pending().await,
     }

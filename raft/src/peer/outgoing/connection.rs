@@ -1,7 +1,7 @@
 //! An established outgoing connection to a peer: sends requests and matches responses to them.
 
 use std::slice;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use primitives::codec;
 use smallvec::smallvec;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::pending_requests::{PendingRequests, ResponseResult};
 use super::voter_instances::SentInstanceIds;
 use crate::peer::stream::{
-    BudgetPermit, EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader,
-    InflightBudget, OutgoingFrame, Priority, SendQueue, body_bytes_max, body_size_bytes, new_send_queue,
-    write_frames,
+    Backlog, BudgetPermit, EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader,
+    InflightBudget, OutgoingFrame, Priority, ReadProgress, SendQueue, body_bytes_max, body_size_bytes,
+    new_send_queue, write_frames,
 };
 use crate::peer::traffic_counters::increment;
 use crate::peer::{CallKind, Error, Options, PeerRefusal, TrafficCounters, wire};
@@ -35,8 +35,10 @@ pub(super) struct PeerConnection {
     raft_budget: InflightBudget,
     call_budget: InflightBudget,
     urgent_budget: InflightBudget,
-    /// Number of ping intervals since the last frame from the peer.
-    silent_interval_count: AtomicU32,
+    backlog: Backlog,
+    ping_interval: Duration,
+    /// `u64::MAX` until the first pong.
+    last_pong_id: AtomicU64,
     opened_at: Instant,
     /// `u64::MAX` until the first pong.
     round_trip_us: AtomicU64,
@@ -66,6 +68,7 @@ impl PeerConnection {
         established: EstablishedConnection<R, W>,
         options: &Options,
         counters: Arc<TrafficCounters>,
+        stall_count: &AtomicU64,
         on_ready: impl FnOnce(Arc<PeerConnection>),
     ) -> Arc<str>
     where
@@ -85,7 +88,9 @@ impl PeerConnection {
             raft_budget: InflightBudget::new(options.raft_requests_max, options.raft_bytes_max),
             call_budget: InflightBudget::new(options.calls_in_flight_max, options.call_bytes_max),
             urgent_budget: InflightBudget::new(options.urgent_requests_max, usize::MAX),
-            silent_interval_count: AtomicU32::new(0),
+            backlog: Backlog::default(),
+            ping_interval: options.ping_interval,
+            last_pong_id: AtomicU64::new(u64::MAX),
             opened_at: Instant::now(),
             round_trip_us: AtomicU64::new(u64::MAX),
             counters: counters.clone(),
@@ -93,8 +98,7 @@ impl PeerConnection {
         on_ready(connection.clone());
 
         let reason: Arc<str> = tokio::select! {
-            reason = connection.read_loop(established.reader) => reason,
-            reason = connection.ping_loop(options.ping_interval, options.silent_intervals_max) => reason,
+            reason = connection.read_and_ping(established.reader, options.silent_intervals_max, stall_count) => reason,
             reason = options.peer_registry.wait_until_excluded(connection.node) => reason.to_string().into(),
             written = write_frames(established.writer, queued_frames, options.write_timeout, counters) => match written {
                 Ok(()) => "the send queue closed".into(),
@@ -124,19 +128,29 @@ impl PeerConnection {
         u64::try_from(self.opened_at.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// A pong repeats its ping's id, which is the time of sending. The estimate falls at once, but at most triples
-    /// with each sample, because one late pong usually means a busy node.
-    fn record_round_trip(&self, sent_at_us: u64) {
+    /// A pong repeats its ping's id, which is the time of sending.
+    fn record_pong(&self, sent_at_us: u64) {
+        // The peer repeats its last pong while the next ping is stuck behind other bytes.
+        if self.last_pong_id.swap(sent_at_us, Ordering::Relaxed) == sent_at_us {
+            return self.backlog.record_progress();
+        }
+
         let sample = self.age_us().saturating_sub(sent_at_us);
+        if Duration::from_micros(sample) > self.ping_interval {
+            self.backlog.record_progress();
+        }
+
+        // The estimate falls at once, but at most triples with each sample, because one late pong usually means a busy
+        // node.
         let limit = self.round_trip_us.load(Ordering::Relaxed).max(1_000).saturating_mul(3);
         self.round_trip_us.store(sample.min(limit), Ordering::Relaxed);
     }
 
-    async fn read_loop<R: AsyncRead + Unpin>(&self, mut reader: FrameReader<R>) -> Arc<str> {
+    /// Cancel safe.
+    async fn read_loop<R: AsyncRead + Unpin>(&self, reader: &mut FrameReader<R>) -> Arc<str> {
         loop {
             match reader.next().await {
                 Ok(Some(frame)) => {
-                    self.silent_interval_count.store(0, Ordering::Relaxed);
                     if let Err(reason) = self.receive(frame) {
                         increment(&self.counters.protocol_violations);
                         return reason;
@@ -156,7 +170,7 @@ impl PeerConnection {
     fn receive(&self, frame: Frame) -> Result<(), Arc<str>> {
         let response = match frame.header.kind {
             FrameKind::Pong => {
-                self.record_round_trip(frame.header.request_id);
+                self.record_pong(frame.header.request_id);
                 return Ok(());
             }
             FrameKind::Response => Ok(frame.body),
@@ -170,25 +184,40 @@ impl PeerConnection {
         Ok(())
     }
 
-    /// Sends pings until the peer has been silent for too long. Counts ping intervals instead of elapsed
-    /// time, so that a pause of this process is not blamed on the peer.
-    async fn ping_loop(&self, period: Duration, silent_intervals_max: u32) -> Arc<str> {
-        let mut ticks = interval(period);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            ticks.tick().await;
-            let silent_intervals = self.silent_interval_count.fetch_add(1, Ordering::Relaxed);
-            if silent_intervals >= silent_intervals_max {
-                return format!("no data received for {:?}", period * silent_intervals).into();
+    /// Reads responses and sends pings, until the connection fails or the peer has been silent for too long. Counts ping
+    /// intervals instead of elapsed time, so that a pause of this process is not blamed on the peer.
+    async fn read_and_ping<R: AsyncRead + Unpin>(
+        &self,
+        mut reader: FrameReader<R>,
+        silent_intervals_max: u32,
+        stall_count: &AtomicU64,
+    ) -> Arc<str> {
+        let mut silent_intervals = 0;
+        while silent_intervals < silent_intervals_max {
+            let ping = FrameHeader::without_shard_or_deadline(FrameKind::Ping, self.age_us());
+            self.send_queue.send_or_drop(Priority::Urgent, OutgoingFrame::new(ping, FrameBody::new()));
+            if let Ok(reason) = timeout(self.ping_interval, self.read_loop(&mut reader)).await {
+                return reason;
             }
-            self.send_queue.send_or_drop(
-                Priority::Urgent,
-                OutgoingFrame::new(
-                    FrameHeader::without_shard_or_deadline(FrameKind::Ping, self.age_us()),
-                    FrameBody::new(),
-                ),
-            );
+
+            match reader.take_progress() {
+                ReadProgress::Nothing => {
+                    silent_intervals += 1;
+                    increment(stall_count);
+                }
+                ReadProgress::WholeFrames => silent_intervals = 0,
+                ReadProgress::PartOfFrame => {
+                    silent_intervals = 0;
+                    self.backlog.record_progress();
+                }
+            }
         }
+
+        let silence = self.ping_interval * silent_intervals;
+        format!(
+            "no data received for {silence:?}; if the peer is running, check the link's MTU and packet loss"
+        )
+        .into()
     }
 
     /// Sends a request. Requests of the same priority arrive in the order in which they are sent.
@@ -282,6 +311,24 @@ impl SentRequest {
                 Err(Error::ConnectionLost { node, reason })
             }
             Err(_) => Err(Error::Timeout { node, after: self.sent_at.elapsed() }),
+        }
+    }
+
+    /// Waits for the response until `timeout` has passed since `started_at`, and since the link last moved a [`Backlog`].
+    /// Cancel safe.
+    pub(super) async fn wait_through_backlog(
+        &mut self,
+        started_at: Instant,
+        timeout: Duration,
+    ) -> Result<Bytes, Error> {
+        let mut deadline = started_at + timeout;
+        loop {
+            match self.wait_for_response(deadline).await {
+                Err(error @ Error::Timeout { .. }) => {
+                    deadline = self.connection.backlog.extended_deadline(timeout).ok_or(error)?;
+                }
+                result => return result,
+            }
         }
     }
 }

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
-use crate::peer::stream::{EstablishedConnection, FrameReader, HelloError, ReadError, send_hello};
+use crate::peer::stream::{
+    EstablishedConnection, FrameReader, HelloError, ReadError, check_full_packets, send_hello,
+};
 use crate::peer::tls::HandshakeError;
 use crate::peer::{Options, SplitStream, TrafficCounters};
 use crate::types::NodeId;
@@ -21,9 +23,17 @@ pub(super) enum DialError {
     Tls { address: Arc<str>, error: HandshakeError },
     #[error("hello with the peer at {address} failed: {error}")]
     Hello { address: Arc<str>, error: HelloError },
+    #[error(
+        "the peer at {address} answered a small message but not a large one; check the link's MTU and packet loss"
+    )]
+    LargeMessageLost { address: Arc<str> },
 }
 
 impl DialError {
+    pub(super) fn is_timeout(&self) -> bool {
+        matches!(self, DialError::Timeout { .. } | DialError::LargeMessageLost { .. })
+    }
+
     /// Returns whether the host refused the connection, meaning that no process listens there.
     pub(super) fn is_connection_refused(&self) -> bool {
         matches!(self, DialError::Connect { error, .. } if error.kind() == std::io::ErrorKind::ConnectionRefused)
@@ -70,4 +80,21 @@ pub(super) async fn dial(
     let dispute = if let Err(DialError::Hello { error, .. }) = &result { error.dispute() } else { None };
     options.peer_registry.set_dispute(node, dispute);
     result
+}
+
+/// Like [`dial`], after a connection was lost. The new one is used only if the link carries full packets.
+pub(super) async fn redial(
+    options: &Options,
+    node: NodeId,
+    address: &Arc<str>,
+    counters: Arc<TrafficCounters>,
+) -> Result<DialledConnection, DialError> {
+    let mut connection = dial(options, node, address, counters).await?;
+
+    let silence_max = options.ping_interval * options.silent_intervals_max;
+    match timeout(silence_max, check_full_packets(&mut connection)).await {
+        Ok(Ok(())) => Ok(connection),
+        Ok(Err(error)) => Err(DialError::Hello { address: address.clone(), error }),
+        Err(_) => Err(DialError::LargeMessageLost { address: address.clone() }),
+    }
 }

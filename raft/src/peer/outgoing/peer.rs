@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::connection::PeerConnection;
-use super::dial::dial;
+use super::dial::{DialError, dial, redial};
 use super::outage_log::OutageLog;
 use crate::peer::traffic_counters::increment;
 use crate::peer::{Error, Options, TrafficCounters};
@@ -18,13 +18,14 @@ use crate::types::NodeId;
 
 /// The initial delay between dials. The delay doubles up to `Options::backoff_max`, and counts from the start
 /// of the previous dial. If a connection outlasts the delay, the peer is therefore redialled as soon as the
-/// connection closes. A refusal of that dial shows at once that the peer's process is gone.
-const BACKOFF_MIN: Duration = Duration::from_millis(10);
+/// connection closes. A refusal of that dial shows at once that the peer's process is gone. A process that is
+/// still closing its sockets resets that dial instead, so the next one must follow soon.
+const BACKOFF_MIN: Duration = Duration::from_millis(1);
 /// Time after which a connection counts as stable. A connection that closes sooner does not reset the
 /// backoff.
 const STABLE_CONNECTION_AGE: Duration = Duration::from_secs(1);
 
-/// Time at which each node last refused a connection. A refusal means that the node's process was not
+/// The time of the last dial to each node that refused it. A refusal means that the node's process was not
 /// running, as opposed to partitioned or paused. The node may have restarted since.
 pub type RefusedDialTimes = BTreeMap<NodeId, Instant>;
 
@@ -44,6 +45,9 @@ pub(super) struct Peer {
     address: watch::Sender<Arc<str>>,
     status: watch::Sender<ConnectionStatus>,
     is_started: AtomicBool,
+    was_connected: AtomicBool,
+    /// See [`PeerPool::stall_counts`](super::PeerPool::stall_counts).
+    pub(super) stall_count: AtomicU64,
     /// Whether the peer has announced a stop since it was last connected.
     pub(super) is_stopping: AtomicBool,
     removed: CancellationToken,
@@ -56,6 +60,8 @@ impl Peer {
             address: watch::Sender::new(address.into()),
             status: watch::Sender::new(ConnectionStatus::Connecting),
             is_started: AtomicBool::new(false),
+            was_connected: AtomicBool::new(false),
+            stall_count: AtomicU64::new(0),
             is_stopping: AtomicBool::new(false),
             removed: CancellationToken::new(),
         }
@@ -189,14 +195,27 @@ impl Peer {
         outage_log: &mut OutageLog,
     ) -> Arc<str> {
         let node = self.node;
-        let established = match dial(options, node, address, counters.clone()).await {
+        let was_connected = self.was_connected.load(Ordering::Relaxed);
+        let dialled = if was_connected {
+            redial(options, node, address, counters.clone()).await
+        } else {
+            dial(options, node, address, counters.clone()).await
+        };
+
+        if dialled.as_ref().is_err_and(DialError::is_connection_refused) {
+            refused_dials.send_modify(|times| {
+                times.insert(node, Instant::now());
+            });
+        } else {
+            refused_dials.send_if_modified(|times| times.remove(&node).is_some());
+        }
+
+        let established = match dialled {
             Ok(established) => established,
             Err(error) => {
                 increment(&counters.connect_failures);
-                if error.is_connection_refused() {
-                    refused_dials.send_modify(|times| {
-                        times.insert(node, Instant::now());
-                    });
+                if was_connected && error.is_timeout() {
+                    increment(&self.stall_count);
                 }
                 let reason = error.to_string();
                 if !(error.is_connection_refused() && self.is_stopping.load(Ordering::Relaxed)) {
@@ -208,12 +227,14 @@ impl Peer {
 
         increment(&counters.connects);
         outage_log.on_connect(address);
+        self.was_connected.store(true, Ordering::Relaxed);
         self.is_stopping.store(false, Ordering::Relaxed);
 
         let on_ready = |connection| {
             self.status.send_replace(ConnectionStatus::Up(connection));
         };
-        let reason = PeerConnection::run(established, options, counters.clone(), on_ready).await;
+        let reason =
+            PeerConnection::run(established, options, counters.clone(), &self.stall_count, on_ready).await;
         if self.is_stopping.load(Ordering::Relaxed) {
             outage_log.on_stop();
         } else {

@@ -45,7 +45,7 @@ struct Inner {
 }
 
 impl PeerPool {
-    /// Creates a pool without connecting. Addresses are `host:port` and are resolved on each dial.
+    /// Creates a pool without connecting. Addresses are `host:port`.
     ///
     /// # Panics
     /// Panics outside of a Tokio runtime.
@@ -157,6 +157,13 @@ impl PeerPool {
         lock(&self.inner.peers).iter().filter_map(|(&node, peer)| Some((node, peer.round_trip()?))).collect()
     }
 
+    /// Returns how often the link to each node has stalled: a ping interval passed without a byte, or reconnecting timed
+    /// out. A node that exits causes neither.
+    pub fn stall_counts(&self) -> BTreeMap<NodeId, u64> {
+        let peers = lock(&self.inner.peers);
+        peers.iter().map(|(&node, peer)| (node, peer.stall_count.load(Ordering::Relaxed))).collect()
+    }
+
     /// Records that `node` is about to stop, so that losing its connection is no cause for a warning.
     pub fn expect_stop(&self, node: NodeId) {
         if let Some(peer) = lock(&self.inner.peers).get(&node) {
@@ -167,6 +174,19 @@ impl PeerPool {
     /// Subscribes to refused connection attempts. A refusal indicates that the peer's process is gone.
     pub fn watch_refused_dials(&self) -> watch::Receiver<RefusedDialTimes> {
         self.inner.refused_dials.subscribe()
+    }
+
+    /// Waits for both signs that the process of `node` has exited: all its connections are closed, and it refuses a new
+    /// one. A firewall can cause them too.
+    pub async fn wait_for_exit(&self, node: NodeId) {
+        let mut refused_dials = self.watch_refused_dials();
+        loop {
+            drop(refused_dials.wait_for(|times| times.contains_key(&node)).await);
+            self.inner.options.read_counts.wait_until_disconnected(node).await;
+            if refused_dials.borrow().contains_key(&node) {
+                return;
+            }
+        }
     }
 
     /// Starts connecting to every known node and maintains the connections.

@@ -15,6 +15,10 @@ use crate::peer::stream::FrameBody;
 use crate::peer::{Error, FrameKind, PeerPool, SnapshotSource, wire};
 use crate::types::{NodeId, RaftTypes, SnapshotMeta, Vote};
 
+const CHUNK_BYTES_MIN: usize = 4 << 10;
+/// How long a chunk may occupy the link.
+const CHUNK_TIME_MAX: Duration = Duration::from_millis(100);
+
 pub(super) type Snapshot<S> = openraft::alias::SnapshotOf<RaftTypes, S>;
 
 /// Sends a snapshot to `node` and waits until that node installs it or responds with a higher Raft vote.
@@ -29,23 +33,53 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
     let options = peers.options();
     let map_error = |error: Error| to_streaming_error(options.node, node, &error);
     let chunk_timeout = options.snapshot_chunk_timeout.max(timeout_min);
-    let chunk_bytes = options.snapshot_chunk_bytes.min(options.frame_bytes_max / 2);
-    let read_at = |offset| snapshot.snapshot.read_at(offset, chunk_bytes);
+    let mut chunk_size = ChunkSize::new(options.snapshot_chunk_bytes.min(options.frame_bytes_max / 2));
 
     // Reading first spares the receiver the retries of a file that is known to be damaged.
-    let mut bytes = read_at(0).await.map_err(to_retryable_error)?;
+    let mut bytes = snapshot.snapshot.read_at(0, chunk_size.bytes).await.map_err(to_retryable_error)?;
     let mut transfer = OutgoingSnapshot::start(peers, node, shard, vote, &snapshot.meta, chunk_timeout)
         .await
         .map_err(map_error)?;
     let mut offset = 0;
     while !bytes.is_empty() {
         let next_offset = offset + bytes.len() as u64;
+        let sent_at = Instant::now();
         transfer.send_chunk(offset, bytes, chunk_timeout).await.map_err(map_error)?;
+        chunk_size.adapt(sent_at.elapsed());
+
         offset = next_offset;
-        bytes = read_at(offset).await.map_err(to_retryable_error)?;
+        bytes = snapshot.snapshot.read_at(offset, chunk_size.bytes).await.map_err(to_retryable_error)?;
     }
     let vote = transfer.finish(options.snapshot_install_timeout.max(timeout_min)).await.map_err(map_error)?;
     Ok(SnapshotResponse { vote })
+}
+
+/// Fits the chunks to the link's speed. Heartbeats wait behind a chunk, and if the leader needs this follower for its quorum
+/// and gets no response to them, openraft starts the transfer again.
+struct ChunkSize {
+    bytes: usize,
+    bytes_max: usize,
+    /// The time of the fastest chunk, which stands for the round trip.
+    fastest: Duration,
+}
+
+impl ChunkSize {
+    fn new(bytes_max: usize) -> ChunkSize {
+        ChunkSize { bytes: CHUNK_BYTES_MIN.min(bytes_max), bytes_max, fastest: Duration::MAX }
+    }
+
+    fn adapt(&mut self, elapsed: Duration) {
+        // A delay that the smallest chunk has too is not caused by the size, so it must not keep the chunks small.
+        self.fastest = if self.bytes <= CHUNK_BYTES_MIN { elapsed } else { self.fastest.min(elapsed) };
+
+        let link_time = elapsed - self.fastest;
+        if link_time > CHUNK_TIME_MAX {
+            self.bytes /= 2;
+        } else if link_time < CHUNK_TIME_MAX / 2 {
+            self.bytes *= 2;
+        }
+        self.bytes = self.bytes.max(CHUNK_BYTES_MIN).min(self.bytes_max);
+    }
 }
 
 /// A transfer in progress. Dropping it before completion cancels it on the receiver.
@@ -81,7 +115,7 @@ impl OutgoingSnapshot {
             transfer_id: sent.request_id(),
             is_finished: false,
         };
-        sent.wait_for_response(deadline).await?;
+        sent.wait_through_backlog(Instant::now(), timeout).await?;
         Ok(transfer)
     }
 
@@ -103,7 +137,7 @@ impl OutgoingSnapshot {
         self.connection
             .send(OutgoingRequest { kind, shard: self.shard, body, deadline })
             .await?
-            .wait_for_response(deadline)
+            .wait_through_backlog(Instant::now(), timeout)
             .await
     }
 }
@@ -127,5 +161,24 @@ fn to_streaming_error(from: NodeId, to: NodeId, error: &Error) -> StreamingError
         RPCError::Unreachable(error) => error.into(),
         RPCError::Network(error) => error.into(),
         RPCError::RemoteError(error) => match error.source {},
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chunks_shrink_for_a_narrow_link_but_not_for_a_long_delay() {
+        let mut size = ChunkSize::new(256 << 10);
+        let mut settled_kib = |delay_ms: u64, bytes_per_ms: u64| {
+            for _ in 0..20 {
+                size.adapt(Duration::from_millis(delay_ms + size.bytes as u64 / bytes_per_ms));
+            }
+            size.bytes >> 10
+        };
+        assert_eq!(settled_kib(1, 100_000), 256);
+        assert_eq!(settled_kib(1, 200), 16);
+        assert_eq!(settled_kib(300, 100_000), 256);
     }
 }

@@ -301,7 +301,7 @@ fn handle_rejection(response: &Frame, options: &Options, peer: NodeId) -> HelloE
     }
 }
 
-async fn write_hello_frame<W: AsyncWrite + Unpin>(
+pub(super) async fn write_hello_frame<W: AsyncWrite + Unpin>(
     writer: &mut W,
     header: FrameHeader,
     body: Vec<u8>,

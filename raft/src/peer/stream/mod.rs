@@ -1,9 +1,11 @@
 //! Sends and receives frames on a byte stream between two nodes. Covers the frame format, the opening
 //! handshake (`hello`) and the limits on in-flight requests.
 
+mod backlog;
 mod budget;
 mod frame;
 mod hello;
+mod packet_check;
 mod read;
 mod send_queue;
 #[cfg(test)]
@@ -11,6 +13,7 @@ mod send_queue;
 mod tests;
 mod write;
 
+pub(crate) use backlog::Backlog;
 pub(crate) use budget::{BudgetPermit, InflightBudget};
 pub use frame::FrameKind;
 pub(crate) use frame::{Frame, FrameBody, FrameHeader, OutgoingFrame, body_bytes_max, body_size_bytes};
@@ -19,6 +22,7 @@ pub(crate) use hello::Hello;
 #[cfg(feature = "fuzzing")]
 pub(crate) use hello::HelloRejection;
 pub(crate) use hello::{EstablishedConnection, HelloError, UnregisteredPeer, accept_hello, send_hello};
-pub(crate) use read::{FrameReader, ReadError};
+pub(crate) use packet_check::{check_full_packets, pong_body};
+pub(crate) use read::{FrameReader, ReadError, ReadProgress};
 pub(crate) use send_queue::{Priority, SendQueue, new_send_queue};
 pub(crate) use write::write_frames;

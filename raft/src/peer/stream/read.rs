@@ -2,13 +2,12 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::frame::{Frame, FrameHeader, HEADER_BYTES, LENGTH_FIELD_BYTES};
-use crate::peer::traffic_counters::{Direction, TrafficCounters, increment};
+use crate::peer::traffic_counters::{Direction, ReadCount, TrafficCounters, increment};
 
 /// Minimum number of bytes by which the read buffer grows.
 const GROWTH_BYTES_MIN: usize = 64 << 10;
@@ -45,12 +44,39 @@ pub(crate) struct FrameReader<R> {
     frame_bytes_max: usize,
     counters: Arc<TrafficCounters>,
     /// The peer's counter in [`ReadCounts`](crate::peer::ReadCounts), once the handshake has named it.
-    pub(super) read_count: Arc<AtomicU64>,
+    pub(super) read_count: Arc<ReadCount>,
+    has_new_bytes: bool,
+}
+
+/// What a reader has received since it was last asked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReadProgress {
+    Nothing,
+    WholeFrames,
+    /// Bytes have arrived, and the rest of their frame is still on its way.
+    PartOfFrame,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub(crate) fn new(io: R, frame_bytes_max: usize, counters: Arc<TrafficCounters>) -> Self {
-        Self { io, buffer: BytesMut::new(), frame_bytes_max, counters, read_count: Arc::default() }
+        Self {
+            io,
+            buffer: BytesMut::new(),
+            frame_bytes_max,
+            counters,
+            read_count: Arc::default(),
+            has_new_bytes: false,
+        }
+    }
+
+    pub(crate) fn take_progress(&mut self) -> ReadProgress {
+        if !std::mem::take(&mut self.has_new_bytes) {
+            ReadProgress::Nothing
+        } else if self.buffer.is_empty() {
+            ReadProgress::WholeFrames
+        } else {
+            ReadProgress::PartOfFrame
+        }
     }
 
     /// Sets the maximum size of subsequent frames.
@@ -74,7 +100,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 0 => return Err(ReadError::Truncated),
                 bytes => {
                     self.counters.count_bytes(Direction::In, bytes);
-                    increment(&self.read_count);
+                    increment(&self.read_count.reads);
+                    self.has_new_bytes = true;
                 }
             }
         }

@@ -22,7 +22,7 @@ const COPY_BELOW_BYTES: usize = 4 << 10;
 /// Writes frames until the send queue is closed and empty.
 ///
 /// # Errors
-/// Fails if a write fails or a batch takes longer than `write_timeout`.
+/// Fails if a write fails or makes no progress for `write_timeout`.
 pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
     mut writer: W,
     mut send_queue: SendQueueReceiver,
@@ -41,11 +41,16 @@ pub(crate) async fn write_frames<W: AsyncWrite + Unpin>(
         }
         batch.seal_tail();
         counters.count_bytes(Direction::Out, batch.remaining_bytes);
-        let writing = timeout(write_timeout, async {
-            writer.write_all_buf(&mut batch).await?;
-            writer.flush().await
-        });
-        writing.await.map_err(|_| io::ErrorKind::TimedOut)??;
+
+        while batch.has_remaining() {
+            let writing = timeout(write_timeout, async {
+                if writer.write_buf(&mut batch).await? == 0 {
+                    return Err(io::ErrorKind::WriteZero.into());
+                }
+                if batch.has_remaining() { Ok(()) } else { writer.flush().await }
+            });
+            writing.await.map_err(|_| io::ErrorKind::TimedOut)??;
+        }
     }
     writer.shutdown().await
 }

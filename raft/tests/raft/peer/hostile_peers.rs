@@ -200,7 +200,11 @@ async fn invalid_response_closes_client_connection() {
             let (mut stream, _) = listener.accept().await.unwrap();
             read_frame(&mut stream).await;
             stream.write_all(&welcome).await.unwrap();
-            while read_frame(&mut stream).await.0 != FrameKind::Call as u8 {}
+            while let (kind, id, _) = read_frame(&mut stream).await
+                && kind == FrameKind::Ping as u8
+            {
+                stream.write_all(&encode_frame(FrameKind::Pong as u8, 0, id, 0, &[])).await.unwrap();
+            }
             stream.write_all(&response).await.unwrap();
             stream.shutdown().await.unwrap();
         }

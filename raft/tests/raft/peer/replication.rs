@@ -219,7 +219,10 @@ async fn snapshot_is_installed_unless_leader_is_stale() {
     let installed =
         network.full_snapshot(leader_vote(TERM), snapshot(), pending(), rpc_option()).await.unwrap();
     assert_eq!(installed.vote, leader_vote(TERM));
-    assert_eq!(fixture.received_frame_count(FrameKind::SnapshotChunk), 2);
+    assert!(
+        fixture.received_frame_count(FrameKind::SnapshotChunk) >= 7,
+        "chunks start at 4 KiB and at most double"
+    );
     wait_until("the snapshot is installed", async || {
         fixture.follower_node.storage.state_machine.payloads() == [Bytes::from(vec![7; 300_000])]
     })
