@@ -88,11 +88,13 @@ impl SimClient {
     pub(super) async fn write_through(&self, node: u64, shard: ShardId) {
         loop {
             let id = format!("probe{}", self.rng.next_u64());
-            let product = super::catalog::random_product(&id, &self.rng, self.env.shard_count, false);
+            let mut product = super::catalog::random_product(&id, &self.rng, self.env.shard_count, false);
             if product.shard != shard {
                 continue;
             }
 
+            // A long name lets a few probes fill a slow link.
+            product.put_command.terms.name = "x".repeat(200).parse().expect("valid name");
             let op = ShardOp::Command(Command::PutProduct(product.put_command.into()), None);
             if let ClientResult::Answered(CommandResult::Done { .. }) = self.send_to(node, shard, &op).await {
                 return;

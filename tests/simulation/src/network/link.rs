@@ -16,6 +16,15 @@ pub(crate) struct LinkConditions {
     /// Percentage of TCP segments that are lost and arrive only after retransmission.
     pub(crate) loss_percent: u64,
     pub(crate) loss_fault: Option<FaultHandle>,
+    pub(crate) capacity: Capacity,
+}
+
+/// What each connection on a link can carry.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Capacity {
+    /// A larger segment is lost again and again, and blocks those behind it.
+    pub(crate) segment_bytes_max: usize,
+    pub(crate) bytes_per_ms: usize,
 }
 
 const HEALTHY_LINK: LinkConditions = LinkConditions {
@@ -24,6 +33,7 @@ const HEALTHY_LINK: LinkConditions = LinkConditions {
     delay_fault: None,
     loss_percent: 0,
     loss_fault: None,
+    capacity: Capacity { segment_bytes_max: usize::MAX, bytes_per_ms: usize::MAX },
 };
 /// Minimum and maximum delay before a lost segment is retransmitted.
 pub(crate) const RETRANSMIT_DELAY_MS: (u64, u64) = (200, 600);
@@ -39,6 +49,10 @@ pub(crate) struct Links(BTreeMap<(u64, u64), LinkConditions>);
 impl Links {
     fn conditions(&self, from: u64, to: u64) -> &LinkConditions {
         self.0.get(&(from, to)).unwrap_or(&HEALTHY_LINK)
+    }
+
+    pub(crate) fn capacity(&self, from: u64, to: u64) -> Capacity {
+        self.conditions(from, to).capacity
     }
 
     pub(crate) fn is_cut(&self, from: u64, to: u64) -> bool {

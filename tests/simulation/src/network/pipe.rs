@@ -9,6 +9,8 @@ use std::task::{Context, Poll, Waker};
 use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, ReadBuf};
 
+use super::link::Capacity;
+
 /// Maximum number of unread bytes before the writer blocks.
 const WINDOW_BYTES: usize = 1 << 20;
 
@@ -94,16 +96,24 @@ impl Pipe {
         state.wake();
     }
 
-    /// Delivers the segments that are due and returns their size in bytes.
-    pub(crate) fn deliver(&self, now: u64) -> usize {
+    /// Delivers what is due and fits into one millisecond of `capacity`. Returns its size in bytes.
+    pub(crate) fn deliver(&self, now: u64, capacity: Capacity) -> usize {
         let mut state = self.state();
+        let can_arrive = |(arrives_at, segment): &mut (u64, Bytes)| {
+            *arrives_at <= now && segment.len() <= capacity.segment_bytes_max
+        };
         let mut delivered_bytes = 0;
-        while let Some((_, segment)) =
-            state.in_flight_segments.pop_front_if(|(arrives_at, _)| *arrives_at <= now)
+        while delivered_bytes < capacity.bytes_per_ms
+            && let Some((arrives_at, mut segment)) = state.in_flight_segments.pop_front_if(can_arrive)
         {
+            let room = capacity.bytes_per_ms - delivered_bytes;
+            if segment.len() > room {
+                state.in_flight_segments.push_front((arrives_at, segment.split_off(room)));
+            }
             delivered_bytes += segment.len();
             state.arrived_segments.push_back(segment);
         }
+
         if delivered_bytes > 0 || state.is_write_closed {
             state.read_waker.take().into_iter().for_each(Waker::wake);
         }

@@ -71,7 +71,8 @@ impl SimNetwork {
                         .any(|newer| newer.endpoints() == connection.endpoints() && !newer.is_half_open());
                 for pipe in connection.pipes.iter().filter(|pipe| !connection.is_stalled(pipe)) {
                     if !state.links.is_cut(pipe.from_node, pipe.to_node) {
-                        open_pipes.push((Arc::clone(pipe), is_stale));
+                        let capacity = state.links.capacity(pipe.from_node, pipe.to_node);
+                        open_pipes.push((Arc::clone(pipe), capacity, is_stale));
                     } else if pipe.has_due_segment(now) {
                         state.links.record_blocked(pipe.from_node, pipe.to_node);
                     }
@@ -79,10 +80,10 @@ impl SimNetwork {
             }
             open_pipes
         };
-        let delivered = open_pipes.iter().map(|(pipe, is_stale)| DataDelivery {
+        let delivered = open_pipes.iter().map(|(pipe, capacity, is_stale)| DataDelivery {
             from: pipe.from_node,
             to: pipe.to_node,
-            bytes: pipe.deliver(now),
+            bytes: pipe.deliver(now, *capacity),
             is_stale: *is_stale,
         });
         delivered.filter(|delivered| delivered.bytes > 0).collect()

@@ -16,14 +16,19 @@ const PROGRESS_TIMEOUT_MS: u64 = 5_000;
 /// Long enough for a follower to need entries from the leader's disk, or a snapshot.
 const FOLLOWER_OUTAGE_MS: u64 = 3_000;
 const REPAIR_TIMEOUT_MS: u64 = 30_000;
+const CATCH_UP_TIMEOUT_MS: u64 = 60_000;
+/// The longest delay with which a node still uses a peer's clock reading.
+const CLOCK_DELAY_MS_MAX: u64 = 300;
 
 type Fault = fn(&mut Simulation, &SimRng, [u64; 2], FaultHandle);
 
-const FAULTS: [(&str, Fault); 5] = [
+const FAULTS: [(&str, Fault); 7] = [
     ("lasting hung syncs", hang_syncs),
     ("lasting slow syncs", slow_syncs),
     ("lasting slow links", slow_links),
     ("lasting cut link", cut_link),
+    ("lasting loss of large messages", lose_large_messages),
+    ("lasting narrow link", narrow_link),
     ("rotten files", rot_files),
 ];
 
@@ -86,6 +91,54 @@ fn cut_link(sim: &mut Simulation, _: &SimRng, [one, other]: [u64; 2], handle: Fa
         sim.network.update_link(from, to, |link| link.partition_fault = Some(handle.clone()));
     }
     check_progress(sim, None);
+}
+
+fn lose_large_messages(sim: &mut Simulation, rng: &SimRng, [sick, _]: [u64; 2], handle: FaultHandle) {
+    let is_outgoing = rng.percent_chance(50);
+    for peer in sim.node_ids().into_iter().filter(|&node| node != sick) {
+        let (from, to) = if is_outgoing { (sick, peer) } else { (peer, sick) };
+        sim.network.update_link(from, to, |link| link.capacity.segment_bytes_max = 1_400);
+    }
+    // A run's few buyers rarely cause the large message that ends each connection in a real sale.
+    sim.network.reset_connections(sick);
+    handle.mark_effective();
+
+    check_progress(sim, Some(sick));
+}
+
+/// Lets a follower return over links that need several seconds for the entries that it lacks.
+fn narrow_link(sim: &mut Simulation, rng: &SimRng, [follower, other]: [u64; 2], handle: FaultHandle) {
+    let mut checker = sim.checker.borrow_mut();
+    checker.expiry_check.max_delay_ms = checker.expiry_check.max_delay_ms.max(CLOCK_DELAY_MS_MAX);
+    drop(checker);
+
+    sim.slot(follower).machine.crash(CrashKind::Kill);
+    for _ in 0..15 {
+        let pending_probes = sim.clients.start_write_probes(&[other; 10]);
+        run_until(sim, PROGRESS_TIMEOUT_MS, "progress (I24): a quorum could not write", |_| {
+            pending_probes.get() == 0
+        });
+    }
+
+    let bytes_per_ms = *rng.choose(&[12, 25]);
+    for peer in sim.node_ids() {
+        sim.network.update_link(peer, follower, |link| link.capacity.bytes_per_ms = bytes_per_ms);
+    }
+    handle.mark_effective();
+    sim.slot(follower).start_at = Some(sim.clock.now_ms());
+
+    let targets = applied_indexes(sim, other);
+    run_until(sim, CATCH_UP_TIMEOUT_MS, "progress (I24): a follower did not catch up", |sim| {
+        let applied = applied_indexes(sim, follower);
+        applied.len() == targets.len() && applied.iter().zip(&targets).all(|(own, target)| own >= target)
+    });
+}
+
+/// Returns the applied index of each shard on `node`, or none if it is down.
+fn applied_indexes(sim: &Simulation, node: u64) -> Vec<u64> {
+    let slot = sim.slots.iter().find(|slot| slot.machine.node_id == node);
+    let Some(NodeState::Up(node)) = slot.and_then(|slot| slot.machine.state()) else { return Vec::new() };
+    node.replicas.shard_stats().map(|(_, stats)| stats.applied_index()).collect()
 }
 
 /// Damages a node's snapshots and oldest segment just before a follower may need them.
