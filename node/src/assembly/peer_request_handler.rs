@@ -25,7 +25,7 @@ use crate::cluster::audit::{consistency_check, log_loss_check, replica_report};
 use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::failover::silence::SilentLeaders;
-use crate::cluster::health::{Health, HealthCall};
+use crate::cluster::health::{FullHealthCall, Health, HealthCall, HealthReport};
 use crate::cluster::journal_repair::{self, EventJournalCall};
 use crate::cluster::log_doubt::{self, CommitBlankCall, DoubtsCall, LogReportCall};
 use crate::cluster::membership::coordinator::{
@@ -134,7 +134,11 @@ impl NodePeerRequestHandler {
                 IsLeaderSilentCall::respond(&self.silent_leaders.borrow().contains(&leader))
             }
             CanLeadCall::KIND => CanLeadCall::respond(&self.health.can_lead()),
-            HealthCall::KIND => HealthCall::respond(&self.health.own_report()),
+            HealthCall::KIND => HealthCall::respond(&HealthReport {
+                extension: Default::default(),
+                ..self.health.own_report()
+            }),
+            FullHealthCall::KIND => FullHealthCall::respond(&self.health.own_report()),
             CheckFilesCall::KIND => CheckFilesCall::respond(&self.file_repair.check().await),
             DoubtsCall::KIND => {
                 DoubtsCall::respond(&self.cluster_view.local_doubts(DoubtsCall::request(&body)?).await)

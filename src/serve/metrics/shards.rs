@@ -147,6 +147,8 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
     let help = "Replicas whose state hash differed in the last comparison";
     writer.write_labeled_gauge("flashsale_raft_differing_replicas", help, differing_counts)?;
 
+    let help = "1 while this node avoids leading, because several of its links have stalled";
+    writer.write_gauge("flashsale_links_on_probation", help, u64::from(node.health.has_unsteady_links()))?;
     let connected: BTreeSet<u64> = node.peers.connected_nodes().into_iter().collect();
     let mut peers = node.cluster_view.nodes();
     peers.remove(&node.config.node);

@@ -5,8 +5,9 @@ use std::time::Duration;
 use cluster::invariants::check_cluster_state;
 use cluster::{
     ApiRequest, BuyerLoad, Cluster, ClusterSettings, LinkState, LoadProfile, NODE_IDS, Product,
-    ReservationRequest, let_time_pass, wait_until,
+    ReservationRequest, let_time_pass, time_limit, wait_until,
 };
+use serde_json::{Value, json};
 
 use super::frozen_reads::wait_until_unready;
 
@@ -158,5 +159,56 @@ async fn leaderships_move_to_the_node_that_everyone_reaches() {
     assert_no_election(&cluster).await;
 
     cluster.set_all_links(LinkState::Healthy);
+    wait_for_leaders(&cluster, |leaders| leaders == NODE_IDS).await;
+}
+
+#[tokio::test]
+async fn others_take_over_from_a_leader_whose_links_drop_full_packets() {
+    let cluster = start(ClusterSettings::light_load()).await;
+    let product = Product::on_shard(0, "shoe", 10);
+    cluster.api.put_product(&product).await;
+
+    // The leader's own connections keep working, so its heartbeats prevent an election.
+    cluster.set_link(2, 1, LinkState::DropsFullPackets);
+    cluster.set_link(3, 1, LinkState::DropsFullPackets);
+    let metadata: Value = (0..5).map(|key| (key.to_string(), "x".repeat(400))).collect();
+    let sell_through = async |node: u64| {
+        let request = ReservationRequest::new(&product.id, format!("buyer-{node}"), "key").to_api_request();
+        let request = request.body(json!({ "quantity": 1, "metadata": metadata }));
+        wait_until("a follower sells", time_limit(Duration::from_secs(10)), async || {
+            cluster.api.client.send(node, &request).await.is_ok_and(|response| response.is_success())
+        })
+        .await;
+    };
+    tokio::join!(sell_through(2), sell_through(3));
+    wait_for_leaders(&cluster, |leaders| !leaders.contains(&1)).await;
+
+    cluster.set_all_links(LinkState::Healthy);
+    wait_for_leaders(&cluster, |leaders| leaders[0] == 1).await;
+}
+
+#[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
+async fn node_whose_links_keep_stalling_does_not_get_its_leadership_back() {
+    let mut cluster = start(ClusterSettings::with_exclusive_machine_use()).await;
+    // The stall is too short to close a connection, and the pause is long enough for a transfer.
+    let stall_and_recover = async || {
+        cluster.set_node_links(1, LinkState::Blackhole);
+        let_time_pass(Duration::from_millis(1_200)).await;
+        cluster.set_node_links(1, LinkState::Healthy);
+        let_time_pass(Duration::from_secs(5)).await;
+    };
+    stall_and_recover().await;
+    wait_for_leaders(&cluster, |leaders| !leaders.contains(&1)).await;
+
+    let terms_before = terms(&cluster).await;
+    stall_and_recover().await;
+    stall_and_recover().await;
+    assert_eq!(terms(&cluster).await, terms_before);
+    assert_eq!(
+        NODE_IDS.map(|node| cluster.node(node).count_in_log("on probation") > 0),
+        [true, false, false]
+    );
+
     wait_for_leaders(&cluster, |leaders| leaders == NODE_IDS).await;
 }

@@ -21,7 +21,10 @@ use crate::cluster::audit::replica_report::{
 };
 use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
-use crate::cluster::health::{DiskHealth, DiskProblem, HealthCall, HealthReport};
+use crate::cluster::health::{
+    DiskHealth, DiskProblem, FullHealthCall, HealthCall, HealthExtension, HealthReport, LinkHealth,
+};
+use crate::cluster::log_doubt::LogPosition;
 use crate::cluster::membership::replace::{ReplacementHistoryCall, ReplacementStepCall};
 use crate::cluster::membership::replica_change::{MembershipChangeRequest, NewNodeState, ReplicaChangeStage};
 use crate::cluster::membership::state_machine_upgrade::StateMachineVersionCall;
@@ -145,6 +148,11 @@ pub(super) fn samples() -> Vec<FrameSample> {
         empty_call::<StoppingCall>("call: stopping"),
         empty_call::<HealthCall>("call: health"),
         FrameSample::response("answer about health", health_report()),
+        empty_call::<FullHealthCall>("call: full health"),
+        FrameSample::response(
+            "answer about health: links on probation",
+            HealthReport { extension: HealthExtension { links: LinkHealth::OnProbation }, ..health_report() },
+        ),
         empty_call::<CheckFilesCall>("call: check files"),
         FrameSample::response(
             "answer about files",
@@ -399,5 +407,6 @@ fn health_report() -> HealthReport {
         is_stopping: true,
         round_trips: [(2, millis(80))].into(),
         linked_nodes: Some([1, 2].into()),
+        extension: Default::default(),
     }
 }

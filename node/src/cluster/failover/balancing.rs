@@ -1,4 +1,4 @@
-//! Moves each leadership to a node with a better disk, to one that more nodes reach, or to the preferred one (ADR 37).
+//! Moves each leadership to a node with a better disk, to one with better links, or to the preferred one (ADR 37).
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::leadership::{can_lead, follower_lag, transfer_leadership};
-use crate::cluster::health::{DiskProblem, Health, HealthReport};
+use crate::cluster::health::{DiskProblem, Health, HealthReport, LinkHealth};
 use crate::cluster::view::ClusterView;
 use crate::replica::Replica;
 use crate::replica::shard::inbox::InternalWork;
@@ -35,6 +35,7 @@ const URGENT_BACKOFF_MAX: Duration = Duration::from_secs(4);
 enum Reason {
     Disk,
     Links,
+    Stalls,
     Preferred,
 }
 
@@ -138,6 +139,7 @@ impl Balancer<'_> {
         let target = match reason {
             Reason::Disk => "a node with a healthier disk",
             Reason::Links => "a node that more nodes can reach",
+            Reason::Stalls => "a node whose links have not stalled",
             Reason::Preferred => "the preferred leader",
         };
         info!(%shard, to = node, "transferring leadership to {target}");
@@ -183,7 +185,7 @@ impl Situation {
         choices.min_by_key(|(node, _)| {
             let peer = &self.peers[node];
             let disk = (peer.disk.problem.is_some(), !peer.disk.is_settled);
-            (disk, Reverse(self.compare_links(peer)), self.preferred != Some(*node))
+            (disk, Reverse(self.compare_links(peer)), peer.extension.links, self.preferred != Some(*node))
         })
     }
 
@@ -202,6 +204,8 @@ impl Situation {
 
         match self.compare_links(peer) {
             Ordering::Greater => Some(Reason::Links),
+            Ordering::Equal if peer.extension.links != LinkHealth::Steady => None,
+            Ordering::Equal if self.own.extension.links == LinkHealth::Failing => Some(Reason::Stalls),
             Ordering::Equal if self.preferred == Some(node) => Some(Reason::Preferred),
             _ => None,
         }
@@ -231,10 +235,19 @@ impl Situation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::health::DiskHealth;
+    use crate::cluster::health::{DiskHealth, HealthExtension};
 
     /// Returns the choice of `leader` among three nodes, of which node 1 is preferred.
     fn choice(leader: NodeId, sync_ms: [u64; 3], cut_links: &[[NodeId; 2]]) -> Option<(NodeId, Reason)> {
+        choice_with_probation(leader, sync_ms, cut_links, &[])
+    }
+
+    fn choice_with_probation(
+        leader: NodeId,
+        sync_ms: [u64; 3],
+        cut_links: &[[NodeId; 2]],
+        unsteady: &[NodeId],
+    ) -> Option<(NodeId, Reason)> {
         let is_linked = |a: NodeId, b: NodeId| !cut_links.contains(&[a.min(b), a.max(b)]);
         let report = |(node, millis)| {
             let delay = Duration::from_millis(millis);
@@ -242,7 +255,9 @@ mod tests {
             let disk =
                 DiskHealth { problem, usual_delay: delay, worst_delay: delay, ..DiskHealth::default() };
             let linked_nodes = Some((1..=3).filter(|&other| is_linked(node, other)).collect());
-            (node, HealthReport { disk, linked_nodes, ..HealthReport::default() })
+            let links = if unsteady.contains(&node) { LinkHealth::Failing } else { LinkHealth::Steady };
+            let extension = HealthExtension { links };
+            (node, HealthReport { disk, linked_nodes, extension, ..HealthReport::default() })
         };
         let mut peers = BTreeMap::from_iter((1..).zip(sync_ms).map(report));
         peers.retain(|&node, _| is_linked(leader, node));
@@ -259,6 +274,16 @@ mod tests {
         assert_eq!(choice(1, [9_000, 400, 1], &[]), Some((3, Reason::Disk)));
         assert_eq!(choice(1, [1; 3], &[[1, 2]]), Some((3, Reason::Links)));
         assert_eq!(choice(1, [1, 1, 400], &[[1, 2]]), None);
+    }
+
+    #[test]
+    fn probation_counts_before_the_preference_but_is_no_veto() {
+        assert_eq!(choice_with_probation(2, [1; 3], &[], &[1]), None);
+        assert_eq!(choice_with_probation(1, [1; 3], &[], &[1, 2]), Some((3, Reason::Stalls)));
+        assert_eq!(choice_with_probation(2, [1; 3], &[], &[1, 2, 3]), None);
+        assert_eq!(choice_with_probation(1, [1; 3], &[[1, 2]], &[3]), Some((3, Reason::Links)));
+        assert_eq!(choice_with_probation(3, [1; 3], &[[1, 2]], &[3]), None);
+        assert_eq!(choice_with_probation(1, [400, 1, 1], &[], &[2, 3]), Some((2, Reason::Disk)));
     }
 
     #[test]

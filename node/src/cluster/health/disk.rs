@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{error, info, warn};
 
 use super::Health;
+use super::probation::Probation;
 
 /// Waits are counted in ticks, so that a pause of the process is not blamed on the disk.
 const TICK: Duration = Duration::from_millis(250);
@@ -24,9 +25,6 @@ const SLOW_DELAY_MIN: Duration = Duration::from_millis(100);
 const FAILING_DELAY: Duration = Duration::from_secs(86_400);
 /// How many times faster a disk must be to count as better. A smaller gain is not worth an election.
 const BETTER_FACTOR: u32 = 4;
-/// How long a disk must work before leaderships return. It doubles with each relapse.
-const PROBATION_MIN: Duration = Duration::from_secs(5);
-const PROBATION_MAX: Duration = Duration::from_secs(320);
 /// Shorter shortages are ignored, because the log often frees an old segment a moment later and reuses it.
 const SHORTAGE_DEBOUNCE: Duration = Duration::from_millis(250);
 /// How long space must be available before a shortage is over.
@@ -223,10 +221,7 @@ impl Health {
 struct History {
     /// Newest first.
     samples: VecDeque<Sample>,
-    /// The time since the last tick with a problem.
-    since_problem: Duration,
-    /// How long the disk must work without a problem before it is settled.
-    probation: Duration,
+    probation: Probation,
 }
 
 impl History {
@@ -242,14 +237,14 @@ impl History {
         // at once.
         let usual = if latest.delay == FAILING_DELAY { latest } else { sorted[IGNORED_TICKS] };
         let problem = (usual.delay >= SLOW_DELAY_MIN).then_some(usual.cause);
-        self.update_probation(problem.is_some());
+        self.probation.advance(TICK, problem.is_some());
 
         let health = DiskHealth {
             problem,
             usual_delay: usual.delay,
             worst_delay: sorted[WINDOW_TICKS - 1].delay,
             log_wait: Duration::ZERO,
-            is_settled: self.since_problem > self.probation && latest.delay < SLOW_DELAY_MIN,
+            is_settled: self.probation.is_over() && latest.delay < SLOW_DELAY_MIN,
         };
         debug_assert!(
             health.usual_delay <= health.worst_delay,
@@ -257,23 +252,6 @@ impl History {
         );
         debug_assert!(problem.is_none() || !health.is_settled, "a disk with a problem is not settled");
         health
-    }
-
-    fn update_probation(&mut self, has_problem: bool) {
-        // The probation grows only if the disk had passed the previous one. Otherwise it would double at
-        // every tick of a single problem.
-        if has_problem && self.since_problem >= self.probation {
-            // A disk that has worked for long enough starts again with the shortest probation.
-            let is_relapse = self.since_problem < 2 * PROBATION_MAX;
-            let probation = if is_relapse { 2 * self.probation } else { Duration::ZERO };
-            self.probation = probation.clamp(PROBATION_MIN, PROBATION_MAX);
-        }
-        debug_assert!(
-            !has_problem || self.probation >= PROBATION_MIN,
-            "every problem is followed by a probation"
-        );
-
-        self.since_problem = if has_problem { Duration::ZERO } else { self.since_problem + TICK };
     }
 }
 

@@ -1,12 +1,15 @@
 //! Tracks how well each node's disk and links work, so that leaderships can avoid a sick node (ADR 37).
 
 mod disk;
+mod links;
+mod probation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
+use engine::extension;
 use futures_util::future::join_all;
 use raft::log::LogHandle;
 use raft::peer::{Error, PeerRefusal};
@@ -15,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 pub use self::disk::{DiskHealth, DiskProblem};
+pub(crate) use self::links::LinkHealth;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
 use crate::cluster::failover::leadership;
 use crate::cluster::view::ClusterView;
@@ -25,16 +29,25 @@ const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// serve reads.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
 
+// The response leaves out the extension, which 0.5.0 cannot decode.
 call!(pub(crate) HealthCall = 43: () => HealthReport);
+call!(pub(crate) FullHealthCall = 49: () => HealthReport);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct HealthReport {
     pub disk: DiskHealth,
+    pub(crate) extension: HealthExtension,
     pub(crate) is_stopping: bool,
     /// The round-trip time to each connected peer that has answered a ping.
     pub round_trips: BTreeMap<NodeId, Duration>,
     /// The node itself, and the members with which it has connections in both directions. `None` if unknown.
     pub(crate) linked_nodes: Option<BTreeSet<NodeId>>,
+}
+
+extension! {
+    pub(crate) struct HealthExtension {
+        1 => pub(crate) links: LinkHealth,
+    }
 }
 
 /// The health of this node, and what its peers last reported. Clones share it.
@@ -50,6 +63,7 @@ pub struct Health {
 struct State {
     disk: DiskHealth,
     shortage: Option<Arc<str>>,
+    links: LinkHealth,
     peer_reports: BTreeMap<NodeId, HealthReport>,
 }
 
@@ -59,7 +73,13 @@ impl Health {
     }
 
     pub(crate) async fn run(self) {
-        tokio::join!(self.watch_disk(), self.watch_space(), self.remeasure_slow_syncs(), self.poll_peers());
+        tokio::join!(
+            self.watch_disk(),
+            self.watch_space(),
+            self.remeasure_slow_syncs(),
+            self.watch_links(),
+            self.poll_peers()
+        );
     }
 
     pub fn disk(&self) -> DiskHealth {
@@ -69,6 +89,10 @@ impl Health {
     /// Returns why the next log segment cannot be allocated, if so. The node exits when the current one is full.
     pub fn disk_shortage(&self) -> Option<Arc<str>> {
         self.state().shortage.clone()
+    }
+
+    pub fn has_unsteady_links(&self) -> bool {
+        self.state().links != LinkHealth::Steady
     }
 
     pub(crate) fn can_lead(&self) -> bool {
@@ -113,6 +137,7 @@ impl Health {
             is_stopping: self.draining.is_cancelled(),
             round_trips,
             linked_nodes: Some(linked),
+            extension: HealthExtension { links: state.links },
         }
     }
 
@@ -152,7 +177,13 @@ impl Health {
 
     async fn fetch_report(&self, node: NodeId) -> Option<HealthReport> {
         let peers = &self.cluster_view.peers;
-        match HealthCall::send(peers, node, ANY_SHARD, &(), Instant::now() + POLL_TIMEOUT).await {
+        let deadline = Instant::now() + POLL_TIMEOUT;
+        let mut response = FullHealthCall::send(peers, node, ANY_SHARD, &(), deadline).await;
+        if let Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) = response {
+            response = HealthCall::send(peers, node, ANY_SHARD, &(), deadline).await;
+        }
+
+        match response {
             // Releases up to 0.4.0 only say whether they can lead. Those that can get an empty report, so
             // that they remain candidates during an upgrade.
             Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => {
