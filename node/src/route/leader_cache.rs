@@ -67,12 +67,12 @@ impl CachedLeader {
 #[derive(Debug)]
 pub struct LeaderCache {
     shard: ShardId,
-    local_leader_info: watch::Receiver<Option<LeaderInfo>>,
+    pub(super) local_leader_info: watch::Receiver<Option<LeaderInfo>>,
     /// Read for each attempt on any thread, and written once for each call to the leader.
     remote_leader: ShardedLock<Option<CachedLeader>>,
-    /// The node and time of the last failed fetch. The lock is held during a fetch, so that concurrent
-    /// callers wait for that fetch instead of starting their own.
-    last_fetch_failure: tokio::sync::Mutex<Option<(NodeId, Instant)>>,
+    /// The node and time of the last failed fetch. A fetch holds the write lock. Concurrent callers wait for it as readers,
+    /// which are all woken together.
+    last_fetch_failure: tokio::sync::RwLock<Option<(NodeId, Instant)>>,
     peers: PeerPool,
 }
 
@@ -87,7 +87,7 @@ impl LeaderCache {
             shard,
             local_leader_info,
             remote_leader: ShardedLock::default(),
-            last_fetch_failure: tokio::sync::Mutex::default(),
+            last_fetch_failure: tokio::sync::RwLock::default(),
             peers,
         }
     }
@@ -105,7 +105,11 @@ impl LeaderCache {
 
     /// Returns the info of `leader`, fetching it unless it is cached or a fetch has just failed.
     pub async fn get_or_fetch(&self, leader: NodeId) -> Option<CachedLeader> {
-        let mut last_failure = self.last_fetch_failure.lock().await;
+        let Ok(mut last_failure) = self.last_fetch_failure.try_write() else {
+            drop(self.last_fetch_failure.read().await);
+            return self.get(leader, ClockReading::now());
+        };
+
         if let Some(cached) = self.get(leader, ClockReading::now()) {
             return Some(cached);
         }

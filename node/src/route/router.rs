@@ -320,7 +320,7 @@ impl ShardRouter {
                     }
                 }
 
-                sleep(backoff.min(deadline.saturating_duration_since(Instant::now()))).await;
+                route.wait_for_retry(deadline.min(Instant::now() + backoff)).await;
                 backoff = (backoff * 2).min(BACKOFF_MAX);
                 times.now = ClockReading::now();
             }

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::{CommandResult, Feature, KeyScope, OmittedIfDefault, SubmitError, UnixMillis};
+use futures_util::future::BoxFuture;
 use raft::types::NodeId;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::forward::{Forwarder, QueuedRequest, RESPONSE_GRACE};
 use super::leader_cache::{CachedLeader, LeaderCache};
@@ -97,6 +98,24 @@ impl ShardRoute {
         }
         let node = (*self.leader.borrow())?;
         Some(SendTarget { leader: self.leader_cache.get(node, now)?, is_local: false })
+    }
+
+    /// Waits until a request should be sent again: at `retry_at`, or as soon as the shard has a new leader. The future is
+    /// boxed, so that this rare path does not enlarge that of every request.
+    pub(super) fn wait_for_retry(&self, retry_at: Instant) -> BoxFuture<'static, ()> {
+        let mut leader = self.leader.clone();
+        let old_leader = *leader.borrow();
+        let mut local_leader_info = self.leader_cache.local_leader_info.clone();
+        local_leader_info.mark_unchanged();
+
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                Ok(_) = leader.wait_for(|leader| leader.is_some() && *leader != old_leader) => {}
+                Ok(()) = local_leader_info.changed() => {}
+                () = sleep_until(retry_at) => {}
+            }
+        })
     }
 
     /// Sends `op` once.
