@@ -21,6 +21,7 @@ pub use base::config::{
 };
 pub use base::error::Error;
 pub use cluster::audit::replica_report::{AuditResult, ReplicaReport};
+pub use cluster::failover::exit_poll::LeaderExitCall;
 pub use cluster::failover::fast_failover::IsLeaderSilentCall;
 pub use cluster::log_doubt::{AbsentVoters, ClusterDoubts, ReplicaInDoubt};
 pub use cluster::membership::change_requests::{ChangeError, ChangeProgress, ShardMove};

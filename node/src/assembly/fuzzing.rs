@@ -10,6 +10,7 @@ use raft::replacement_history::ReplacementUpdate;
 
 use crate::base::log_entry;
 use crate::cluster::audit::replica_report::{ReportRequest, ReportResponse};
+use crate::cluster::failover::exit_poll::Candidacy;
 use crate::cluster::health::HealthReport;
 use crate::cluster::journal_repair::{FetchResponse, JournalRequest};
 use crate::cluster::log_doubt::{LogReport, ReplicaInDoubt};
@@ -62,6 +63,7 @@ fn count_accepting_decoders(body: &[u8]) -> usize {
         codec::decode::<crate::reads::remote::RemoteReadRequest>(call_body).is_ok(),
         codec::decode::<ChangesPollRequest>(call_body).is_ok(),
         codec::decode::<ChangesPage>(body).is_ok(),
+        codec::decode::<Option<Candidacy>>(body).is_ok(),
         codec::decode::<HealthReport>(body).is_ok(),
         codec::decode::<LogReport>(body).is_ok(),
         codec::decode::<Vec<ReplicaInDoubt>>(body).is_ok(),

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use engine::{Feature, ShardId};
@@ -14,6 +15,7 @@ use raft::snapshot::{SnapshotStore, SnapshotWriter};
 use raft::types::{LogId, NodeId, SnapshotMeta, Vote};
 use telemetry::traces::{Span, TraceParent};
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use crate::base::config::Config;
 use crate::base::peer_call::Call;
@@ -22,6 +24,7 @@ use crate::cluster::audit::consistency_check::StateHashesCall;
 use crate::cluster::audit::log_loss_check::MatchIndexCall;
 use crate::cluster::audit::replica_report::{ReplicaReportCall, ReplicaReportPageCall};
 use crate::cluster::audit::{consistency_check, log_loss_check, replica_report};
+use crate::cluster::failover::exit_poll::{LeaderExitCall, candidacy_after_exit};
 use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::failover::silence::SilentLeaders;
@@ -63,6 +66,9 @@ use crate::route::refusals::delegated_round::DelegatedRoundCall;
 use crate::route::refusals::refuser::{self, RefusalRoundCall};
 use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall, ShardRouter};
 use crate::storage::order_archive::Archive;
+
+/// How long a [`LeaderInfoCall`] waits for a new leader to become ready.
+const READY_WAIT_MAX: Duration = Duration::from_millis(50);
 
 pub(crate) struct NodePeerRequestHandler {
     pub(crate) config: Arc<Config>,
@@ -180,7 +186,13 @@ impl NodePeerRequestHandler {
         body: &Bytes,
     ) -> Result<Bytes, PeerRefusal> {
         match kind {
-            LeaderInfoCall::KIND => LeaderInfoCall::respond(&leader_info_response(&replica.leader_info)),
+            LeaderInfoCall::KIND => LeaderInfoCall::respond(&leader_info_when_ready(replica).await),
+            LeaderExitCall::KIND => {
+                let leader = LeaderExitCall::request(body)?;
+                LeaderExitCall::respond(
+                    &candidacy_after_exit(replica, &self.peers, &self.health, leader).await,
+                )
+            }
             NodeTimeCall::KIND => NodeTimeCall::respond(&node_time(replica).await?),
             StateHashesCall::KIND => consistency_check::handle_hashes_request(replica, body).await,
             MatchIndexCall::KIND => MatchIndexCall::respond(&self.match_index(from, replica.shard.0)),
@@ -302,6 +314,17 @@ impl PeerRequestHandler for NodePeerRequestHandler {
 
 fn leader_info_response(leader_info: &watch::Receiver<Option<LeaderInfo>>) -> Option<LeaderInfoResponse> {
     leader_info.borrow().as_ref().map(|leader_info| leader_info.to_response(ClockReading::now()))
+}
+
+/// Followers learn of a new leader from its first entry, before it is ready. Without this wait, they would ask too early and
+/// then back off.
+async fn leader_info_when_ready(replica: &Replica) -> Option<LeaderInfoResponse> {
+    let mut leader_info = replica.leader_info.clone();
+    let has_won = |vote: Vote| vote.committed && vote.leader_id.node_id == *replica.raft.node_id();
+    if replica.log.certain_vote().is_some_and(has_won) {
+        drop(timeout(READY_WAIT_MAX, leader_info.wait_for(Option::is_some)).await);
+    }
+    leader_info_response(&leader_info)
 }
 
 async fn node_time(replica: &Replica) -> Result<NodeClockReport, PeerRefusal> {

@@ -375,7 +375,13 @@ impl Node {
                 stop(),
             ));
         }
-        self.spawn(fast_failover::run_fast_failover(replicas(), peers(), silent_leaders, draining()));
+        self.spawn(fast_failover::run_fast_failover(
+            replicas(),
+            peers(),
+            self.health.clone(),
+            silent_leaders,
+            draining(),
+        ));
         self.spawn(self.health.clone().run());
         self.spawn(self.file_repair.clone().run());
 

@@ -208,3 +208,78 @@ async fn silent_leader_is_replaced_only_when_a_quorum_misses_it() {
         cluster.stop().await;
     }
 }
+
+#[tokio::test(flavor = "local")]
+async fn leader_that_exits_is_replaced_without_waiting_for_a_heartbeat() {
+    let timing = RaftTiming {
+        heartbeat: 2 * TEST_TIMEOUT,
+        election_min: 10 * TEST_TIMEOUT,
+        election_max: 20 * TEST_TIMEOUT,
+        ..RAFT_TIMING
+    };
+    let cluster = Cluster::start_with_env(timing, |_, _| NodeEnvironment::real()).await;
+    put_products(&cluster.leader, 0..1).await;
+    cluster.wait_until_all_applied().await;
+
+    let Cluster { leader, followers, data_dir: _data_dir } = cluster;
+    leader.stop().await;
+    put_products(&followers[1], 1..2).await;
+    for node in followers {
+        node.stop().await;
+    }
+}
+
+/// Closes the connections to some addresses when its trigger is cancelled, and then fails new ones with `error`.
+#[derive(Debug)]
+struct Firewall {
+    inner: FaultyTransport,
+    error: io::ErrorKind,
+}
+
+impl Transport for Firewall {
+    fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<SplitStream>> {
+        let FaultyTransport { partitioned_addresses, partition_trigger, .. } = &self.inner;
+        if partition_trigger.is_cancelled() && partitioned_addresses.iter().any(|cut| cut == address) {
+            return Box::pin(async { Err(self.error.into()) });
+        }
+        self.inner.dial(address)
+    }
+}
+
+/// Node 2 has both signs of an exit. Node 3 has none, or has only lost its connections.
+#[tokio::test(flavor = "local")]
+async fn firewall_that_rejects_one_follower_and_resets_the_other_deposes_nobody() {
+    for cut_off in [&[2][..], &[2, 3]] {
+        let partition_trigger = CancellationToken::new();
+        let cluster = start_without_elections(|node, addresses| {
+            let others: &[u64] = if node == 1 {
+                cut_off
+            } else if cut_off.contains(&node) {
+                &[1]
+            } else {
+                &[]
+            };
+            let inner = FaultyTransport {
+                refused_address: None,
+                partitioned_addresses: others.iter().map(|other| addresses[other].clone()).collect(),
+                partition_trigger: partition_trigger.clone(),
+            };
+            let error =
+                if node == 2 { io::ErrorKind::ConnectionRefused } else { io::ErrorKind::ConnectionReset };
+            NodeEnvironment { transport: Arc::new(Firewall { inner, error }), ..NodeEnvironment::real() }
+        })
+        .await;
+        let counters = cluster.followers[0].peers.counters();
+        let votes = counters.frames(Direction::Out, FrameKind::Vote);
+        let pre_votes = counters.frames(Direction::Out, FrameKind::PreVote);
+
+        partition_trigger.cancel();
+        wait_until("node 3 has not confirmed the exit, and has denied pre-votes", async || {
+            counters.calls(node::LeaderExitCall::KIND) > 0
+                && counters.frames(Direction::Out, FrameKind::PreVote) > pre_votes + 2
+        })
+        .await;
+        assert_eq!(counters.frames(Direction::Out, FrameKind::Vote), votes);
+        cluster.stop().await;
+    }
+}

@@ -19,6 +19,7 @@ use crate::cluster::audit::log_loss_check::MatchIndexCall;
 use crate::cluster::audit::replica_report::{
     AuditResult, ReplicaReport, ReplicaReportCall, ReplicaReportPageCall, ReportRequest, ReportResponse,
 };
+use crate::cluster::failover::exit_poll::{Candidacy, LeaderExitCall};
 use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::health::{
@@ -132,6 +133,14 @@ pub(super) fn samples() -> Vec<FrameSample> {
             .map(ShardResponse::Grant),
         ),
         call::<IsLeaderSilentCall>("call: is the leader silent", 300_u64),
+        call::<LeaderExitCall>("call: has the leader exited", LEADER_TERM),
+        FrameSample::response(
+            "answer with a candidacy",
+            Some(Candidacy {
+                last_entry: Some(LogPosition { leader: LEADER_TERM, index: 90_001 }),
+                is_healthy: true,
+            }),
+        ),
         empty_call::<LeaderInfoCall>("call: standing"),
         FrameSample::response("answer about standing: leads", leader_info),
         FrameSample::response("answer about standing: does not", None::<LeaderInfoResponse>),

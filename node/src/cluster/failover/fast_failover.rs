@@ -1,21 +1,23 @@
 //! Elects a new leader as soon as the old one is gone, without waiting for the election timeout.
 //!
-//! When a process exits, its host refuses new connections, which peers detect within one round trip. If the
-//! leader also misses heartbeats, the followers end its lease (the period in which they vote for no other
-//! node) and start elections in priority order. A host that is down or partitioned does not refuse
-//! connections. It counts as gone once a quorum finds it [silent](super::silence).
+//! | What a follower sees | Who else must see it | The election starts |
+//! |---|---|---|
+//! | All connections have closed, and a new one is refused | A [quorum](super::exit_poll) | At once |
+//! | A connection is refused, and heartbeats are missing | No one | After two heartbeats |
+//! | [Silence](super::silence), as from a host that is down or cut off | A quorum | After four heartbeats |
 //!
-//! An exit needs the refusal and the missed heartbeats, because either alone can mislead: a
-//! firewall may refuse connections to a
-//! running leader, and a busy leader may send heartbeats late. A mistake does little harm. If only a minority
-//! of followers is mistaken, their Pre-Vote fails and nothing changes. If a quorum cannot hear the leader,
-//! that leader could not serve requests anyway.
+//! One sign is never enough for one follower: a firewall may refuse connections to a running leader, a proxy may close
+//! them, and a busy leader may send heartbeats late. The second row covers a connection whose close was lost, and
+//! voters that run a release without the poll.
+//!
+//! In the last two rows, the followers end the leader's lease (the period in which they vote for no other node) and take
+//! turns to campaign. If only a minority is mistaken, its Pre-Vote fails and nothing changes.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::try_join;
+use futures_util::future::try_join3;
 use futures_util::stream::FuturesUnordered;
 use openraft::Instant as _;
 use openraft::alias::InstantOf;
@@ -24,12 +26,14 @@ use openraft::raft::TransferLeaderRequest;
 use raft::peer::{PeerPool, RefusedDialTimes};
 use raft::types::{NodeId, RaftTypes, Vote};
 use tokio::sync::watch::Receiver;
-use tokio::time::{Instant, interval_at, sleep};
+use tokio::time::{Instant, interval_at, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
+use super::exit_poll::{candidacy_after_exit, choose_successor};
 use super::silence::SilentLeaders;
 use crate::base::peer_call::{Call, call};
+use crate::cluster::health::Health;
 use crate::replica::Replica;
 use crate::replica::replicas::Replicas;
 use crate::replica::shard::state_machine::Raft;
@@ -51,11 +55,13 @@ call!(pub IsLeaderSilentCall = 42: NodeId => bool);
 pub(crate) async fn run_fast_failover(
     replicas: Replicas,
     peers: PeerPool,
+    health: Health,
     silent_leaders: SilentLeaders,
     draining: CancellationToken,
 ) {
     let replicas = &replicas;
     let peers = &peers;
+    let health = &health;
     let silent_leaders = &silent_leaders;
     let draining = &draining;
     let monitors = replicas.run_for_each(|replica| async move {
@@ -64,9 +70,10 @@ pub(crate) async fn run_fast_failover(
                 && replicas.get_serving(replica.shard).is_some()
                 && replica.log.doubt().is_none()
         };
-        let exit = monitor_exit(&replica, peers.watch_refused_dials(), &may_elect);
+        let exit = monitor_exit(&replica, peers, health, &may_elect);
+        let refusals = monitor_refusals(&replica, peers.watch_refused_dials(), &may_elect);
         let silence = monitor_silence(&replica, peers, silent_leaders, &may_elect);
-        if let Err(error) = try_join(exit, silence).await {
+        if let Err(error) = try_join3(exit, refusals, silence).await {
             tracing::debug!(shard = %replica.shard, %error, "fast failover stopped: the group is shutting down");
         }
     });
@@ -74,6 +81,53 @@ pub(crate) async fn run_fast_failover(
 }
 
 async fn monitor_exit(
+    replica: &Replica,
+    peers: &PeerPool,
+    health: &Health,
+    may_elect: &(dyn Fn() -> bool + Sync),
+) -> Result<(), Fatal<RaftTypes>> {
+    let raft = &replica.raft;
+    let mut known_leader = replica.leader_id_sender.subscribe();
+    loop {
+        let leader = *known_leader.borrow_and_update();
+        let poll = async {
+            peers.wait_for_exit(leader?).await;
+            let contact = last_contact(raft).await.ok()??;
+            let leader_term = contact.vote.leader_id.into();
+            let own = candidacy_after_exit(replica, peers, health, leader_term).await?;
+            Some((contact, choose_successor(replica, peers, leader_term, own).await?))
+        };
+        let agreement = tokio::select! {
+            biased;
+            _ = known_leader.changed() => continue,
+            agreement = poll => agreement,
+        };
+
+        match agreement {
+            // The poll has done the work of a Pre-Vote. Campaigning as if the leader had asked for it also passes the
+            // leases of voters that have not ended them yet. A node with a slow disk would hold up that election.
+            Some((contact, successor))
+                if successor == *raft.node_id() && may_elect() && health.can_lead() =>
+            {
+                info!(shard = %replica.shard, gone = contact.leader(), "starting election: a quorum saw the leader exit");
+                let request = TransferLeaderRequest::new(contact.vote, successor, None);
+                let _started_or_outdated = raft.handle_transfer_leader(request).await?;
+            }
+            // The successor may be unable to campaign.
+            Some((contact, successor)) => {
+                fail_over(replica, contact, Some(successor), "the leader's process is gone", may_elect)
+                    .await?
+            }
+            None => {}
+        }
+
+        // The signs last while a firewall rejects this follower, so do not ask again at once.
+        let pause = Duration::from_millis(raft.config().election_timeout_max);
+        let _changed_or_late = timeout(pause, known_leader.changed()).await;
+    }
+}
+
+async fn monitor_refusals(
     replica: &Replica,
     mut refused_dials: Receiver<RefusedDialTimes>,
     may_elect: &(dyn Fn() -> bool + Sync),
@@ -92,7 +146,7 @@ async fn monitor_exit(
         };
         sleep(remaining_wait).await;
         if last_contact(raft).await? == Some(contact) {
-            fail_over(replica, contact, "the leader's process is gone", may_elect).await?;
+            fail_over(replica, contact, None, "the leader's process is gone", may_elect).await?;
         }
     }
     Ok(())
@@ -116,7 +170,7 @@ async fn monitor_silence(
             && last_contact(&replica.raft).await? == Some(contact)
         {
             abandoned = Some(contact);
-            fail_over(replica, contact, "the leader is silent", may_elect).await?;
+            fail_over(replica, contact, None, "the leader is silent", may_elect).await?;
         }
     }
     Ok(())
@@ -185,6 +239,7 @@ fn remaining_grace_period(
 async fn fail_over(
     replica: &Replica,
     contact: LeaderContact,
+    first_candidate: Option<NodeId>,
     cause: &str,
     may_elect: &(dyn Fn() -> bool + Sync),
 ) -> Result<(), Fatal<RaftTypes>> {
@@ -202,7 +257,8 @@ async fn fail_over(
         return Ok(());
     }
 
-    let candidates = replica.membership.failover_order(dead_leader, replica.shard.0);
+    let mut candidates = replica.membership.failover_order(dead_leader, replica.shard.0);
+    candidates.sort_by_key(|&node| Some(node) != first_candidate);
     let Some(rank) = candidates.iter().position(|candidate| candidate == raft.node_id()) else {
         return Ok(());
     };
