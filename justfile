@@ -42,7 +42,7 @@ compare *args:
 
 # Benchmarks the state machine: `just bench lists --quick`.
 bench *args:
-    cargo bench -p engine --bench shard -- {{args}}
+    cargo bench --profile production -p engine --bench shard -- {{args}}
 
 # Runs the checks that every change must pass.
 ci:
