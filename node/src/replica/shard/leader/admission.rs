@@ -58,8 +58,7 @@ impl<R> LeaderState<R> {
         self.refusals.check_overdue_holds(engine, now);
 
         // Ignore the confirmation just after Raft failed to commit a batch, because this node may have been
-        // deposed without knowing it. Also, that batch may still commit, although this node no longer tracks
-        // its idempotency keys.
+        // deposed without knowing it. The `duplicates` module says why the keys of that batch need no tracking.
         self.refusals.is_leadership_confirmed =
             arrival.is_leadership_confirmed && !self.pipeline.is_backing_off;
 

@@ -87,9 +87,7 @@ impl<R> LeaderState<R> {
                     .allows(&availability)
                     .then_some(UnparkDecision::Propose(Some(availability.claim)));
             }
-            Err(refusal) if !has_multiple_lanes => {
-                return Some(UnparkDecision::Reply(LeaderReply::Refused(refusal)));
-            }
+            Err(refusal) if !has_multiple_lanes => LeaderReply::Refused(refusal),
             // Only this lane is empty. The refusal needs the coordinator's proof that the others were too.
             Err(Refusal::SoldOut { .. }) => {
                 let units = requested_units(engine, &proposal.command);

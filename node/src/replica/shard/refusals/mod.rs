@@ -10,6 +10,8 @@
 //! 4. **A quorum confirms the leader** after the attempt arrived. A deposed leader could otherwise say "sold out"
 //!    after its successor has restocked.
 //!
+//! A follower with the leader's applied index has the same state, so its checks of that state count as the leader's.
+//!
 //! | Way | Conditions 1 to 3 | Condition 4 |
 //! |---|---|---|
 //! | Admission, and parked requests | [`super::leader`], with [`RefusalGuard::fence_and_reply`] | [`RefusalGuard::reply_when_confirmed`] |
