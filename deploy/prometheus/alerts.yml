@@ -224,7 +224,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit; near the limit, new holds are refused"
+          summary: "{{ $labels.job }}: {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit; near the limit, it stores no new holds"
           runbook: docs/operate/alerts.md#high-memory-use
 
       - alert: FlashsaleOverloaded

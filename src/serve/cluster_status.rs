@@ -79,7 +79,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             }
             .into(),
             zone,
-            degraded: health.get(&id).and_then(|report| report.disk.describe_problem()),
+            degraded: health.get(&id).and_then(node::cluster::health::HealthReport::describe_problem),
             round_trips: health.get(&id).map(|report| {
                 report
                     .round_trips

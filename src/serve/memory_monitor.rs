@@ -1,5 +1,5 @@
-//! Compares the process's memory usage with its limit, so that the cluster stops accepting reservations
-//! before the operating system kills a node.
+//! Compares the process's memory usage with its limit, so that the node gets no more reservations before the
+//! operating system kills it.
 
 use std::time::Duration;
 
@@ -46,8 +46,10 @@ impl MemoryMonitor {
         );
         let reserve_bytes =
             register("flashsale_memory_reserve_bytes", "Memory touched in advance for a sale");
-        let shortage_gauge =
-            register("flashsale_memory_shortage", "1 while this node's memory usage stops new holds, else 0");
+        let shortage_gauge = register(
+            "flashsale_memory_shortage",
+            "1 while this node's memory usage keeps it from storing new holds, else 0",
+        );
         MemoryMonitor { limit_bytes, used_bytes, reserve_bytes, shortage_gauge }
     }
 
@@ -94,7 +96,7 @@ impl MemoryMonitor {
             (false, true) => error!(
                 used_bytes,
                 limit_bytes,
-                "this node is short of memory, so its shards refuse new holds; give it more memory and restart \
+                "this node is short of memory, so it stores no new holds; give it more memory and restart \
                  it, or archive finished products and lower `history.archive_after`; with `storage.prefault_bytes`, \
                  usage falls only at a restart"
             ),

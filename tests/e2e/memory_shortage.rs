@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::{
-    Cluster, ClusterSettings, Product, RawConnection, ReservationRequest, SERVICE_TOKEN,
+    ApiRequest, Cluster, ClusterSettings, Product, RawConnection, ReservationRequest, SERVICE_TOKEN,
     confirm_payment_request, raw_request, shard_of, wait_until,
 };
 use futures_util::future::join_all;
@@ -27,42 +27,74 @@ async fn wait_for_reserve_status(cluster: &Cluster, node: u64, status: u16) {
     .await;
 }
 
+fn restart_with_limit(cluster: &mut Cluster, node: u64, limit: &str) {
+    cluster.node(node).kill();
+    cluster.node(node).set_env(MEMORY_LIMIT_ENV, limit);
+    cluster.start_node(node);
+}
+
 #[tokio::test]
-async fn only_new_holds_are_refused_while_a_follower_is_short_of_memory() {
-    let mut cluster = Cluster::start(ClusterSettings::light_load()).await;
+async fn others_sell_without_a_node_that_is_short_of_memory_until_the_quorum_needs_it() {
+    let mut cluster =
+        Cluster::start(ClusterSettings { shard_count: 1, ..ClusterSettings::light_load() }).await;
     cluster.api.put_product(&Product::new("shoe", 100_000)).await;
     cluster.api.put_product(&Product::new("hat", 0)).await;
+
+    // Node 1 is the preferred leader.
+    restart_with_limit(&mut cluster, 1, "1MiB");
+    for node in [2, 3] {
+        cluster.node(node).wait_for_log("going on without a node that is short of memory").await;
+    }
+    wait_for_reserve_status(&cluster, 1, 201).await;
     let first_request = ReservationRequest::new("shoe", "ann", "first").to_api_request();
     let hold = cluster.api.call(1, &first_request).await;
-    let leader = cluster.api.leaders(1).await[usize::from(shard_of("shoe"))].expect("a leader");
-    let follower = leader % 3 + 1;
+    assert_eq!(hold.str_field("status"), "held");
 
-    cluster.node(follower).kill();
-    cluster.node(follower).set_env(MEMORY_LIMIT_ENV, "1MiB");
-    cluster.start_and_wait(&[follower]).await;
+    wait_until("node 1 applies nothing, and says why", TIMEOUT, async || {
+        wait_for_reserve_status(&cluster, 1, 201).await;
+        let response = cluster.api.client.send(1, &ApiRequest::get("/readyz")).await;
+        response.is_ok_and(|response| format!("{:?}", response.body).contains("short of memory"))
+    })
+    .await;
+    assert_eq!(cluster.api.metric_sum(1, "flashsale_memory_shortage", "").await, Some(1));
+    assert_eq!(cluster.api.metric_sum(2, "flashsale_memory_shortage", "").await, Some(0));
+    let status = cluster.run_cli(&[2], "cluster status").await;
+    assert!(status.stdout.contains("node 1 is degraded: it is short of memory"), "{status:?}");
+
+    // A hung node stays connected for a while, so the leader must notice that it stores nothing.
+    let leader = cluster.leader_of("shoe").await;
+    let other = 5 - leader;
+    cluster.pause(other);
     wait_for_reserve_status(&cluster, leader, 503).await;
-    assert_eq!(cluster.api.metric_sum(follower, "flashsale_memory_shortage", "").await, Some(1));
-    assert_eq!(cluster.api.metric_sum(leader, "flashsale_memory_shortage", "").await, Some(0));
     assert_eq!(cluster.api.call(leader, &first_request).await.str_field("id"), hold.str_field("id"));
-    let sold_out =
-        cluster.api.call(leader, &ReservationRequest::new("hat", "ann", "second").to_api_request()).await;
-    assert_eq!(sold_out.str_field("code"), "sold_out");
-    assert_eq!(
-        cluster
-            .api
-            .call(leader, &confirm_payment_request(hold.str_field("id"), "ann"))
-            .await
-            .str_field("status"),
-        "paid"
-    );
+    let sold_out = ReservationRequest::new("hat", "ann", "second").to_api_request();
+    assert_eq!(cluster.api.call(leader, &sold_out).await.str_field("code"), "sold_out");
+    let payment = confirm_payment_request(hold.str_field("id"), "ann");
+    assert_eq!(cluster.api.call(leader, &payment).await.str_field("status"), "paid");
 
-    cluster.node(follower).kill();
-    cluster.node(follower).set_env(MEMORY_LIMIT_ENV, "0");
-    cluster.start_and_wait(&[follower]).await;
-    wait_for_reserve_status(&cluster, leader, 201).await;
-    let used_bytes =
-        cluster.api.metric_sum(follower, "flashsale_memory_used_bytes", "").await.expect("a metric");
-    assert!((1 << 20..cluster.node(follower).memory_bytes() * 2).contains(&used_bytes), "{used_bytes}");
+    restart_with_limit(&mut cluster, 1, "0");
+    wait_for_reserve_status(&cluster, 1, 201).await;
+    let used_bytes = cluster.api.metric_sum(1, "flashsale_memory_used_bytes", "").await.expect("a metric");
+    assert!((1 << 20..cluster.node(1).memory_bytes() * 2).contains(&used_bytes), "{used_bytes}");
+}
+
+#[tokio::test]
+async fn node_that_is_short_of_memory_leads_if_it_must_and_then_hands_over() {
+    let mut cluster = Cluster::prepare(ClusterSettings { shard_count: 1, ..ClusterSettings::light_load() });
+    cluster.node(1).set_env(MEMORY_LIMIT_ENV, "1MiB");
+    cluster.node(3).set_env(MEMORY_LIMIT_ENV, "1MiB");
+    cluster.start_all().await;
+    cluster.kill(&[2]);
+    cluster.api.put_product(&Product::new("shoe", 100_000)).await;
+    wait_for_reserve_status(&cluster, 1, 503).await;
+
+    // Only node 1 is running and has the product, so only it can win.
+    cluster.kill(&[3]);
+    cluster.start_node(2);
+    wait_until("node 2 leads", TIMEOUT, async || cluster.api.leaders(1).await == [Some(2)]).await;
+
+    restart_with_limit(&mut cluster, 3, "0");
+    wait_for_reserve_status(&cluster, 1, 201).await;
 }
 
 #[tokio::test]

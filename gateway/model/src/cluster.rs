@@ -71,7 +71,7 @@ pub struct NodeStatus {
     pub role: Word<NodeRole>,
     /// The node's zone, if it has one.
     pub zone: Option<String>,
-    /// Why the node avoids leading shards, if its disk is slow, stuck or failing.
+    /// Why the node avoids leading shards, if its disk is slow, stuck or failing, or it is short of memory.
     pub degraded: Option<String>,
     /// The round trip to each node that this node is connected to. Null if the node did not report them.
     pub round_trips: Option<Vec<RoundTrip>>,

@@ -206,7 +206,12 @@ impl Node {
         let stop_token = CancellationToken::new();
         let draining_token = stop_token.child_token();
         let replica_lifecycle_stop = stop_token.child_token();
-        let health = Health::new(cluster_view.clone(), LogHandle::clone(&raft_log), draining_token.clone());
+        let health = Health::new(
+            cluster_view.clone(),
+            LogHandle::clone(&raft_log),
+            memory_room.clone(),
+            draining_token.clone(),
+        );
 
         let remote_cache = RemoteShardCache::new(
             &config,

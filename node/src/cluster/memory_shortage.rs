@@ -1,6 +1,9 @@
-//! Makes a shard refuse new reservations and new queue, waitlist and draw entries while any node with a
-//! replica of the shard is short of memory. Every replica stores that data, so checking only the leader's
-//! memory is not enough.
+//! Keeps the replicas of a shard from running out of memory. Every replica stores each reservation and each queue,
+//! waitlist and draw entry, so checking only the leader's memory is not enough.
+//!
+//! While a quorum has room and keeps up, the leader *spares* a follower that is short of memory: it sends it no
+//! entries. Otherwise it refuses what needs more memory, and sends that follower the rest, such as payments. The leader
+//! decides, because only it knows whether the others keep up.
 //!
 //! Measurements come too late to stop a burst. Each member therefore reports how much room it has, and a
 //! leader counts every command against that room when it admits the command.
@@ -11,9 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use engine::codec;
+use engine::{ShardId, codec};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use openraft::async_runtime::watch::WatchReceiver;
 use raft::peer::{PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -21,6 +25,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::base::peer_call::{Call, call};
+use crate::replica::Replica;
+use crate::replica::inspect::follower_lags;
 use crate::replica::replicas::Replicas;
 use crate::replica::shard::inbox::InternalWork;
 use crate::replica::shard::leader::memory_allowance::MemoryAllowance;
@@ -32,6 +38,10 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Number of checks after which an admitted command is assumed to show in the members' measurements.
 const UNMEASURED_CHECKS: usize = 3;
+/// How long an entry may wait for the members that have room, before the spared ones get it too.
+const QUORUM_WAIT_MAX: Duration = Duration::from_secs(1);
+/// A follower that lacks more entries than this is catching up, which fills its memory without any admission.
+const CATCH_UP_LAG_MIN: u64 = 64;
 const SLOWDOWN_NOTICE_INTERVAL: Duration = Duration::from_secs(60);
 
 // Checks whether the node is short of memory, and how much room it has.
@@ -76,6 +86,10 @@ impl MemoryRoom {
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
+
+    pub(crate) fn is_short(&self) -> bool {
+        self.get() == 0
+    }
 }
 
 /// What a member last reported.
@@ -92,7 +106,32 @@ impl ReportedRoom {
     }
 }
 
-/// Gives each local replica an allowance that fits all members of its shard, until `stop` is cancelled. A
+/// The entry that a leader waits for the members with room to store, and since when.
+struct AwaitedEntry {
+    index: Option<u64>,
+    since: Instant,
+}
+
+impl AwaitedEntry {
+    /// Returns whether `nodes` are a quorum that stores the shard's entries in time. A follower assumes so, and thus
+    /// spares the right members from the moment that it becomes the leader.
+    fn is_quorum_working(&mut self, replica: &Replica, nodes: &BTreeSet<NodeId>) -> bool {
+        let members = replica.membership.get();
+        let metrics = replica.raft.metrics();
+        let metrics = metrics.borrow_watched();
+
+        let has_entry = |node: &NodeId| {
+            let progress = metrics.replication.as_ref();
+            progress.is_none_or(|all| all.get(node).copied().flatten().map(|id| id.index) >= self.index)
+        };
+        if members.is_quorum(&nodes.iter().copied().filter(has_entry).collect()) {
+            *self = AwaitedEntry { index: metrics.last_log_index, since: Instant::now() };
+        }
+        members.is_quorum(nodes) && self.since.elapsed() < QUORUM_WAIT_MAX
+    }
+}
+
+/// Gives each local replica an allowance that fits the members that get its entries, until `stop` is cancelled. A
 /// peer that does not respond counts as having enough memory, and does not delay the others' reports.
 pub(crate) async fn run(
     own_id: NodeId,
@@ -105,6 +144,7 @@ pub(crate) async fn run(
     // The values of `admitted_bytes` at the latest checks, oldest first.
     let mut totals = [0; UNMEASURED_CHECKS + 1];
     let mut rooms = BTreeMap::<NodeId, ReportedRoom>::new();
+    let mut awaited_entries = BTreeMap::<ShardId, AwaitedEntry>::new();
     let mut notices = Notices::default();
     let mut polls = FuturesUnordered::new();
     let mut polled_peers = BTreeSet::new();
@@ -118,7 +158,11 @@ pub(crate) async fn run(
         let [measured_total, .., total] = totals;
         // Renew the allowances long before they are used up.
         let is_renewal_due = |room: &ReportedRoom| total > room.measured_total + room.bytes / 8;
-        if Instant::now() < next_poll_at && !rooms.values().any(is_renewal_due) && polls.is_empty() {
+        let is_due = Instant::now() >= next_poll_at
+            || !polls.is_empty()
+            || rooms.values().any(|room| room.bytes == 0 || is_renewal_due(room))
+            || is_follower_catching_up(&replicas, &peers);
+        if !is_due {
             continue;
         }
 
@@ -145,30 +189,65 @@ pub(crate) async fn run(
                 .insert(own_id, ReportedRoom { bytes: own_room.bytes_per_leader(&replicas), measured_total });
         }
 
+        let is_short = |node: &NodeId| rooms.get(node).is_some_and(|room| room.bytes == 0);
+        let with_room = connected.iter().copied().chain([own_id]).filter(|node| !is_short(node)).collect();
+        let mut spared = BTreeSet::new();
+        let mut limiting = BTreeSet::new();
         for (members, replica) in &members_and_replicas {
+            let new_entry = AwaitedEntry { index: None, since: Instant::now() };
+            let awaited = awaited_entries.entry(replica.shard).or_insert(new_entry);
+            if !members.nodes().any(|node| is_short(&node)) {
+                // Checks are rare without a shortage, and their gap must not look like a stall when one starts.
+                awaited.since = Instant::now();
+            }
+            let can_spare = awaited.is_quorum_working(replica, &with_room);
+            let (spared_nodes, receivers): (Vec<_>, Vec<_>) =
+                members.nodes().partition(|node| can_spare && *node != own_id && is_short(node));
+
             let limits =
-                members.nodes().filter_map(|node| rooms.get(&node)).map(ReportedRoom::admitted_bytes_max);
+                receivers.iter().filter_map(|node| rooms.get(node)).map(ReportedRoom::admitted_bytes_max);
             let allowance = MemoryAllowance {
                 admitted_bytes: Arc::clone(&admitted_bytes),
                 admitted_bytes_max: limits.min().unwrap_or(u64::MAX),
             };
             let message = InternalWork::Message(ShardMessage::MemoryAllowance(allowance));
             replica.while_open(async { replica.inbox.push_work(message) }).await;
+
+            spared.extend(spared_nodes.into_iter().map(|node| (node, replica.shard.0)));
+            if replica.raft.is_leader() {
+                limiting.extend(receivers);
+            }
         }
-        notices.update(&rooms, total);
+
+        notices.update_spared(spared.iter().map(|&(node, _)| node).collect());
+        notices.update_limits(rooms.iter().filter(|(node, _)| limiting.contains(node)).collect(), total);
+        peers.set_spared(spared);
     }
 }
 
-/// Logs when memory limits the holds that this node admits.
+fn is_follower_catching_up(replicas: &Replicas, peers: &PeerPool) -> bool {
+    let mut lags = replicas.open_replicas().into_iter().flat_map(|replica| follower_lags(&replica.raft));
+    lags.any(|(node, lag)| lag > CATCH_UP_LAG_MIN && peers.connected_nodes().contains(&node))
+}
+
+/// Logs when memory limits the holds that this node admits, or the nodes that get them.
 #[derive(Default)]
 struct Notices {
+    spared_nodes: BTreeSet<NodeId>,
     was_short: bool,
     slowed_at: Option<Instant>,
 }
 
 impl Notices {
-    fn update(&mut self, rooms: &BTreeMap<NodeId, ReportedRoom>, admitted_total: u64) {
-        let short_node = rooms.iter().find_map(|(&node, room)| (room.bytes == 0).then_some(node));
+    fn update_spared(&mut self, nodes: BTreeSet<NodeId>) {
+        for &short_node in nodes.difference(&self.spared_nodes) {
+            warn!(short_node, "going on without a node that is short of memory; give it more");
+        }
+        self.spared_nodes = nodes;
+    }
+
+    fn update_limits(&mut self, rooms: Vec<(&NodeId, &ReportedRoom)>, admitted_total: u64) {
+        let short_node = rooms.iter().find_map(|&(&node, room)| (room.bytes == 0).then_some(node));
         match (std::mem::replace(&mut self.was_short, short_node.is_some()), short_node) {
             (false, Some(short_node)) => {
                 warn!(short_node, "refusing new holds, because a node is short of memory")
@@ -176,8 +255,9 @@ impl Notices {
             (true, None) => info!("accepting new holds again"),
             _ => {}
         }
+
         if short_node.is_none()
-            && let Some((&full_node, _)) =
+            && let Some(&(&full_node, _)) =
                 rooms.iter().find(|(_, room)| room.admitted_bytes_max() <= admitted_total)
             && self.slowed_at.is_none_or(|at| at.elapsed() > SLOWDOWN_NOTICE_INTERVAL)
         {

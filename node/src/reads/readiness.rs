@@ -119,10 +119,13 @@ impl ReadMonitor {
             );
         }
         if let Some(shard) = stalled {
-            return Some(format!(
-                "this node's reads of shard {shard} are frozen: its replica is not applying committed entries; \
-                 unless it is receiving a snapshot, check the node's disk and log"
-            ));
+            let cause = if self.health.is_short_of_memory() {
+                "the node is short of memory, so the others go on without it; give it more"
+            } else {
+                "its replica is not applying committed entries; unless it is receiving a snapshot, check the node's \
+                 disk and log"
+            };
+            return Some(format!("this node's reads of shard {shard} are frozen: {cause}"));
         }
         if silent.is_empty() {
             return None;

@@ -159,8 +159,11 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("answer about health", health_report()),
         empty_call::<FullHealthCall>("call: full health"),
         FrameSample::response(
-            "answer about health: links on probation",
-            HealthReport { extension: HealthExtension { links: LinkHealth::OnProbation }, ..health_report() },
+            "answer about health: links on probation, short of memory",
+            HealthReport {
+                extension: HealthExtension { links: LinkHealth::OnProbation, is_short_of_memory: true },
+                ..health_report()
+            },
         ),
         empty_call::<CheckFilesCall>("call: check files"),
         FrameSample::response(

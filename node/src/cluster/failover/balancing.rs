@@ -1,4 +1,4 @@
-//! Moves each leadership to a node with a better disk, to one with better links, or to the preferred one (ADR 37).
+//! Moves each leadership to a node with a better disk, more memory or better links, or to the preferred one (ADR 37).
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ use crate::replica::shard::inbox::InternalWork;
 use crate::replica::shard::message::ShardMessage;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// How many checks in a row must choose the same node, unless the leader's disk has a problem. They take
+/// How many checks in a row must choose the same node, unless the leader's disk or memory is the reason. They take
 /// longer than a poll of the peers, so neither one outdated report nor a flapping node moves a leadership.
 const AGREEING_CHECKS_MIN: u32 = 6;
 /// Maximum lag of a transfer target, in entries. The shard is unavailable until the target has caught up.
@@ -28,12 +28,13 @@ const TRANSFER_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The pause after a failed transfer to a node. It doubles with each further failure.
 const BACKOFF_MIN: Duration = Duration::from_secs(2);
 const BACKOFF_MAX: Duration = Duration::from_secs(300);
-/// A leader whose disk has a problem has less to lose by trying again.
+/// A degraded leader has less to lose by trying again.
 const URGENT_BACKOFF_MAX: Duration = Duration::from_secs(4);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reason {
     Disk,
+    Memory,
     Links,
     Stalls,
     Preferred,
@@ -80,9 +81,10 @@ impl Balancer<'_> {
             last_choice = choice;
 
             let Some((node, reason)) = choice else { continue };
-            // A leader with a slow disk delays every write, so it transfers at once. The other reasons can
-            // wait until the choice is stable and the target confirms that it can lead.
-            if reason == Reason::Disk
+            // A leader with a slow disk delays every write, and one without memory refuses every hold, so they
+            // transfer at once. The other reasons can wait until the choice is stable and the target confirms that it
+            // can lead.
+            if matches!(reason, Reason::Disk | Reason::Memory)
                 || (agreeing_checks >= AGREEING_CHECKS_MIN && can_lead(&self.cluster_view.peers, node).await)
             {
                 last_choice = None;
@@ -112,7 +114,7 @@ impl Balancer<'_> {
     fn choose(&self) -> Option<(NodeId, Reason)> {
         let raft = &self.replica.raft;
         let own = self.health.own_report();
-        let backoff_max = if own.disk.problem.is_some() { URGENT_BACKOFF_MAX } else { BACKOFF_MAX };
+        let backoff_max = if own.describe_problem().is_some() { URGENT_BACKOFF_MAX } else { BACKOFF_MAX };
         let is_available = |node: &NodeId| {
             own.round_trips.contains_key(node)
                 && follower_lag(raft, *node).is_some_and(|lag| lag <= TRANSFER_LAG_MAX)
@@ -138,6 +140,7 @@ impl Balancer<'_> {
         let Replica { shard, raft, .. } = &*self.replica;
         let target = match reason {
             Reason::Disk => "a node with a healthier disk",
+            Reason::Memory => "a node with free memory",
             Reason::Links => "a node that more nodes can reach",
             Reason::Stalls => "a node whose links have not stalled",
             Reason::Preferred => "the preferred leader",
@@ -178,14 +181,15 @@ struct Situation {
 }
 
 impl Situation {
-    /// Returns the best candidate that there is a reason to transfer to. Disks count first, then links, and
-    /// then the preference. Among equally good candidates, the first wins.
+    /// Returns the best candidate that there is a reason to transfer to. Disks count first, then memory, links and
+    /// the preference. Among equally good candidates, the first wins.
     fn choose(&self, candidates: &[NodeId]) -> Option<(NodeId, Reason)> {
         let choices = candidates.iter().filter_map(|&node| Some((node, self.reason_for(node)?)));
         choices.min_by_key(|(node, _)| {
             let peer = &self.peers[node];
             let disk = (peer.disk.problem.is_some(), !peer.disk.is_settled);
-            (disk, Reverse(self.compare_links(peer)), peer.extension.links, self.preferred != Some(*node))
+            let links = (Reverse(self.compare_links(peer)), peer.extension.links);
+            (disk, peer.extension.is_short_of_memory, links, self.preferred != Some(*node))
         })
     }
 
@@ -196,10 +200,13 @@ impl Situation {
             return is_better.then_some(Reason::Disk);
         }
 
-        // This leader is healthy. Better links or the preference justify neither a degraded leader nor an
-        // election during a change of the voters.
-        if peer.disk.problem.is_some() || self.members.is_joint() {
+        // This leader's disk works. No other reason justifies a degraded leader, or an election during a change of
+        // the voters.
+        if peer.disk.problem.is_some() || peer.extension.is_short_of_memory || self.members.is_joint() {
             return None;
+        }
+        if self.own.extension.is_short_of_memory {
+            return Some(Reason::Memory);
         }
 
         match self.compare_links(peer) {
@@ -248,6 +255,19 @@ mod tests {
         cut_links: &[[NodeId; 2]],
         unsteady: &[NodeId],
     ) -> Option<(NodeId, Reason)> {
+        let links = |node| if unsteady.contains(&node) { LinkHealth::Failing } else { LinkHealth::Steady };
+        choice_with(leader, sync_ms, cut_links, |node| HealthExtension {
+            links: links(node),
+            ..Default::default()
+        })
+    }
+
+    fn choice_with(
+        leader: NodeId,
+        sync_ms: [u64; 3],
+        cut_links: &[[NodeId; 2]],
+        extension_of: impl Fn(NodeId) -> HealthExtension,
+    ) -> Option<(NodeId, Reason)> {
         let is_linked = |a: NodeId, b: NodeId| !cut_links.contains(&[a.min(b), a.max(b)]);
         let report = |(node, millis)| {
             let delay = Duration::from_millis(millis);
@@ -255,8 +275,7 @@ mod tests {
             let disk =
                 DiskHealth { problem, usual_delay: delay, worst_delay: delay, ..DiskHealth::default() };
             let linked_nodes = Some((1..=3).filter(|&other| is_linked(node, other)).collect());
-            let links = if unsteady.contains(&node) { LinkHealth::Failing } else { LinkHealth::Steady };
-            let extension = HealthExtension { links };
+            let extension = extension_of(node);
             (node, HealthReport { disk, linked_nodes, extension, ..HealthReport::default() })
         };
         let mut peers = BTreeMap::from_iter((1..).zip(sync_ms).map(report));
@@ -284,6 +303,20 @@ mod tests {
         assert_eq!(choice_with_probation(1, [1; 3], &[[1, 2]], &[3]), Some((3, Reason::Links)));
         assert_eq!(choice_with_probation(3, [1; 3], &[[1, 2]], &[3]), None);
         assert_eq!(choice_with_probation(1, [400, 1, 1], &[], &[2, 3]), Some((2, Reason::Disk)));
+    }
+
+    #[test]
+    fn memory_counts_after_the_disk_and_before_the_links() {
+        let choice = |leader, sync_ms, cut_links: &[[NodeId; 2]], short: &[NodeId]| {
+            let extension =
+                |node| HealthExtension { is_short_of_memory: short.contains(&node), ..Default::default() };
+            choice_with(leader, sync_ms, cut_links, extension)
+        };
+        assert_eq!(choice(1, [1; 3], &[], &[1, 2]), Some((3, Reason::Memory)));
+        assert_eq!(choice(1, [1; 3], &[], &[1, 2, 3]), None);
+        assert_eq!(choice(2, [1; 3], &[[2, 3]], &[1]), None);
+        assert_eq!(choice(1, [400, 1, 1], &[], &[2]), Some((3, Reason::Disk)));
+        assert_eq!(choice(1, [400, 1, 1], &[], &[2, 3]), Some((2, Reason::Disk)));
     }
 
     #[test]

@@ -27,7 +27,7 @@ const SHUTDOWN_TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// openraft sends a transfer request once, and abandons the transfer after an election timeout.
 const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-// Checks whether the node can accept a leadership transfer: its disk works well, and it is not shutting down.
+// Checks whether the node can accept a leadership transfer: its disk and memory suffice, and it is not shutting down.
 call!(pub(crate) CanLeadCall = 7: () => bool);
 
 // Announces that the caller is shutting down.
@@ -129,7 +129,7 @@ async fn hand_over(replica: &Replica, peers: &PeerPool, health: &Health) {
         // Consider only connected nodes: on an idle shard, even a dead node shows no lag.
         let voters = peers.connected_nodes().into_iter().filter(|&node| members.is_voter(node));
         let reports = health.peer_reports();
-        let is_sick = |node: &NodeId| reports.get(node).is_some_and(|peer| peer.disk.problem.is_some());
+        let is_sick = |node: &NodeId| reports.get(node).is_some_and(|peer| peer.describe_problem().is_some());
         let (sick, healthy): (Vec<_>, Vec<_>) = voters.partition(is_sick);
         let successor = least_lagging_node(raft, healthy).or_else(|| least_lagging_node(raft, sick));
 

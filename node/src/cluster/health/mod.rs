@@ -1,4 +1,4 @@
-//! Tracks how well each node's disk and links work, so that leaderships can avoid a sick node (ADR 37).
+//! Tracks how well each node's disk, memory and links serve it, so that leaderships can avoid a sick node (ADR 37).
 
 mod disk;
 mod links;
@@ -21,6 +21,7 @@ pub use self::disk::{DiskHealth, DiskProblem};
 pub(crate) use self::links::LinkHealth;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
 use crate::cluster::failover::leadership;
+use crate::cluster::memory_shortage::MemoryRoom;
 use crate::cluster::view::ClusterView;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,6 +48,15 @@ pub struct HealthReport {
 extension! {
     pub(crate) struct HealthExtension {
         1 => pub(crate) links: LinkHealth,
+        2 => pub(crate) is_short_of_memory: bool,
+    }
+}
+
+impl HealthReport {
+    /// Says why the node gives its leaderships away, if its disk or its memory is the reason.
+    pub fn describe_problem(&self) -> Option<String> {
+        let memory = self.extension.is_short_of_memory.then(|| "it is short of memory".to_owned());
+        self.disk.describe_problem().or(memory)
     }
 }
 
@@ -55,6 +65,7 @@ extension! {
 pub struct Health {
     cluster_view: ClusterView,
     log: LogHandle,
+    memory_room: MemoryRoom,
     draining: CancellationToken,
     state: Arc<Mutex<State>>,
 }
@@ -68,8 +79,13 @@ struct State {
 }
 
 impl Health {
-    pub(crate) fn new(cluster_view: ClusterView, log: LogHandle, draining: CancellationToken) -> Health {
-        Health { cluster_view, log, draining, state: Arc::default() }
+    pub(crate) fn new(
+        cluster_view: ClusterView,
+        log: LogHandle,
+        memory_room: MemoryRoom,
+        draining: CancellationToken,
+    ) -> Health {
+        Health { cluster_view, log, memory_room, draining, state: Arc::default() }
     }
 
     pub(crate) async fn run(self) {
@@ -95,8 +111,12 @@ impl Health {
         self.state().links != LinkHealth::Steady
     }
 
+    pub(crate) fn is_short_of_memory(&self) -> bool {
+        self.memory_room.is_short()
+    }
+
     pub(crate) fn can_lead(&self) -> bool {
-        self.disk().is_settled && !self.draining.is_cancelled()
+        self.disk().is_settled && !self.is_short_of_memory() && !self.draining.is_cancelled()
     }
 
     /// Returns whether this node's log is stuck on its disk, while a quorum of one of its shards has better
@@ -137,7 +157,7 @@ impl Health {
             is_stopping: self.draining.is_cancelled(),
             round_trips,
             linked_nodes: Some(linked),
-            extension: HealthExtension { links: state.links },
+            extension: HealthExtension { links: state.links, is_short_of_memory: self.is_short_of_memory() },
         }
     }
 

@@ -32,11 +32,14 @@ where
     I: Stream<Item = AppendEntriesRequest<RaftTypes>> + Send + Unpin + 'static,
     E: Fn(&Error) -> RPCError<RaftTypes> + Send + 's,
 {
+    peers.check_not_spared(follower.node, follower.shard)?;
+
     let options = peers.options().clone();
     let deadline = Instant::now() + options.backoff_max;
     let connection = peers.get_or_start_peer(follower.node)?.wait_until_connected(deadline).await?;
 
     let stream = AppendStream {
+        peers: peers.clone(),
         connection,
         input: Some(input),
         in_flight: VecDeque::new(),
@@ -59,6 +62,7 @@ where
 }
 
 struct AppendStream<I> {
+    peers: PeerPool,
     connection: Arc<PeerConnection>,
     /// `None` once nothing more will be sent.
     input: Option<I>,
@@ -170,6 +174,8 @@ where
     }
 
     async fn try_send(&mut self, mut append: AppendEntriesRequest<RaftTypes>) -> Result<(), Error> {
+        self.peers.check_not_spared(self.follower.node, self.follower.shard)?;
+
         // openraft does not purge entries that a stream still wants to send.
         if append.entries.is_empty()
             && self.log.as_ref().is_some_and(|log| log.is_unreadable_after(append.prev_log_id))

@@ -1,6 +1,6 @@
 //! Pool of outgoing connections, keyed by node id.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -34,6 +34,8 @@ struct Inner {
     peers: Mutex<BTreeMap<NodeId, Arc<Peer>>>,
     /// Keyed by node and shard.
     match_indexes: Mutex<BTreeMap<(NodeId, u16), Arc<MatchIndex>>>,
+    /// See [`PeerPool::set_spared`]. Keyed by node and shard.
+    spared: Mutex<BTreeSet<(NodeId, u16)>>,
     refused_dials: watch::Sender<RefusedDialTimes>,
     traffic_counters: Arc<TrafficCounters>,
     next_stream_id: AtomicU64,
@@ -55,6 +57,7 @@ impl PeerPool {
             peers: Mutex::new(peers.collect()),
             options,
             match_indexes: Mutex::default(),
+            spared: Mutex::default(),
             refused_dials: watch::Sender::default(),
             traffic_counters: Arc::default(),
             next_stream_id: AtomicU64::new(1),
@@ -78,6 +81,19 @@ impl PeerPool {
     /// discarded [`MatchIndex`], not its replacement.
     pub(super) fn reset_match_index(&self, node: NodeId, shard: u16) {
         lock(&self.inner.match_indexes).remove(&(node, shard));
+    }
+
+    /// Sets the replicas, by node and shard, to which this node sends no entries and no snapshot. They still get
+    /// heartbeats, and still vote. openraft treats them as unreachable followers.
+    pub fn set_spared(&self, replicas: BTreeSet<(NodeId, u16)>) {
+        *lock(&self.inner.spared) = replicas;
+    }
+
+    pub(super) fn check_not_spared(&self, node: NodeId, shard: u16) -> Result<(), Error> {
+        if lock(&self.inner.spared).contains(&(node, shard)) {
+            return Err(Error::Unreachable { node, reason: "it is short of memory".into() });
+        }
+        Ok(())
     }
 
     pub(super) fn next_stream_id(&self) -> u64 {

@@ -35,6 +35,7 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
     let chunk_timeout = options.snapshot_chunk_timeout.max(timeout_min);
     let mut chunk_size = ChunkSize::new(options.snapshot_chunk_bytes.min(options.frame_bytes_max / 2));
 
+    peers.check_not_spared(node, shard).map_err(map_error)?;
     // Reading first spares the receiver the retries of a file that is known to be damaged.
     let mut bytes = snapshot.snapshot.read_at(0, chunk_size.bytes).await.map_err(to_retryable_error)?;
     let mut transfer = OutgoingSnapshot::start(peers, node, shard, vote, &snapshot.meta, chunk_timeout)
@@ -46,6 +47,7 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
         let sent_at = Instant::now();
         transfer.send_chunk(offset, bytes, chunk_timeout).await.map_err(map_error)?;
         chunk_size.adapt(sent_at.elapsed());
+        peers.check_not_spared(node, shard).map_err(map_error)?;
 
         offset = next_offset;
         bytes = snapshot.snapshot.read_at(offset, chunk_size.bytes).await.map_err(to_retryable_error)?;
