@@ -284,6 +284,14 @@ groups:
           summary: "{{ $labels.job }}: node clocks differ by {{ $value | humanizeDuration }}"
           runbook: docs/operate/alerts.md#clock-skew
 
+      - alert: FlashsaleLogTimeWrong
+        expr: max by (job) (abs(flashsale_log_time_offset_seconds)) > 5
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: log time differs from the nodes' clocks by {{ $value | humanizeDuration }}, so sales open at the wrong time"
+          runbook: docs/operate/alerts.md#wrong-log-time
+
       - alert: FlashsaleCommitmentOverdue
         expr: max by (job, group) (flashsale_draw_wait_seconds{step="commitment"}) > 30
         labels: { severity: warning }

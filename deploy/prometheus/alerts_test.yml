@@ -31,6 +31,7 @@ tests:
       - { series: 'flashsale_http_request_panics_total{job="flashsale", instance="a"}', values: '0x120' }
       - { series: 'flashsale_log_short_of_room{job="flashsale", instance="a"}', values: '0x120' }
       - { series: 'flashsale_clock_spread_seconds{job="flashsale", instance="a", shard="0"}', values: '0.004x120' }
+      - { series: 'flashsale_log_time_offset_seconds{job="flashsale", instance="a", shard="0"}', values: '-0.3x120' }
       - { series: 'flashsale_raft_replication_lag_entries{job="flashsale", instance="a", shard="0", node="3"}', values: '0x40 90000-30000x3 0x76' }
       - { series: 'flashsale_raft_apply_lag_entries{job="flashsale", instance="a", shard="0"}', values: '3x120' }
       - { series: 'flashsale_log_sync_duration_seconds_bucket{job="flashsale", instance="a", le="0.001"}', values: '0+100x120' }
@@ -363,6 +364,7 @@ tests:
       - { series: 'flashsale_disk_size_bytes{job="flashsale", instance="a"}', values: '100x40' }
       - { series: 'flashsale_clock_spread_seconds{job="flashsale", instance="a", shard="0"}', values: '3600x40' }
       - { series: 'flashsale_clock_spread_seconds{job="flashsale", instance="b", shard="0"}', values: '0x40' }
+      - { series: 'flashsale_log_time_offset_seconds{job="flashsale", instance="a", shard="0"}', values: '-120x40' }
       - { series: 'process_open_fds{job="flashsale", instance="a"}', values: '1000x40' }
       - { series: 'process_max_fds{job="flashsale", instance="a"}', values: '1024x40' }
       - { series: 'flashsale_http_request_panics_total{job="flashsale", instance="a"}', values: '0x20 1x20' }
@@ -373,6 +375,7 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleLogShortOfRoom", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleDiskFilling", alertstate="firing", job="flashsale", instance="a", severity="info"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleClocksApart", alertstate="firing", job="flashsale", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleLogTimeWrong", alertstate="firing", job="flashsale", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleFilesShort", alertstate="firing", job="flashsale", instance="a", severity="info"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleFaults", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
 

@@ -24,6 +24,7 @@ pub use cluster::audit::replica_report::{AuditResult, ReplicaReport};
 pub use cluster::failover::exit_poll::LeaderExitCall;
 pub use cluster::failover::fast_failover::IsLeaderSilentCall;
 pub use cluster::log_doubt::{AbsentVoters, ClusterDoubts, ReplicaInDoubt};
+pub use cluster::log_time::{LogTimeAction, LogTimeReport};
 pub use cluster::membership::change_requests::{ChangeError, ChangeProgress, ShardMove};
 pub use cluster::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
 pub use cluster::membership::replace::{NodeReplacement, ReplaceError, ReplaceProgress};

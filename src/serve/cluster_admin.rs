@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use api_model::{
     AcceptedLoss, AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut,
-    CutShardSnapshot, ReplacementStage, ReplacementStatus, ShardLoss, ShardReplacementStatus,
+    CutShardSnapshot, LogTime, ReplacementStage, ReplacementStatus, ShardLoss, ShardReplacementStatus,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -91,6 +91,14 @@ impl ClusterAdmin for NodeClusterAdmin {
             accepted: doubts.iter().all(|doubt| doubt.is_loss_accepted),
         });
         AcceptedLoss { shards: shards.collect(), not_answered: silent_nodes }
+    }
+
+    async fn compare_log_time(&self) -> LogTime {
+        cluster_status::log_time(&self.node, node::LogTimeAction::Compare).await
+    }
+
+    async fn advance_log_time(&self) -> LogTime {
+        cluster_status::log_time(&self.node, node::LogTimeAction::Advance).await
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {

@@ -5,13 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api_model::{
-    ClusterChange, ClusterChangeStatus, ClusterStatus, MemberRole, MemberStatus, MoveStage, NewNode,
-    NodeRole, NodeStatus, ReplicaStatus, RoundTrip, ShardMove, ShardStatus,
+    ClusterChange, ClusterChangeStatus, ClusterStatus, LogTime, MemberRole, MemberStatus, MoveStage, NewNode,
+    NodeRole, NodeStatus, ReplicaStatus, RoundTrip, ShardMove, ShardStatus, ShardTime, TimeStep,
 };
 use engine::{CommandResult, Query, ShardId, ShardResponse};
 use futures_util::future::join_all;
 use node::replica::shard::request::ShardOp;
-use node::{AbsentVoters, ChangeProgress, Node, ReplicaChangeStage, ReplicaInDoubt, ReplicaReport, Role};
+use node::{
+    AbsentVoters, ChangeProgress, LogTimeAction, Node, ReplicaChangeStage, ReplicaInDoubt, ReplicaReport,
+    Role,
+};
 use raft::members::Members;
 
 /// Maximum wait for the cluster layout, after which the status is built without it. Operators need the status
@@ -26,13 +29,14 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         .map(ShardId)
         .map(|shard| async move { (shard, node.cluster_view.replica_reports(shard, false, None).await) });
     let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.membership.cluster_layout());
-    let (reports, topology, layout, paused_shards, health, doubts) = tokio::join!(
+    let (reports, topology, layout, paused_shards, health, doubts, log_times) = tokio::join!(
         join_all(report_fetches),
         node.cluster_view.topology(),
         layout,
         paused_shards(node),
         node.health.fetch_reports(),
-        node.cluster_view.replicas_in_doubt(AbsentVoters::Wait)
+        node.cluster_view.replicas_in_doubt(AbsentVoters::Wait),
+        node.cluster_view.log_times(LogTimeAction::Compare)
     );
     let (layout, progress) = layout.ok().and_then(Result::ok).unzip();
     let pids: BTreeMap<u64, u32> = reports
@@ -91,7 +95,11 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
     });
 
     let shards = reports.iter().filter_map(|(shard, reports)| {
-        Some(shard_status(*shard, topology.members.get(shard)?, reports, &doubts.replicas))
+        let status = shard_status(*shard, topology.members.get(shard)?, reports, &doubts.replicas);
+        Some(ShardStatus {
+            log_time_offset_millis: log_times.get(shard).map(|time| time.offset_ms),
+            ..status
+        })
     });
     let voter_count = || {
         let members = topology.members.values().next()?;
@@ -119,6 +127,24 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             .filter(|progress| !progress.is_done)
             .and_then(|progress| Some(change_status(progress.change.clone()?, progress))),
     }
+}
+
+pub(super) async fn log_time(node: &Node, action: LogTimeAction) -> LogTime {
+    let reports = node.cluster_view.log_times(action).await;
+    let not_answered =
+        (0..node.config.shard_count).filter(|&id| !reports.contains_key(&ShardId(id))).collect();
+
+    let shards = reports.into_iter().map(|(shard, report)| ShardTime {
+        id: shard.0,
+        offset_millis: report.offset_ms,
+        step: report.step.map(|due| TimeStep {
+            ending_reservations: due.reservation_count,
+            ending_admissions: due.admission_count,
+            opening: Vec::from_iter(due.opening),
+            closing: Vec::from_iter(due.closing),
+        }),
+    });
+    LogTime { shards: shards.collect(), not_answered }
 }
 
 fn to_micros(time: Duration) -> u64 {
@@ -218,6 +244,7 @@ fn shard_status(
         id: shard.0,
         leader,
         awaited_voters: if has_quorum { Vec::new() } else { awaited_voters(&doubts) },
+        log_time_offset_millis: None,
         term: highest_term_report.map_or(0, |report| report.term),
         members: members
             .nodes()

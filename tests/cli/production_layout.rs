@@ -178,6 +178,7 @@ async fn every_client_command_works_against_the_admin_listeners() {
         ("cluster resume", ""),
         ("cluster compact", ""),
         ("cluster accept-loss --yes", "no shard waits"),
+        ("cluster advance-time --yes", "not behind"),
         ("cluster rebalance", ""),
         ("cluster abort", ""),
     ] {

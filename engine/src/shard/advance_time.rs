@@ -1,6 +1,8 @@
 //! Advances a shard's clock to the timestamp that the leader put on a batch of commands. Advancing fires
 //! timers, opens and closes sales, and purges expired records.
 
+use std::collections::BTreeSet;
+
 use smallvec::SmallVec;
 
 use super::context::ApplyContext;
@@ -9,6 +11,7 @@ use super::{Shard, recovery};
 use crate::containers::StorageSlot;
 use crate::state::InvariantViolation;
 use crate::types::limits::{DUE_TIMERS_MAX, RECORD_RETENTION};
+use crate::types::view::DueWork;
 use crate::types::{Batch, Command, Event, Feature, UnixMillis};
 
 /// The end of the year 9999. Later batch times are clamped to it so that deadlines cannot overflow.
@@ -53,6 +56,35 @@ impl Shard {
         self.has(Feature::PacedExpiry)
             && !self.is_paused()
             && self.timers.next_deadline().is_some_and(|deadline| deadline <= time)
+    }
+
+    /// Returns what a batch at `time` would end, open and close. It scans the products and the access lists.
+    pub fn work_due_by(&self, time: UnixMillis) -> DueWork {
+        let timers = self.timers.deadline_counts().take_while(|&(deadline, _)| deadline <= time);
+        let mut due =
+            DueWork { reservation_count: timers.map(|(_, count)| count as u64).sum(), ..DueWork::default() };
+
+        let note = |names: &mut BTreeSet<String>, name: &str, at: Option<UnixMillis>| {
+            if at.is_some_and(|at| self.now < at && at <= time) && names.len() < DueWork::NAMES_MAX {
+                names.insert(name.to_owned());
+            }
+        };
+        for product in self.products.iter_by_id().filter(|product| !product.archived) {
+            note(&mut due.opening, product.id.group(), Some(product.terms.opens_at));
+            note(&mut due.closing, product.id.group(), product.terms.closes_at);
+        }
+
+        for list in self.access.lists() {
+            if let Some(queue) = list.queue() {
+                note(&mut due.opening, &queue.group, queue.settings.opens_at);
+                let admitted = self.access.index(list.id).admitted.iter();
+                due.admission_count += admitted.take_while(|entry| entry.deadline <= time).count() as u64;
+            } else if let Some(draw) = list.draw() {
+                note(&mut due.opening, &draw.group, draw.settings.opens_at);
+                note(&mut due.closing, &draw.group, Some(draw.settings.closes_at));
+            }
+        }
+        due
     }
 
     /// Returns `timers_max` if the rules let a batch leave due timers.

@@ -1,5 +1,7 @@
 //! Point-in-time copies of a shard's products, reservations, orders and refunds, for use outside the engine.
 
+use std::collections::BTreeSet;
+
 use bincode::{Decode, Encode};
 
 use super::ExtraChargeKind;
@@ -423,4 +425,21 @@ crate::extension! {
         /// be other units than the returned ones. Trailing zeros are left out.
         1 => pub written_off_units: Vec<u32>,
     }
+}
+
+/// What the passing of time would do to a shard, up to some time.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct DueWork {
+    /// The reservations that would expire, or whose payment would time out.
+    pub reservation_count: u64,
+    /// The turns in queues and the passes of gates that would end.
+    pub admission_count: u64,
+    /// The groups with a product, queue or draw that would open, and the gates. At most [`DueWork::NAMES_MAX`].
+    pub opening: BTreeSet<String>,
+    /// The groups with a product or draw that would close. At most as many.
+    pub closing: BTreeSet<String>,
+}
+
+impl DueWork {
+    pub const NAMES_MAX: usize = 100;
 }

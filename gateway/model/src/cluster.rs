@@ -120,6 +120,9 @@ pub struct ShardStatus {
     #[serde(default)]
     #[schema(required)]
     pub awaited_voters: Vec<u64>,
+    /// By how many milliseconds the shard's log time is ahead of most nodes' clocks, or behind them if negative. Null
+    /// if the leader did not report it.
+    pub log_time_offset_millis: Option<i64>,
 }
 
 /// A member of a shard's Raft group.
@@ -231,4 +234,37 @@ pub struct ShardLoss {
     pub absent_voters: Vec<u64>,
     /// Whether the shard goes on without them. If not, too few of its voters are reachable.
     pub accepted: bool,
+}
+
+/// How the shards' log time compares with the nodes' clocks.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct LogTime {
+    /// The shards whose leader answered.
+    pub shards: Vec<ShardTime>,
+    /// The IDs of the other shards.
+    pub not_answered: Vec<u16>,
+}
+
+/// How one shard's log time compares with the nodes' clocks.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct ShardTime {
+    /// The shard number.
+    pub id: u16,
+    /// By how many milliseconds log time is ahead of most nodes' clocks, or behind them if negative.
+    pub offset_millis: i64,
+    /// What advancing log time to those clocks does. Null unless it is at least a second behind.
+    pub step: Option<TimeStep>,
+}
+
+/// The effects of moving a shard's log time forward.
+#[derive(Debug, Serialize, Deserialize, ToSchema)]
+pub struct TimeStep {
+    /// The number of holds that expire, and of payments that time out.
+    pub ending_reservations: u64,
+    /// The number of turns in queues, and of passes at gates, that end.
+    pub ending_admissions: u64,
+    /// Up to 100 groups whose sale, queue or draw opens, and gates that open.
+    pub opening: Vec<String>,
+    /// Up to 100 groups whose sale or draw closes.
+    pub closing: Vec<String>,
 }

@@ -116,6 +116,7 @@ pub(crate) fn router(
     accounts::buyers::declare_routes(&mut table);
     cluster::compaction::declare_routes(&mut table);
     cluster::accept_loss::declare_routes(&mut table);
+    cluster::log_time::declare_routes(&mut table);
 
     table.start_section("Operation", "Monitor and administer the cluster.");
     cluster::admin::declare_routes(&mut table);

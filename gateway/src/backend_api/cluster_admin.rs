@@ -4,7 +4,7 @@ use std::io;
 use std::time::Instant;
 
 use api_model::{
-    AcceptedLoss, AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut,
+    AcceptedLoss, AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, LogTime,
     ReplacementStatus,
 };
 use async_trait::async_trait;
@@ -95,6 +95,11 @@ pub trait ClusterAdmin: Send + Sync + 'static {
 
     /// Makes each shard that waits for absent voters go on without them, if it has a quorum.
     async fn accept_loss(&self) -> AcceptedLoss;
+
+    async fn compare_log_time(&self) -> LogTime;
+
+    /// Moves each shard's log time forward to the nodes' clocks, if it is behind them.
+    async fn advance_log_time(&self) -> LogTime;
 
     /// Recounts the stock, reservations, orders and payments of one product, or of all products, on every
     /// replica.

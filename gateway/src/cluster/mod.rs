@@ -5,6 +5,7 @@ pub(crate) mod admin;
 pub(crate) mod assets;
 mod change_body;
 pub(crate) mod compaction;
+pub(crate) mod log_time;
 pub(crate) mod probes_and_error_pages;
 mod replacement_body;
 pub(crate) mod stats;

@@ -14,6 +14,7 @@ use crate::cluster::failover::exit_poll::Candidacy;
 use crate::cluster::health::HealthReport;
 use crate::cluster::journal_repair::{FetchResponse, JournalRequest};
 use crate::cluster::log_doubt::{LogReport, ReplicaInDoubt};
+use crate::cluster::log_time::LogTimeReport;
 use crate::cluster::membership::node_reports::NodeReport;
 use crate::cluster::membership::replica_change::{MembershipChangeRequest, ReplicaChangeStage};
 use crate::cluster::membership::status::{PeerStatus, StatusRequest};
@@ -66,6 +67,7 @@ fn count_accepting_decoders(body: &[u8]) -> usize {
         codec::decode::<Option<Candidacy>>(body).is_ok(),
         codec::decode::<HealthReport>(body).is_ok(),
         codec::decode::<LogReport>(body).is_ok(),
+        codec::decode::<Option<LogTimeReport>>(body).is_ok(),
         codec::decode::<Vec<ReplicaInDoubt>>(body).is_ok(),
     ];
     results.into_iter().filter(|is_ok| *is_ok).count()

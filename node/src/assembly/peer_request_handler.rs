@@ -31,6 +31,7 @@ use crate::cluster::failover::silence::SilentLeaders;
 use crate::cluster::health::{FullHealthCall, Health, HealthCall, HealthReport};
 use crate::cluster::journal_repair::{self, EventJournalCall};
 use crate::cluster::log_doubt::{self, CommitBlankCall, DoubtsCall, LogReportCall};
+use crate::cluster::log_time::{self, LogTimeCall};
 use crate::cluster::membership::coordinator::{
     AdvanceReplicaMoveCall, MembershipCoordinator, ReplicaMoveProgressCall,
 };
@@ -194,6 +195,10 @@ impl NodePeerRequestHandler {
                 )
             }
             NodeTimeCall::KIND => NodeTimeCall::respond(&node_time(replica).await?),
+            LogTimeCall::KIND => {
+                let action = LogTimeCall::request(body)?;
+                LogTimeCall::respond(&log_time::run_as_leader(replica, &self.peers, action).await)
+            }
             StateHashesCall::KIND => consistency_check::handle_hashes_request(replica, body).await,
             MatchIndexCall::KIND => MatchIndexCall::respond(&self.match_index(from, replica.shard.0)),
             LogReportCall::KIND => self.cluster_view.handle_log_report_call(replica, from).await,

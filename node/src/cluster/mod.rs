@@ -6,6 +6,7 @@ pub(crate) mod failover;
 pub mod health;
 pub(crate) mod journal_repair;
 pub(crate) mod log_doubt;
+pub(crate) mod log_time;
 pub(crate) mod membership;
 pub(crate) mod memory_shortage;
 pub(crate) mod replica_lifecycle;

@@ -105,7 +105,7 @@ pub(super) fn describe_wait(cluster: &ClusterStatus) -> Option<String> {
 }
 
 /// Formats ids as "node 1" or "nodes 1, 3".
-fn list(noun: &str, ids: &[u64]) -> String {
+pub(super) fn list(noun: &str, ids: &[u64]) -> String {
     let ids = std::collections::BTreeSet::from_iter(ids);
     let plural = if ids.len() == 1 { "" } else { "s" };
     format!("{noun}{plural} {}", Vec::from_iter(ids.into_iter().map(u64::to_string)).join(", "))

@@ -13,7 +13,9 @@ use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::table::Table;
-use super::{ApiClient, ApiRequest, ConnectionArgs, Error, accept_loss, cluster_change, replace_node};
+use super::{
+    ApiClient, ApiRequest, ConnectionArgs, Error, accept_loss, advance_time, cluster_change, replace_node,
+};
 use crate::output;
 
 /// How long `--check` waits for an election in a shard whose quorum is reachable.
@@ -50,6 +52,7 @@ pub enum Command {
     Abort(cluster_change::AbortArgs),
     SetAddress(cluster_change::SetAddressArgs),
     AcceptLoss(accept_loss::Args),
+    AdvanceTime(advance_time::Args),
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
@@ -70,6 +73,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Abort(args) => cluster_change::abort(args).await,
         Command::SetAddress(args) => cluster_change::set_address(args).await,
         Command::AcceptLoss(args) => accept_loss::run(args).await,
+        Command::AdvanceTime(args) => advance_time::run(args).await,
     }
 }
 
@@ -210,6 +214,7 @@ fn format_status(cluster: ClusterStatus) -> String {
     }
 
     sections.extend(accept_loss::describe_wait(&cluster).map(|wait| format!("warning: {wait}")));
+    sections.extend(advance_time::status_warnings(&cluster));
     sections.extend(cluster_warnings(&cluster));
     sections.extend(cluster.nodes.iter().flat_map(|node| health_warnings(node, &cluster)));
     sections.join("\n\n")
@@ -403,7 +408,15 @@ mod tests {
         };
         let replicas = (1..).zip(lags).map(replica).collect();
         let members = (1..4).map(|node| member(node, "voter")).collect();
-        ShardStatus { id: 0, leader, term: 3, members, replicas, awaited_voters: Vec::new() }
+        ShardStatus {
+            id: 0,
+            leader,
+            term: 3,
+            members,
+            replicas,
+            awaited_voters: Vec::new(),
+            log_time_offset_millis: None,
+        }
     }
 
     fn member(node: u64, role: &str) -> MemberStatus {

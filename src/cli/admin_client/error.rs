@@ -64,6 +64,10 @@ pub enum Error {
     NoLeader { node: u64, shards: String },
     #[error("{reason}")]
     AwaitsVoter { reason: String },
+    #[error(
+        "no leader answered for {shards}; check `flashsale cluster status`, finish any upgrade, and run the command again"
+    )]
+    LogTimeUnknown { shards: String },
     #[error("not every node has compacted its log; remove the cause, and run the command again")]
     CompactionIncomplete,
     #[error("delivery to {names} is failing; it resumes once the cause shown is removed")]

@@ -3,6 +3,7 @@
 mod accept_loss;
 mod access_mode;
 mod activity;
+pub(crate) mod advance_time;
 mod api;
 mod api_response;
 mod audit;

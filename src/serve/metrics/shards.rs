@@ -50,6 +50,10 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     let help = "Spread between the nodes' wall clocks, as measured by the shard's leader";
     writer.write_labeled_gauge("flashsale_clock_spread_seconds", help, spreads)?;
 
+    let offsets = series_by_shard(node, |stats| stats.log_time_offset_ms() as f64 / 1e3);
+    let help = "Log time minus the time of most wall clocks, as measured by the shard's leader";
+    writer.write_labeled_gauge("flashsale_log_time_offset_seconds", help, offsets)?;
+
     let frozen = node.product_cache.frozen_counts();
     let frozen =
         local_shards(node).map(|(shard, _)| (shard_label(shard), frozen.get(&shard).copied().unwrap_or(0)));

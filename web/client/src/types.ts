@@ -97,6 +97,7 @@ export type RefundRequest = Schemas["RefundRequest"];
 export type Replacement = Schemas["Replacement"];
 export type Compaction = Schemas["Compaction"];
 export type AcceptedLoss = Schemas["AcceptedLoss"];
+export type LogTime = Schemas["LogTime"];
 export type ReplacementStatus = Schemas["ReplacementStatus"];
 export type Replay = Schemas["Replay"];
 export type ReplayRequest = Schemas["ReplayRequest"];

@@ -60,6 +60,7 @@ export function ClusterPage(): JSX.Element {
 }
 
 const hasLeader = ({ leader }: ShardStatus): boolean => typeof leader === "number";
+const isFarOffset = (millis: number): boolean => Math.abs(millis) > 5000;
 
 function assess({ nodes, shards, change }: ClusterStatus): { tone: Tone; name: string; advice?: string } {
     const down = nodes.filter((node) => !node.reachable).map(({ id }) => id);
@@ -79,6 +80,18 @@ function assess({ nodes, shards, change }: ClusterStatus): { tone: Tone; name: s
     }
     if (down.length) {
         const advice = `${unreachable}Sales continue, but the cluster tolerates fewer failures. Start a stopped node, and it catches up. If its machine is lost, replace the node with a spare.`;
+        return { tone: "warning", name: "Degraded", advice };
+    }
+    const offset = shards.map((shard) => shard.log_time_offset_millis ?? 0).find(isFarOffset);
+    if (offset) {
+        const [effect, remedy] =
+            offset > 0 ? ["early", "a restore with “--reset-log-time”"] : ["late", "“flashsale cluster advance-time”"];
+        const advice = `Sales open ${count(Math.round(Math.abs(offset) / 1000))} seconds ${effect}, by the nodes’ clocks. If those are right, correct the cluster’s time with ${remedy}.`;
+        return { tone: "warning", name: "Wrong time", advice };
+    }
+    const sick = nodes.find(({ degraded }) => degraded);
+    if (sick) {
+        const advice = `Node ${sick.id} is degraded: ${sick.degraded}. Sales continue while enough other nodes are healthy.`;
         return { tone: "warning", name: "Degraded", advice };
     }
     // New replicas are behind during a change, which needs no attention.

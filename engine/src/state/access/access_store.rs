@@ -186,6 +186,10 @@ impl Access {
         self.indexes.iter().filter(|(_, index)| index.len() > 0).map(|(&id, _)| id)
     }
 
+    pub(crate) fn lists(&self) -> impl Iterator<Item = &AccessList> {
+        self.indexes.values().map(|index| self.lists.at(index.list_slot))
+    }
+
     pub(crate) fn get_list(&self, id: AccessListId) -> Option<&AccessList> {
         self.indexes.get(&id).map(|index| self.lists.at(index.list_slot))
     }

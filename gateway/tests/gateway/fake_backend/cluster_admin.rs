@@ -5,8 +5,8 @@ use std::time::Instant;
 
 use api_model::{
     AcceptedLoss, AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut,
-    CutShardSnapshot, MoveStage, NodeRole, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit,
-    ReplacementStage, ReplacementStatus, ShardLoss, ShardMove, ShardReplacementStatus,
+    CutShardSnapshot, LogTime, MoveStage, NodeRole, NodeStatus, PaymentAudit, PaymentCounts, ProductAudit,
+    ReplacementStage, ReplacementStatus, ShardLoss, ShardMove, ShardReplacementStatus, ShardTime, TimeStep,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -182,6 +182,19 @@ impl ClusterAdmin for FakeBackend {
             shards: vec![ShardLoss { id: 0, absent_voters: vec![3], accepted: true }],
             not_answered: Vec::new(),
         }
+    }
+
+    async fn compare_log_time(&self) -> LogTime {
+        let opening = vec!["shoe".to_owned()];
+        let step = TimeStep { ending_reservations: 2, ending_admissions: 0, opening, closing: Vec::new() };
+        LogTime {
+            shards: vec![ShardTime { id: 0, offset_millis: -120_000, step: Some(step) }],
+            not_answered: vec![1],
+        }
+    }
+
+    async fn advance_log_time(&self) -> LogTime {
+        self.compare_log_time().await
     }
 
     async fn audit(&self, product: Option<ProductId>) -> AuditReport {

@@ -16,6 +16,7 @@ use crate::base::config::Role;
 use crate::cluster::log_doubt::{
     AbsentVoters, CommitBlankCall, DoubtsCall, LogPosition, LogReport, LogReportCall, ReplicaInDoubt,
 };
+use crate::cluster::log_time::{LogTimeAction, LogTimeCall, LogTimeReport};
 use crate::cluster::membership::coordinator::{AdvanceReplicaMoveCall, ReplicaMoveProgressCall};
 use crate::cluster::membership::layout::{
     ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,
@@ -40,6 +41,12 @@ pub(super) fn samples() -> Vec<FrameSample> {
     let log_report = LogReport { vote: leader, last_entry, members: Some(members()), is_leader: true };
     let doubt =
         ReplicaInDoubt { shard: ShardId(513), node: 2, awaited_voters: [300].into(), is_loss_accepted: true };
+    let due_work = engine::view::DueWork {
+        reservation_count: 300,
+        admission_count: 2,
+        opening: ["shoe".to_owned()].into(),
+        closing: ["hat".to_owned()].into(),
+    };
 
     vec![
         call::<PollClusterViewCall>("call: directory", request),
@@ -66,6 +73,8 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("committed blank", last_entry),
         call::<DoubtsCall>("call: doubts", AbsentVoters::AcceptLoss),
         FrameSample::response("doubts", vec![doubt]),
+        call::<LogTimeCall>("call: log time", LogTimeAction::Advance),
+        FrameSample::response("log time", Some(LogTimeReport { offset_ms: -120_000, step: Some(due_work) })),
     ]
 }
 

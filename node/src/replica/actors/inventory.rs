@@ -334,7 +334,7 @@ impl InventoryActor {
         self.deps.stats.set_unproposed_command_count(self.core.backlog_len());
         self.deps.stats.set_payment_alarm_counts(self.core.engine().alarms());
         self.deps.stats.set_paused(self.core.engine().is_paused());
-        self.deps.stats.set_clock_spread(self.core.clock_spread());
+        self.deps.stats.set_clock_drift(self.core.clock_drift());
     }
 
     /// Starts the fast timer only when needed, so that idle replicas do not keep the CPU busy.

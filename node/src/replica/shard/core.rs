@@ -11,7 +11,8 @@ use raft::types::LogId;
 use tracing::warn;
 
 use super::clock::follower_estimate::LeaderClockEstimate;
-use super::clock::{ClockReading, LogTimeEstimate, NodeClockReport};
+use super::clock::term_clock::ClockDrift;
+use super::clock::{ClockReading, LogTimeEstimate, NodeClockReport, WALL_CLOCK_GAP_MAX};
 use super::duplicates::inflight_keys::Waiter;
 use super::leader::info::LeaderInfo;
 use super::leader::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
@@ -166,6 +167,11 @@ impl<R> ShardCore<R> {
                     leader.advance_time();
                 }
             }
+            ShardMessage::StepClock(time) => {
+                if let Some(leader) = &mut self.leader_state {
+                    leader.step_clock(clock_reading, time);
+                }
+            }
             ShardMessage::MemoryAllowance(allowance) => self.memory_allowance = allowance,
             ShardMessage::UnitRequestAnswered { product, request_number, stock_bound } => {
                 if let Some(leader) = &mut self.leader_state {
@@ -315,11 +321,20 @@ impl<R> ShardCore<R> {
 
     fn on_node_times(&mut self, reading: ClockReading, times: Vec<NodeClockReport>) {
         let Some(leader) = &mut self.leader_state else { return };
-        let Some(clock_spread) = leader.on_node_times(&self.engine, reading, times) else { return };
-        if clock_spread > CLOCK_SPREAD_WARN_THRESHOLD {
+        let offset_before_ms = leader.clock.drift().offset_ms;
+        leader.on_node_times(&self.engine, reading, times);
+
+        let ClockDrift { spread, offset_ms } = leader.clock.drift();
+        if spread > CLOCK_SPREAD_WARN_THRESHOLD {
+            warn!(spread_ms = spread.0, "node clocks are out of sync: check their time synchronization");
+        }
+
+        let is_far = |offset_ms: i64| offset_ms.unsigned_abs() > WALL_CLOCK_GAP_MAX.0;
+        if is_far(offset_ms) && !is_far(offset_before_ms) {
             warn!(
-                spread_ms = clock_spread.0,
-                "node clocks are out of sync: check their time synchronization"
+                shard = %self.engine.id(),
+                offset_ms,
+                "log time differs from the nodes' clocks; see `flashsale cluster status`"
             );
         }
     }
@@ -446,9 +461,9 @@ impl<R> ShardCore<R> {
         })
     }
 
-    /// Returns the last measured gap between the earliest and latest node wall clock, or zero on a follower.
-    pub fn clock_spread(&self) -> DurationMillis {
-        self.leader_state.as_ref().map_or(DurationMillis(0), |leader| leader.clock.spread())
+    /// Returns how the clocks last differed, or zeros on a follower.
+    pub(crate) fn clock_drift(&self) -> ClockDrift {
+        self.leader_state.as_ref().map_or_else(ClockDrift::default, |leader| leader.clock.drift())
     }
 
     /// Returns the number of commands that this leader has accepted but not yet proposed.

@@ -59,6 +59,8 @@ pub enum ShardMessage<R> {
     /// Asks the leader to propose a batch, even an empty one, because timers fire only when a batch is
     /// applied. Ignored while a batch is in flight.
     AdvanceTime,
+    /// Moves the leader's clock forward to this time, at an operator's request.
+    StepClock(UnixMillis),
     /// How much more the shard's members can store. Beyond that, the leader rejects new reservations and
     /// requests to join an access list.
     MemoryAllowance(MemoryAllowance),

@@ -1,6 +1,6 @@
 //! Per-shard metrics, stored in atomics so that readers do not block the actor that runs the shard.
 
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
 use engine::view::AlarmCounts;
@@ -10,6 +10,7 @@ use telemetry::metrics::{BucketLayout, Histogram};
 use tokio::sync::watch;
 
 use super::clock;
+use super::clock::term_clock::ClockDrift;
 use crate::base::windowed_min::WindowedMin;
 
 /// Histogram buckets for batch sizes, up to [`COMMANDS_PER_BATCH`](engine::limits::COMMANDS_PER_BATCH).
@@ -52,6 +53,7 @@ pub struct ShardStats {
     last_compared_log_index: AtomicU64,
     differing_replica_count: AtomicU64,
     clock_spread_ms: AtomicU64,
+    log_time_offset_ms: AtomicI64,
     active_state_machine_version: AtomicU16,
     agreed_state_machine_version: AtomicU16,
     is_paused: AtomicBool,
@@ -77,6 +79,7 @@ impl Default for ShardStats {
             last_compared_log_index: AtomicU64::default(),
             differing_replica_count: AtomicU64::default(),
             clock_spread_ms: AtomicU64::default(),
+            log_time_offset_ms: AtomicI64::default(),
             active_state_machine_version: AtomicU16::default(),
             agreed_state_machine_version: AtomicU16::default(),
             is_paused: AtomicBool::default(),
@@ -140,8 +143,9 @@ impl ShardStats {
             .store(u64::try_from(command_count).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    pub(crate) fn set_clock_spread(&self, spread: DurationMillis) {
-        self.clock_spread_ms.store(spread.0, Ordering::Relaxed);
+    pub(crate) fn set_clock_drift(&self, drift: ClockDrift) {
+        self.clock_spread_ms.store(drift.spread.0, Ordering::Relaxed);
+        self.log_time_offset_ms.store(drift.offset_ms, Ordering::Relaxed);
     }
 
     pub(crate) fn set_payment_alarm_counts(&self, alarms: AlarmCounts) {
@@ -218,6 +222,11 @@ impl ShardStats {
     /// Returns the last measured difference between the nodes' wall clocks, or zero on a non-leader.
     pub fn clock_spread(&self) -> DurationMillis {
         DurationMillis(self.clock_spread_ms.load(Ordering::Relaxed))
+    }
+
+    /// Returns by how much log time is ahead of most wall clocks, or behind them if negative. It is 0 on a follower.
+    pub fn log_time_offset_ms(&self) -> i64 {
+        self.log_time_offset_ms.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_paused(&self, is_paused: bool) {

@@ -85,6 +85,13 @@ export const cluster = (transport: Transport) => ({
     acceptLoss: (options?: RequestOptions): Promise<api.AcceptedLoss> =>
         transport.send({ method: "POST", path: v1`/cluster/accept-loss` }, options),
 
+    /** Compares each shard's log time with the nodes' clocks, and previews `advanceTime`. */
+    logTime: (options?: RequestOptions): Promise<api.LogTime> => transport.get(v1`/cluster/log-time`, options),
+
+    /** Moves log time forward to the nodes' clocks, which can end holds and open or close sales. */
+    advanceTime: (options?: RequestOptions): Promise<api.LogTime> =>
+        transport.send({ method: "POST", path: v1`/cluster/advance-time` }, options),
+
     /** Recounts every replica, which can take a minute. */
     audit: (query?: api.AuditQuery, options?: RequestOptions): Promise<api.AuditReport> =>
         transport.send({ method: "GET", path: v1`/audit`, query, timeout: 120_000 }, options),

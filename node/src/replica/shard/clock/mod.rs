@@ -6,7 +6,7 @@
 
 pub(super) mod follower_estimate;
 pub mod poller;
-pub(super) mod term_clock;
+pub(crate) mod term_clock;
 
 use bincode::{Decode, Encode};
 use engine::{DurationMillis, UnixMillis};
@@ -92,9 +92,9 @@ const SLEW_MAX_PPM: i64 = 1_000;
 /// Period over which slewing removes an offset from the wall clocks, if [`SLEW_MAX_PPM`] allows it.
 const CORRECTION_PERIOD_MS: i64 = 10_000;
 /// Maximum plausible gap between log time and a wall clock. Beyond it, the wall clock is assumed to be wrong.
-const WALL_CLOCK_GAP_MAX: DurationMillis = DurationMillis(5_000);
+pub const WALL_CLOCK_GAP_MAX: DurationMillis = DurationMillis(5_000);
 
-/// A leader's clock. It never goes back or jumps: it is corrected only by slewing.
+/// A leader's clock. It never goes back, and jumps only at an operator's request. Otherwise it is corrected by slewing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogClock {
     anchor_log_time: UnixMillis,
@@ -146,6 +146,12 @@ impl LogClock {
         self.anchored_at_boot_ms
     }
 
+    /// Jumps to `time`, unless the clock has passed it.
+    pub(crate) fn step_forward(&mut self, reading: ClockReading, time: UnixMillis) {
+        let anchor_log_time = self.now(reading).max(time);
+        *self = LogClock { anchor_log_time, anchored_at_boot_ms: reading.since_boot_ms, slew_ppm: 0 };
+    }
+
     /// Slews toward the lower median of the plausible wall clocks, by at most [`SLEW_MAX_PPM`]. Returns the
     /// difference between the earliest and latest wall clock.
     pub fn slew_toward_median(&mut self, reading: ClockReading, times: &[NodeClockReport]) -> DurationMillis {
@@ -174,6 +180,17 @@ fn median_wall_clock(times: &[NodeClockReport], log_time: UnixMillis) -> Option<
         return lower_median(wall_clocks);
     }
     lower_median(wall_clocks.filter(|wall| !is_behind(wall)))
+}
+
+/// Returns by how many milliseconds `log_time` is ahead of most wall clocks, or behind them if negative. It is 0 unless
+/// more than half of them are on the same side, so that one wrong clock of two never counts.
+pub(crate) fn offset_from_wall_clocks(times: &[NodeClockReport], log_time: UnixMillis) -> i64 {
+    let mut offsets =
+        Vec::from_iter(times.iter().map(|time| log_time.0.wrapping_sub(time.wall.0).cast_signed()));
+    offsets.sort_unstable();
+
+    let Some(last) = offsets.len().checked_sub(1) else { return 0 };
+    0.clamp(offsets[last / 2], offsets[offsets.len() / 2])
 }
 
 fn lower_median(times: impl Iterator<Item = UnixMillis>) -> Option<UnixMillis> {
@@ -227,6 +244,18 @@ mod tests {
             let clock = LogClock::from_quorum_times(reading_at(5), UnixMillis(0), &times);
             assert_eq!(clock.now(reading_at(5)), correct);
         }
+    }
+
+    #[test]
+    fn offset_needs_most_wall_clocks() {
+        let offset = |walls: &[u64]| {
+            let times = Vec::from_iter(walls.iter().map(|&wall| wall_clock_only(UnixMillis(wall))));
+            offset_from_wall_clocks(&times, UnixMillis(1_000))
+        };
+        assert_eq!([offset(&[]), offset(&[400]), offset(&[1_500])], [0, 600, -500]);
+        assert_eq!([offset(&[0, 1_000]), offset(&[1_000, 9_000]), offset(&[0, 9_000])], [0, 0, 0]);
+        assert_eq!([offset(&[0, 900]), offset(&[1_100, 9_000])], [100, -100]);
+        assert_eq!([offset(&[0, 1_000, 9_000]), offset(&[0, 3_000, 9_000])], [0, -2_000]);
     }
 
     #[test]

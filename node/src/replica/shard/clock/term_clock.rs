@@ -2,7 +2,7 @@
 
 use engine::{DurationMillis, UnixMillis};
 
-use super::{ClockReading, LogClock, NodeClockReport};
+use super::{ClockReading, LogClock, NodeClockReport, offset_from_wall_clocks};
 
 /// A leader's clock is anchored (given its start time) once it has the readings of a quorum and the time of the
 /// newest log entry. They can arrive in either order.
@@ -11,8 +11,16 @@ pub(crate) struct TermClock {
     anchored: Option<LogClock>,
     /// Readings that wait for the time of the newest log entry.
     pending: Option<QuorumTimes>,
-    /// The difference between the earliest and latest wall clock of the nodes, when they were last read.
-    spread: DurationMillis,
+    drift: ClockDrift,
+}
+
+/// How the clocks differed when a quorum's were last read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClockDrift {
+    /// The difference between the earliest and latest wall clock.
+    pub spread: DurationMillis,
+    /// By how much log time is ahead of most wall clocks, or behind them if negative.
+    pub offset_ms: i64,
 }
 
 struct QuorumTimes {
@@ -27,26 +35,28 @@ impl TermClock {
         self.anchored.as_ref()
     }
 
-    pub(crate) fn spread(&self) -> DurationMillis {
-        self.spread
+    pub(crate) fn drift(&self) -> ClockDrift {
+        self.drift
     }
 
-    /// Corrects an anchored clock and returns the new spread. Otherwise keeps `times` for [`TermClock::try_anchor`].
-    /// `times` is empty if no quorum responded.
-    pub(crate) fn on_node_times(
-        &mut self,
-        reading: ClockReading,
-        times: Vec<NodeClockReport>,
-    ) -> Option<DurationMillis> {
-        if let Some(clock) = &mut self.anchored {
-            self.spread = clock.slew_toward_median(reading, &times);
-            return Some(self.spread);
-        }
+    /// Moves an anchored clock forward to `time`, and returns its new reading.
+    pub(crate) fn step_forward(&mut self, reading: ClockReading, time: UnixMillis) -> Option<UnixMillis> {
+        let clock = self.anchored.as_mut()?;
+        clock.step_forward(reading, time);
+        self.drift.offset_ms = self.drift.offset_ms.max(0);
+        Some(clock.now(reading))
+    }
 
-        if !times.is_empty() {
+    /// Corrects an anchored clock. Otherwise keeps `times` for [`TermClock::try_anchor`].
+    /// `times` is empty if no quorum responded.
+    pub(crate) fn on_node_times(&mut self, reading: ClockReading, times: Vec<NodeClockReport>) {
+        if let Some(clock) = &mut self.anchored {
+            let spread = clock.slew_toward_median(reading, &times);
+            self.drift =
+                ClockDrift { spread, offset_ms: offset_from_wall_clocks(&times, clock.now(reading)) };
+        } else if !times.is_empty() {
             self.pending = Some(QuorumTimes { received_at: reading, times });
         }
-        None
     }
 
     /// Anchors the clock if a quorum's readings are waiting, and returns its start time.
@@ -58,7 +68,7 @@ impl TermClock {
         let QuorumTimes { received_at, times } = self.pending.take()?;
         debug_assert!(
             self.anchored.is_none(),
-            "a running clock is only slewed, so that log time never jumps"
+            "a running clock is not anchored again, so that log time never jumps by itself"
         );
 
         // The readings have aged while the term's first entry was committed. Without this, log time would lose that

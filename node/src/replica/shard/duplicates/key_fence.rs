@@ -67,6 +67,10 @@ impl IdempotencyKeyFence {
     /// Fences all requests sent before `now`, the start of the leader term.
     pub(crate) fn start_term(&mut self, now: UnixMillis) {
         debug_assert!(self.current_generation.is_empty(), "a leader refuses nothing before its clock runs");
+        self.fence_all_before(now);
+    }
+
+    pub(crate) fn fence_all_before(&mut self, now: UnixMillis) {
         self.rotated_at = now;
         self.reject_all_before = now;
     }

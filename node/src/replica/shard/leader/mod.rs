@@ -24,7 +24,7 @@ pub(crate) mod proposer;
 mod stock_claims;
 pub(super) mod stock_lane_shortage;
 
-use engine::{DurationMillis, IdempotencyFingerprint, Proposal, Refusal, Shard, UnixMillis};
+use engine::{IdempotencyFingerprint, Proposal, Refusal, Shard, UnixMillis};
 
 pub(super) use self::admission::Arrival;
 use self::inflight_batches::{PendingProposal, ProposalMeta};
@@ -128,16 +128,25 @@ impl<R> LeaderState<R> {
         self.clock.get().map(|clock| clock.now(reading))
     }
 
-    /// Corrects or anchors the clock. Returns what [`TermClock::on_node_times`] returns.
+    /// Corrects or anchors the clock.
     pub(super) fn on_node_times(
         &mut self,
         engine: &Shard,
         reading: ClockReading,
         times: Vec<NodeClockReport>,
-    ) -> Option<DurationMillis> {
-        let spread = self.clock.on_node_times(reading, times);
+    ) {
+        self.clock.on_node_times(reading, times);
         self.try_anchor_clock(engine, reading);
-        spread
+    }
+
+    /// Moves the clock forward to `time`, and proposes a batch so that the next leader starts from there.
+    pub(super) fn step_clock(&mut self, reading: ClockReading, time: UnixMillis) {
+        let Some(now) = self.clock.step_forward(reading, time) else { return };
+
+        // A node derives a request's time from its age and the new clock. One that was sent before a refusal would
+        // then look newer than that refusal.
+        self.refusals.key_fence.fence_all_before(now);
+        self.advance_time();
     }
 
     /// Anchors the clock if the leader is ready and a quorum's clock readings have arrived.
