@@ -48,7 +48,10 @@ impl SnapshotLoader {
     /// Returns an [`Error`] if `chunk` is not a valid next chunk for this shard, or if earlier chunks held
     /// a record twice.
     pub fn feed(&mut self, chunk: &[u8]) -> Result<(), Error> {
-        let section = codec::decode::<SnapshotSection>(chunk)?;
+        self.load_section(codec::decode(chunk)?)
+    }
+
+    pub(super) fn load_section(&mut self, section: SnapshotSection) -> Result<(), Error> {
         let is_new_section_kind = self.last_section_write_order != Some(section.write_order());
         self.check_section_order(section.write_order())?;
         if is_new_section_kind {
@@ -213,7 +216,16 @@ impl SnapshotLoader {
     }
 
     /// Verifies the loaded state and returns the shard. This sorts all reservations, so it costs O(n log n).
-    pub fn finish(mut self) -> Result<Shard, Error> {
+    pub fn finish(self) -> Result<Shard, Error> {
+        let expected = self.footer.as_ref().ok_or(Error::OutOfOrder)?.hash;
+        let shard = self.finish_changed()?;
+
+        let found = shard.state_hash();
+        if found == expected { Ok(shard) } else { Err(Error::HashMismatch { found, expected }) }
+    }
+
+    /// Like [`SnapshotLoader::finish`], for sections that were changed and no longer have the footer's hash.
+    pub(super) fn finish_changed(mut self) -> Result<Shard, Error> {
         let footer = self.footer.take().ok_or(Error::OutOfOrder)?;
         if footer.counts != self.record_counts() {
             return Err(Error::CountMismatch);
@@ -228,12 +240,7 @@ impl SnapshotLoader {
         shard.access.flush_digests(&mut shard.digest);
         shard.update_access_schedules();
         shard.index_cancellations(|_| true);
-        let actual_hash = shard.state_hash();
-        if actual_hash == footer.hash {
-            Ok(shard)
-        } else {
-            Err(Error::HashMismatch { found: actual_hash, expected: footer.hash })
-        }
+        Ok(shard)
     }
 
     /// Enforces the section order: one header, then the other kinds of section in write order, then one

@@ -11,6 +11,7 @@ mod export;
 mod format;
 mod load;
 mod records_to_rows;
+mod rewind;
 mod rows_to_records;
 mod state_snapshot;
 

@@ -9,6 +9,7 @@ use super::time::UnixMillis;
 pub struct Recovery {
     /// The random identity that the last restore got. It is not secret.
     pub restore_id: u64,
+    pub extension: RecoveryExtension,
     /// Whether the shard waits for [`Command::ResumeShard`](super::Command::ResumeShard).
     pub is_paused: bool,
     /// Whether the pause ends as soon as the overdue holds have expired, which can take several batches.
@@ -20,4 +21,11 @@ pub struct Recovery {
     pub(crate) backup_time: Option<UnixMillis>,
     /// The earliest time at which a payment that was in progress in that backup times out.
     pub(crate) payments_due_at: UnixMillis,
+}
+
+crate::extension! {
+    pub struct RecoveryExtension {
+        /// The log time of the last backup that was restored with an earlier time.
+        1 => pub rewound_from: Option<UnixMillis>,
+    }
 }

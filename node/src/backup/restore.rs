@@ -12,7 +12,7 @@ use std::sync::Arc;
 use engine::archive::ArchiveFile;
 use engine::lane::{LaneView, SharedProductState};
 use engine::lanes::{LaneReset, lane_shard};
-use engine::{Feature, MAX_STATE_MACHINE_VERSION, ProductId, Shard, ShardId};
+use engine::{Feature, MAX_STATE_MACHINE_VERSION, ProductId, Shard, ShardId, UnixMillis};
 use openraft::BasicNode;
 use raft::data_dir::{DataDir, DataDirOwner};
 use raft::disk::{Disk, ReadOnlyDisk, RealDisk};
@@ -88,6 +88,14 @@ pub struct BackupFiles {
     pub journal_and_archive_files: Vec<PathBuf>,
 }
 
+/// The operator's choices for a restore. They must be the same on every node.
+#[derive(Clone, Copy, Debug)]
+pub struct RestoreOptions {
+    pub is_paused: bool,
+    /// Sets the log time of each shard that is later back to this time.
+    pub log_time_max: Option<UnixMillis>,
+}
+
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc32c::crc32c(bytes)
 }
@@ -147,7 +155,11 @@ fn describe_snapshot(path: &Path, shard: ShardId, is_outline: bool) -> Result<Ve
 /// # Errors
 /// Fails if the directory is not empty, a snapshot is invalid, `config` has too few storage nodes, or I/O
 /// fails.
-pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result<Vec<ProductId>, Error> {
+pub fn restore(
+    config: &Config,
+    backup: &BackupFiles,
+    options: RestoreOptions,
+) -> Result<Vec<ProductId>, Error> {
     let target_dir = config.data_dir.as_path();
     if !config.can_bootstrap() {
         return Err(Error::TooFewNodes { replica_count: config.replica_count });
@@ -189,8 +201,13 @@ pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result
         let mut voter_addresses = config.peer_addresses.clone();
         voter_addresses.retain(|node, _| placement.voters.contains(node));
         let (mut state, log_index) = read_snapshot(path, shard, false)?;
-        state.mark_restored(is_paused);
+        state.mark_restored(options.is_paused);
         reset_lanes(&mut state, &lane_resets, config.shard_count);
+        if let Some(time) = options.log_time_max {
+            let invalid =
+                |error| Error::InvalidShardState { path: path.clone(), source: io::Error::other(error) };
+            state = state.snapshot().rewind(time).map_err(invalid)?;
+        }
 
         let meta = initial_snapshot_meta(log_index, &voter_addresses);
         let chunks = state.snapshot().chunks();
@@ -212,6 +229,17 @@ pub fn restore(config: &Config, backup: &BackupFiles, is_paused: bool) -> Result
     data_dir.move_into(target_dir)?;
     std::fs::remove_dir(&staging_dir).map_err(io_error("remove", &staging_dir))?;
     Ok(lane_resets.into_iter().map(|reset| reset.shared_state.product).collect())
+}
+
+/// Returns the latest log time of any shard in `backup`. Blocks the thread.
+///
+/// # Errors
+/// Fails if a snapshot is invalid.
+pub fn latest_log_time(backup: &BackupFiles) -> Result<UnixMillis, Error> {
+    let mut shards = (0..).map(ShardId).zip(&backup.snapshot_paths);
+    shards.try_fold(UnixMillis(0), |latest, (shard, path)| {
+        Ok(latest.max(read_snapshot(path, shard, true)?.0.now()))
+    })
 }
 
 fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {

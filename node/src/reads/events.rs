@@ -181,7 +181,8 @@ impl EventReader {
         let journal = &replica.event_journal;
         let mut low = self.oldest_event_cursor(shard).await?;
         let mut high = journal.store.index().watermarks.last_applied;
-        // A binary search, since event times never decrease.
+        // Event times decrease only where a restore has set log time back. The search may then stop among the events
+        // with wrong times, but it skips no later one.
         while low < high {
             let middle = low.midpoint(high);
             let cursor = journal.store.index().skip_missed(middle);

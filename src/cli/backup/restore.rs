@@ -5,10 +5,14 @@ use std::time::Duration;
 
 use config::backup::Location;
 use config::{Config, NodeSection, node_config};
+use engine::UnixMillis;
+use node::backup::restore::{self, RestoreOptions};
+use node::replica::shard::clock::WALL_CLOCK_GAP_MAX;
 use serde_json::json;
 
 use super::stored::{self, VerifiedBackup};
 use super::{Error, Manifest};
+use crate::admin_client::advance_time::format_gap;
 use crate::output;
 
 /// Connect timeout for probing a node of the old cluster.
@@ -37,6 +41,12 @@ pub struct Args {
     /// Sell as soon as the nodes start.
     #[arg(long)]
     no_paused: bool,
+    /// Set log time back to when the backup was taken, if wrong clocks have put it ahead. Buyers must then sign in again.
+    #[arg(long)]
+    reset_log_time: bool,
+    /// The true time at which the backup was taken, such as 2027-01-31T18:00:00Z [default: the backup's own record].
+    #[arg(long, value_name = "TIME", requires = "reset_log_time")]
+    taken_at: Option<String>,
     /// The new cluster's configuration file. FLASHSALE__SECTION__KEY overrides a setting.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
@@ -74,14 +84,28 @@ pub fn run(args: &Args) -> Result<(), Error> {
         ensure_old_cluster_stopped(&manifest)?;
     }
 
+    let log_time = restore::latest_log_time(&shard_files)?;
+    let log_time_max = args.reset_log_time.then(|| true_backup_time(args, &manifest)).transpose()?;
+    let options = RestoreOptions { is_paused, log_time_max };
+    let set_back_ms = log_time_max.map(|time| log_time.since(time).0);
+
     let mut reset_products = Vec::new();
     for node in &nodes {
         let node_config = node_config::build_node_config(&config, node);
-        let products = node::backup::restore::restore(&node_config, &shard_files, is_paused)?;
+        let products = restore::restore(&node_config, &shard_files, options)?;
         reset_products = products.iter().map(ToString::to_string).collect();
         if !args.json {
             output::print_line(format!("node {}: {}", node.id, node.data_dir.display()));
         }
+    }
+
+    let ahead = log_time.since(wall_clock());
+    if log_time_max.is_none() && ahead > WALL_CLOCK_GAP_MAX {
+        output::print_note(format_args!(
+            "warning: the backup's log time is {} ahead of this machine's clock, so sales will open early; if the \
+             clock is right, delete the new directories and restore with --reset-log-time",
+            format_gap(ahead.0)
+        ));
     }
 
     if args.json {
@@ -90,7 +114,7 @@ pub fn run(args: &Args) -> Result<(), Error> {
             .map(|node| json!({ "node": node.id, "data": node.data_dir.display().to_string() }))
             .collect();
         output::print_json(
-            &json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored, "backup": id, "paused": is_paused, "reset_products": reset_products }),
+            &json!({ "cluster": config.cluster.name, "of": manifest.cluster, "nodes": restored, "backup": id, "paused": is_paused, "reset_products": reset_products, "log_time_set_back_millis": set_back_ms }),
         );
     } else {
         let name = &config.cluster.name;
@@ -99,6 +123,12 @@ pub fn run(args: &Args) -> Result<(), Error> {
         output::print_line(format!(
             "restored cluster {name} from the backup of cluster {old_name} taken at {taken_at}"
         ));
+        if let Some(millis) = set_back_ms {
+            output::print_line(format!(
+                "set log time back by {}; buyers must sign in again",
+                format_gap(millis)
+            ));
+        }
         for product in reset_products {
             output::print_line(format!(
                 "warning: the lanes of {product} disagree, so it is paused with no units available; set its \
@@ -116,6 +146,26 @@ pub fn run(args: &Args) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Returns the time at which the backup was taken. It cannot be `now`, because every node must get the same state.
+fn true_backup_time(args: &Args, manifest: &Manifest) -> Result<UnixMillis, Error> {
+    let text = args.taken_at.as_ref().unwrap_or(&manifest.taken_at);
+    let time =
+        catalog::time::parse(text, None).map_err(|error| Error::Usage(format!("--taken-at: {error}")))?;
+    let time = UnixMillis(u64::try_from(time.as_millisecond()).unwrap_or(0));
+
+    if time.since(wall_clock()) > WALL_CLOCK_GAP_MAX {
+        return Err(Error::Usage(format!(
+            "the backup cannot have been taken at {text}, which is in this machine's future; check this machine's \
+             clock, or give the true time with --taken-at"
+        )));
+    }
+    Ok(time)
+}
+
+fn wall_clock() -> UnixMillis {
+    UnixMillis(u64::try_from(telemetry::wall_clock::now().as_millis()).unwrap_or(u64::MAX))
 }
 
 /// Fails if a node of the old cluster accepts a connection. Nodes that this machine cannot reach go

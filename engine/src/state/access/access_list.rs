@@ -218,7 +218,7 @@ pub(crate) struct AdmissionSlotUsage {
     pub(crate) active_count: u32,
     busy_ms: u64,
     release_count: u64,
-    updated_at: UnixMillis,
+    pub(crate) updated_at: UnixMillis,
 }
 
 impl AdmissionSlotUsage {

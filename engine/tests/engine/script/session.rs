@@ -14,8 +14,12 @@ use super::parse::{self, ParsedCommand};
 use super::tokenizer::Tokenizer;
 use super::{access, after_sale, carts, clock, print, sale, storefront};
 use crate::fixtures::{
-    ApplyOutput, INIT_SHARD, apply_batch, reload_from_snapshot, snapshot_contains, take_decoded_events,
+    ApplyOutput, INIT_SHARD, apply, apply_batch, reload_from_snapshot, snapshot_contains, take_decoded_events,
 };
+
+const HOUR_MS: u64 = 3_600_000;
+/// Limits how many states are set back, because each takes ten snapshots.
+const EVENTS_PER_REWIND: u64 = 5;
 
 /// The state of a running script. It remembers the stock and payment tasks that it last printed, so that it
 /// prints only changes.
@@ -52,7 +56,7 @@ impl ScriptSession {
         session
     }
 
-    /// Creates a session that reloads its shard from a snapshot before every step.
+    /// Creates a session that reloads its shard from a snapshot before every step, and sets back the time of some copies.
     pub(crate) fn with_reloads() -> ScriptSession {
         ScriptSession { reloads_before_each_step: true, ..ScriptSession::new() }
     }
@@ -61,6 +65,9 @@ impl ScriptSession {
     pub(crate) fn run_step(&mut self, line: &str) -> Vec<String> {
         if self.reloads_before_each_step {
             self.reload();
+            if self.shard.event_sequence().is_multiple_of(EVENTS_PER_REWIND) {
+                self.check_rewinds();
+            }
         }
         let words = &mut Tokenizer::new(line);
         match words.next_word().unwrap_or_default() {
@@ -72,6 +79,12 @@ impl ScriptSession {
                 self.shard.mark_restored(words.next_word() == Some("paused"));
                 self.reload();
             }
+            "set-back" => {
+                self.now = words.parse_time();
+                self.shard = self.shard.snapshot().rewind(self.now).expect("the state is consistent");
+                self.reload();
+            }
+            "due-by" => return vec![format!("{:?}", self.shard.work_due_by(words.parse_time()))],
             "plan" => {
                 let archived_by = words.next_word().map_or(self.now, |_| words.parse_time());
                 return self.archiver.plan_files(&self.shard, archived_by);
@@ -84,6 +97,21 @@ impl ScriptSession {
             verb => return self.run_read_only_step(verb, words).unwrap_or_else(|| self.send_batch(&[line])),
         }
         Vec::new()
+    }
+
+    /// Sets back copies of the shard. They must go on through every deadline and retention, with the engine's assertions
+    /// on, and their snapshots must load.
+    fn check_rewinds(&self) {
+        for excess_ms in [90_000, 8 * HOUR_MS] {
+            let target = UnixMillis(self.shard.now().0.saturating_sub(excess_ms));
+            let mut copy = self.shard.snapshot().rewind(target).expect("the state is consistent");
+            assert_eq!(copy.now(), target);
+
+            for hours in [0, 17, 25, 1_000] {
+                apply(&mut copy, UnixMillis(target.0 + hours * HOUR_MS), []);
+                copy = reload_from_snapshot(&copy);
+            }
+        }
     }
 
     fn reload(&mut self) {

@@ -35,7 +35,7 @@ pub(super) async fn follow_revocations(node: Arc<Node>, tokens: SignInTokens) {
         if let Some(Ok(ShardResponse::SignIn(outcome))) =
             node.remote_cache.local_query(SIGN_IN_SHARD, Query::SignInRevocation).await
             && let SignInOutcome::Revoked { until } = *outcome
-            && let Some(key) = node.product_cache.derive_key(SIGN_IN_SHARD, "sign-in tokens")
+            && let Some(key) = token_key(&node).await
         {
             tokens.update(&key, until);
             interval = REVOCATION_POLL_INTERVAL;
@@ -45,6 +45,19 @@ pub(super) async fn follow_revocations(node: Arc<Node>, tokens: SignInTokens) {
         }
         sleep(interval).await;
     }
+}
+
+/// Returns the key of buyers' tokens. It changes when log time is set back: a token with a later time than the log's
+/// would outlive its lifetime, and any sign-out.
+async fn token_key(node: &Node) -> Option<[u8; 32]> {
+    let Ok(ShardResponse::Recovery(recovery)) =
+        node.remote_cache.local_query(SIGN_IN_SHARD, Query::Recovery).await?
+    else {
+        return None;
+    };
+
+    let suffix = recovery.extension.rewound_from.map(|time| format!("/{}", time.0)).unwrap_or_default();
+    node.product_cache.derive_key(SIGN_IN_SHARD, &format!("sign-in tokens{suffix}"))
 }
 
 pub(super) async fn send_codes(node: Arc<Node>, composer: Arc<Composer>, mailer: Arc<Mailer>) {
