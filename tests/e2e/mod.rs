@@ -6,6 +6,7 @@ mod captcha;
 mod event_streams;
 mod identity_provider;
 mod injected_bug;
+mod log_time;
 mod mail;
 mod membership;
 mod memory_shortage;
