@@ -28,7 +28,7 @@ impl SimClock {
         START_UNIX_MS + self.skipped_ms.get() + self.now_ms()
     }
 
-    /// Moves the wall-clock time forward. Call this only while all simulated nodes are stopped.
+    /// Moves the wall-clock time forward. Log time follows only if all simulated nodes are stopped.
     pub(crate) fn skip_wall_time(&self, millis: u64) {
         self.skipped_ms.set(self.skipped_ms.get() + millis);
     }

@@ -55,6 +55,8 @@ pub(crate) struct ExpiryCheck {
     pub(super) cancelled_groups: BTreeSet<String>,
     /// Largest message delay that a fault has allowed so far, in milliseconds.
     pub(crate) max_delay_ms: u64,
+    /// When an operator had finished moving log time forward, and by how much. Earlier holds lose that time.
+    pub(crate) time_step: Option<(u64, u64)>,
     /// Start of the current fault-free period, or `None` during a fault.
     pub(crate) healthy_since: Option<u64>,
     /// Number of holds that were checked for lateness.
@@ -142,7 +144,7 @@ impl ExpiryCheck {
         let duration = expires_at.since(view.created_at).0;
         let slack = duration / 1_000 + TIMING_TOLERANCE_MS;
         let (id, elapsed) = (view.id, now - requested_at);
-        if elapsed + slack + 2 * self.max_delay_ms < duration {
+        if elapsed + slack + 2 * self.max_delay_ms + self.stepped_ms(requested_at) < duration {
             return Some(format!(
                 "hold expiry (I6): hold {id} of {duration} ms expired early, {elapsed} ms after it was \
                  requested"
@@ -187,7 +189,9 @@ impl ExpiryCheck {
         let lateness = event_time.0.saturating_sub(grace_end);
         let time_to_deadline_ms = payment.pay_by.since(view.created_at).0;
         let slack = time_to_deadline_ms / 1_000 + TIMING_TOLERANCE_MS + 2 * self.max_delay_ms;
-        let earliest_deadline = (self.requested_at.get(&id)? + time_to_deadline_ms).saturating_sub(slack);
+        let requested_at = *self.requested_at.get(&id)?;
+        let earliest_deadline =
+            (requested_at + time_to_deadline_ms).saturating_sub(slack + self.stepped_ms(requested_at));
         let was_in_time = self.authenticated_at.get(&(id, attempt)).is_some_and(|at| *at < earliest_deadline);
         let problem = if event_time < payment.pay_by {
             "before its deadline"
@@ -201,6 +205,11 @@ impl ExpiryCheck {
         Some(format!(
             "payment timeout (I6): attempt {attempt} of {id} timed out {problem}: {event_time:?}, {payment:?}"
         ))
+    }
+
+    /// Returns how much time an operator's step may have taken from a hold.
+    fn stepped_ms(&self, requested_at: u64) -> u64 {
+        self.time_step.filter(|&(finished_at, _)| requested_at <= finished_at).map_or(0, |(_, millis)| millis)
     }
 
     /// Returns whether the current fault-free period began at least `HEALTHY_PERIOD_MIN_MS` before `due`.

@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use node::LogTimeAction;
+
 use super::final_checks::{run_until, wait_for_recovery};
 use super::simulation::Simulation;
 use crate::fault_stats::FaultHandle;
@@ -19,16 +21,21 @@ const REPAIR_TIMEOUT_MS: u64 = 30_000;
 const CATCH_UP_TIMEOUT_MS: u64 = 60_000;
 /// The longest delay with which a node still uses a peer's clock reading.
 const CLOCK_DELAY_MS_MAX: u64 = 300;
+/// How far log time may be from where it should be, after the elections of a run.
+const LOG_TIME_ERROR_MS_MAX: u64 = 2_000;
+const CLOCK_STEP_MS: u64 = 20_000;
 
 type Fault = fn(&mut Simulation, &SimRng, [u64; 2], FaultHandle);
 
-const FAULTS: [(&str, Fault); 7] = [
+const FAULTS: [(&str, Fault); 9] = [
     ("lasting hung syncs", hang_syncs),
     ("lasting slow syncs", slow_syncs),
     ("lasting slow links", slow_links),
     ("lasting cut link", cut_link),
     ("lasting loss of large messages", lose_large_messages),
     ("lasting narrow link", narrow_link),
+    ("a quorum of wrong clocks", misset_clocks),
+    ("stepped clocks", step_clocks),
     ("rotten files", rot_files),
 ];
 
@@ -139,6 +146,53 @@ fn applied_indexes(sim: &Simulation, node: u64) -> Vec<u64> {
     let slot = sim.slots.iter().find(|slot| slot.machine.node_id == node);
     let Some(NodeState::Up(node)) = slot.and_then(|slot| slot.machine.state()) else { return Vec::new() };
     node.replicas.shard_stats().map(|(_, stats)| stats.applied_index()).collect()
+}
+
+/// Gives every clock the same error. Log time must not follow, which the check of holds' expiry would notice.
+fn misset_clocks(sim: &mut Simulation, rng: &SimRng, [observer, _]: [u64; 2], handle: FaultHandle) {
+    let error_ms = *rng.choose(&[-28_800_000, -120_000, 120_000, 28_800_000]);
+    for slot in &sim.slots {
+        slot.machine.timing.skew_wall_clock(error_ms, handle.clone());
+    }
+
+    check_progress(sim, None);
+    wait_for_offset(sim, observer, LogTimeAction::Compare, -error_ms);
+    sim.slots.iter().for_each(|slot| slot.machine.timing.reset_wall_clock());
+}
+
+/// Steps every clock forward to the true time, and lets an operator make log time follow while buyers buy.
+fn step_clocks(sim: &mut Simulation, _: &SimRng, [operator, _]: [u64; 2], handle: FaultHandle) {
+    sim.slots.iter().for_each(|slot| slot.machine.timing.reset_wall_clock());
+    sim.clock.skip_wall_time(CLOCK_STEP_MS);
+    sim.payment_provider.iter().for_each(|provider| provider.skip_time(CLOCK_STEP_MS));
+    handle.mark_effective();
+    wait_for_offset(sim, operator, LogTimeAction::Compare, -CLOCK_STEP_MS.cast_signed());
+
+    sim.checker.borrow_mut().expiry_check.time_step = Some((u64::MAX, CLOCK_STEP_MS));
+    wait_for_offset(sim, operator, LogTimeAction::Advance, 0);
+    sim.checker.borrow_mut().expiry_check.time_step = Some((sim.clock.now_ms(), CLOCK_STEP_MS));
+    check_progress(sim, None);
+}
+
+/// Repeats `action` through `node` until every shard reports about `offset_ms`.
+fn wait_for_offset(sim: &mut Simulation, node: u64, action: LogTimeAction, offset_ms: i64) {
+    let (reported, is_reported) = tokio::sync::watch::channel(false);
+    if let Some(process) = sim.slot(node).machine.process() {
+        process.spawn_job(move |node| async move {
+            loop {
+                let mut reports = node.cluster_view.log_times(action).await;
+                reports.retain(|_, report| report.offset_ms.abs_diff(offset_ms) <= LOG_TIME_ERROR_MS_MAX);
+                if reports.len() == usize::from(node.config.shard_count) {
+                    break;
+                }
+                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+            }
+            reported.send_replace(true);
+        });
+    }
+    run_until(sim, PROGRESS_TIMEOUT_MS, "log time (I6): a shard did not report its offset", |_| {
+        *is_reported.borrow()
+    });
 }
 
 /// Damages a node's snapshots and oldest segment just before a follower may need them.
