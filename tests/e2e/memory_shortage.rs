@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::{
     ApiRequest, Cluster, ClusterSettings, Product, RawConnection, ReservationRequest, SERVICE_TOKEN,
-    confirm_payment_request, raw_request, shard_of, wait_until,
+    confirm_payment_request, raw_request, wait_until,
 };
 use futures_util::future::join_all;
 

@@ -16,11 +16,11 @@ pub(crate) struct TermClock {
 
 /// How the clocks differed when a quorum's were last read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ClockDrift {
+pub(crate) struct ClockDrift {
     /// The difference between the earliest and latest wall clock.
-    pub spread: DurationMillis,
+    pub(crate) spread: DurationMillis,
     /// By how much log time is ahead of most wall clocks, or behind them if negative.
-    pub offset_ms: i64,
+    pub(crate) offset_ms: i64,
 }
 
 struct QuorumTimes {
