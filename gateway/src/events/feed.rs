@@ -83,9 +83,10 @@ fn parse_types(text: Option<&str>) -> Result<Vec<EventType>, Problem> {
 struct ShardScan {
     shard: ShardId,
     position: EventPosition,
-    matches: Vec<Event>,
-    /// Sequence number and time of the last event that was examined, whether or not it matched.
+    matches: Vec<(FeedKey, Event)>,
+    /// Sequence number of the last event that was examined, whether or not it matched.
     last_sequence: u64,
+    /// The latest time among the examined events.
     last_time: UnixMillis,
     has_reached_end: bool,
 }
@@ -107,23 +108,32 @@ impl ShardScan {
     ) -> Result<(), Problem> {
         let EventPage { after_sequence, events } =
             read_events(context, self.shard, self.position, count, deadline).await?;
-        (self.last_sequence, self.last_time) = events
-            .last()
-            .map_or((after_sequence, self.last_time), |event| (event.sequence, event.occurred_at));
-        self.position = EventPosition::After(self.last_sequence);
+        self.last_sequence = after_sequence;
         self.has_reached_end = events.len() < count;
-        let is_match = |event: &Event| {
-            EventType::from_payload(&event.payload).is_some_and(|found| types.contains(&found))
-        };
-        self.matches.extend(events.into_iter().filter(is_match));
+
+        for event in events {
+            self.last_sequence = event.sequence;
+            self.last_time = self.last_time.max(event.occurred_at);
+            if EventType::from_payload(&event.payload).is_some_and(|found| types.contains(&found)) {
+                self.matches.push((self.last_key(), event));
+            }
+        }
+        self.position = EventPosition::After(self.last_sequence);
         Ok(())
+    }
+
+    fn last_key(&self) -> FeedKey {
+        FeedKey { time: self.last_time, shard: self.shard, sequence: self.last_sequence }
     }
 }
 
-/// Returns the key that orders the feed. Timestamps never decrease within a shard, so it preserves each
-/// shard's order.
-fn feed_sort_key(shard: ShardId, event: &Event) -> (UnixMillis, ShardId, u64) {
-    (event.occurred_at, shard, event.sequence)
+/// Orders the feed. The cursor relies on it to preserve each shard's order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FeedKey {
+    /// The latest time of the scan so far, because event times decrease where a restore has set log time back.
+    time: UnixMillis,
+    shard: ShardId,
+    sequence: u64,
 }
 
 /// Advances `scans` until it is known which `limit` matches are the oldest, and whether more matches follow.
@@ -145,8 +155,7 @@ async fn scan_shards(
         // Skip a shard whose scan is already past the last event that fits this page. Any further events from
         // it would be discarded, and read again for the next page.
         let is_needed = |scan: &&mut ShardScan| {
-            let last_examined_key = (scan.last_time, scan.shard, scan.last_sequence);
-            !scan.has_reached_end && first_key_beyond_page.is_none_or(|first| last_examined_key < first)
+            !scan.has_reached_end && first_key_beyond_page.is_none_or(|first| scan.last_key() < first)
         };
         let reads =
             scans.iter_mut().filter(is_needed).map(|scan| scan.advance(context, types, read_size, deadline));
@@ -157,7 +166,7 @@ async fn scan_shards(
 
         let mut keys = Vec::new();
         for scan in &*scans {
-            keys.extend(scan.matches.iter().map(|event| feed_sort_key(scan.shard, event)));
+            keys.extend(scan.matches.iter().map(|&(key, _)| key));
         }
         first_key_beyond_page = (keys.len() > limit).then(|| *keys.select_nth_unstable(limit).1);
 
@@ -172,19 +181,16 @@ async fn scan_shards(
 fn merge_into_response(scans: Vec<ShardScan>, history_id: HistoryId, limit: usize) -> Response {
     let mut cursor_sequences: Vec<u64> = scans.iter().map(|scan| scan.last_sequence).collect();
     let has_unread = scans.iter().any(|scan| !scan.has_reached_end);
-    let mut merged: Vec<(ShardId, Event)> = scans
-        .into_iter()
-        .flat_map(|ShardScan { shard, matches, .. }| matches.into_iter().map(move |event| (shard, event)))
-        .collect();
-    merged.sort_by_key(|(shard, event)| feed_sort_key(*shard, event));
+    let mut merged = Vec::from_iter(scans.into_iter().flat_map(|scan| scan.matches));
+    merged.sort_by_key(|&(key, _)| key);
     let (page, rest) = merged.split_at(limit.min(merged.len()));
     // The cursor advances past events that the filter skipped, but stops before each shard's first match that
     // does not fit the page.
-    for (shard, event) in rest.iter().rev() {
-        cursor_sequences[usize::from(shard.0)] = event.sequence - 1;
+    for (key, _) in rest.iter().rev() {
+        cursor_sequences[usize::from(key.shard.0)] = key.sequence - 1;
     }
     let cursor = EventCursor { history_id, sequences: cursor_sequences }.to_string();
-    let data = page.iter().filter_map(|(shard, event)| EventJson::new(*shard, event)).collect();
+    let data = page.iter().filter_map(|(key, event)| EventJson::new(key.shard, event)).collect();
     json_response(StatusCode::OK, &ListPageJson::with_cursor(data, has_unread || !rest.is_empty(), cursor))
 }
 

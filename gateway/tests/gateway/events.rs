@@ -122,6 +122,27 @@ async fn pages_across_shards_have_no_gap_or_overlap() {
 }
 
 #[tokio::test]
+async fn pages_keep_a_shards_order_where_event_times_decrease() {
+    let fixture = gateway_without_buyer_auth();
+    fixture.create_product("phone", json!({})).await;
+    let buyers = ["a", "b", "c", "d", "e"];
+    for buyer in buyers {
+        fixture.reservation_request("phone", buyer, buyer, 1).await.assert_status(201);
+        if buyer == "b" {
+            fixture.backend.postdate_events(3_600_000);
+        }
+    }
+
+    let (mut paged, mut query) = (Vec::new(), "?limit=2".to_owned());
+    for _ in 0..3 {
+        let (events, cursor, _) = fetch_page(&fixture, &query).await;
+        paged.extend(events);
+        query = format!("?limit=2&after={cursor}");
+    }
+    assert_eq!(Vec::from_iter(paged.iter().filter_map(|event| event["data"]["buyer_id"].as_str())), buyers);
+}
+
+#[tokio::test]
 async fn after_now_returns_only_later_events() {
     let fixture = gateway_without_buyer_auth().with_phone_product().await;
     let (empty, cursor, _) = fetch_page(&fixture, "?after=now").await;

@@ -128,6 +128,13 @@ impl FakeBackend {
         self.state.lock().expect("lock is not poisoned")
     }
 
+    /// Makes the events so far look like those of a cluster whose log time was then set back.
+    pub(crate) fn postdate_events(&self, millis: u64) {
+        for event in self.state().retained_events.iter_mut().flatten() {
+            event.occurred_at.0 += millis;
+        }
+    }
+
     pub(crate) fn now(&self) -> UnixMillis {
         UnixMillis(self.state().now_ms)
     }
