@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::format::SnapshotSection;
+use super::format::{ReservationRow, SnapshotSection};
 use super::{Error, SnapshotLoader, StateSnapshot};
 use crate::codec;
 use crate::containers::NO_SLOT;
@@ -121,11 +121,7 @@ impl Rewind {
             }
             S::Reservations(rows) => {
                 for row in rows {
-                    self.correct(&mut row.created_at);
-                    self.change_purchase(&mut row.details.0);
-                    if !row.status.is_live() {
-                        self.correct_retention(&mut row.sequence_or_purge_time);
-                    }
+                    self.change_reservation(row);
                 }
             }
             S::Orders(rows) => {
@@ -189,6 +185,20 @@ impl Rewind {
             | S::StaffTokens(_)
             | S::StoredResults(_)
             | S::Tombstones(_) => {}
+        }
+    }
+
+    fn change_reservation(&mut self, row: &mut ReservationRow) {
+        let stamped_at = row.created_at;
+        self.correct(&mut row.created_at);
+        self.change_purchase(&mut row.details.0);
+
+        if !row.status.is_live() {
+            self.correct_retention(&mut row.sequence_or_purge_time);
+        } else if stamped_at > self.target {
+            // If `floor` kept the start from moving by the whole excess, the hold would gain the rest.
+            let gain_ms = self.excess.0.saturating_sub(stamped_at.since(row.created_at).0);
+            row.hold_ms = row.hold_ms.saturating_sub(u32::try_from(gain_ms).unwrap_or(u32::MAX));
         }
     }
 
