@@ -61,6 +61,15 @@ async fn others_sell_without_a_node_that_is_short_of_memory_until_the_quorum_nee
     let status = cluster.run_cli(&[2], "cluster status").await;
     assert!(status.stdout.contains("node 1 is degraded: it is short of memory"), "{status:?}");
 
+    let token = cluster.run_cli(&[2], "token create Desk --role viewer").await.stdout.leak().trim();
+    let token_has_status = async |status| {
+        let request = ApiRequest::get("/v1/cluster").bearer_token(token);
+        cluster.api.client.send(1, &request).await.is_ok_and(|response| response.status == status)
+    };
+    wait_until("node 1 knows the token", TIMEOUT, || token_has_status(200)).await;
+    cluster.run_cli(&[2], "token revoke Desk").await.assert_success();
+    wait_until("node 1 refuses the token", TIMEOUT, || token_has_status(401)).await;
+
     // A hung node stays connected for a while, so the leader must notice that it stores nothing.
     let leader = cluster.leader_of("shoe").await;
     let other = 5 - leader;

@@ -132,7 +132,7 @@ impl AwaitedEntry {
 }
 
 /// Gives each local replica an allowance that fits the members that get its entries, until `stop` is cancelled. A
-/// peer that does not respond counts as having enough memory, and does not delay the others' reports.
+/// peer that does not respond limits nothing, unless it was short, and does not delay the others' reports.
 pub(crate) async fn run(
     own_id: NodeId,
     own_room: MemoryRoom,
@@ -179,11 +179,15 @@ pub(crate) async fn run(
         }
         while let Ok(Some((node, bytes, measured_total))) = timeout_at(next_check_at, polls.next()).await {
             polled_peers.remove(&node);
-            rooms.remove(&node);
-            rooms.extend(bytes.map(|bytes| (node, ReportedRoom { bytes, measured_total })));
+            if let Some(bytes) = bytes {
+                rooms.insert(node, ReportedRoom { bytes, measured_total });
+            } else if rooms.get(&node).is_some_and(|room| room.bytes > 0) {
+                rooms.remove(&node);
+            }
         }
 
-        rooms.retain(|node, _| connected.contains(node));
+        // A node stays short until it reports room. One lost poll or connection would otherwise send it all that it lacks.
+        rooms.retain(|node, room| connected.contains(node) || (room.bytes == 0 && is_member(node)));
         if is_member(&own_id) {
             rooms
                 .insert(own_id, ReportedRoom { bytes: own_room.bytes_per_leader(&replicas), measured_total });
@@ -201,8 +205,9 @@ pub(crate) async fn run(
                 awaited.since = Instant::now();
             }
             let can_spare = awaited.is_quorum_working(replica, &with_room);
-            let (spared_nodes, receivers): (Vec<_>, Vec<_>) =
+            let (spared_nodes, mut receivers): (Vec<_>, Vec<_>) =
                 members.nodes().partition(|node| can_spare && *node != own_id && is_short(node));
+            receivers.retain(|node| *node == own_id || connected.contains(node));
 
             let limits =
                 receivers.iter().filter_map(|node| rooms.get(node)).map(ReportedRoom::admitted_bytes_max);
@@ -270,13 +275,13 @@ impl Notices {
     }
 }
 
-/// Returns the room that `node` has for this node's commands, if it is known to be limited.
+/// Returns the room that `node` has for this node's commands, or `None` if it does not respond.
 async fn poll_peer_room(peers: &PeerPool, node: NodeId) -> Option<u64> {
     let deadline = Instant::now() + POLL_INTERVAL;
     let body = MemoryShortageCall::body(&RoomRequest);
     let response = peers.call(node, 0, MemoryShortageCall::KIND, body, deadline).await;
     match MemoryShortageCall::response(node, response.clone()) {
         Ok((_, bytes)) => Some(bytes),
-        Err(_) => codec::decode::<bool>(&response.ok()?).ok()?.then_some(0),
+        Err(_) => codec::decode(&response.ok()?).ok().map(|is_short| if is_short { 0 } else { u64::MAX }),
     }
 }

@@ -150,6 +150,18 @@ impl RemoteShardCache {
         local_reads::is_replica_current(&replica, &self.peers).then_some(replica)
     }
 
+    /// Returns whether the local replica is frozen although its leader is in reach. The node then still forwards
+    /// requests, so it must go on learning of revoked tokens, for example.
+    fn is_left_behind(&self, shard: ShardId) -> bool {
+        self.replicas.get(shard).is_some_and(|replica| {
+            replica.local_read_state.is_frozen.load(Ordering::Relaxed)
+                && replica
+                    .leader_id_sender
+                    .borrow()
+                    .is_some_and(|leader| self.peers.connected_nodes().contains(&leader))
+        })
+    }
+
     /// Returns whether the product cache has loaded every shard that has no voting replica here. A shard
     /// whose replicas do not answer is skipped, so that it does not keep the node from serving the other
     /// shards.
@@ -180,15 +192,15 @@ impl RemoteShardCache {
     }
 
     /// Answers `query` from the local replica, or from another node if this node has no voting replica of the
-    /// shard. The answer may lack the latest writes. Returns `None` if the replica may be far behind, because
-    /// it is out of contact with a leader or still catching up.
+    /// shard or the shard goes on without it. The answer may lack the latest writes. Returns `None` if the replica
+    /// may be far behind, because it is out of contact with a leader or still catching up.
     pub fn local_query(
         &self,
         shard: ShardId,
         query: Query,
     ) -> BoxFuture<'_, Option<Result<ShardResponse, Refusal>>> {
         Box::pin(async move {
-            if !self.replicas.serves_shard(shard) {
+            if !self.replicas.serves_shard(shard) || self.is_left_behind(shard) {
                 return Box::pin(self.shard(shard)?.queries.query(query)).await;
             }
             let replica = self.up_to_date_replica(shard)?;
