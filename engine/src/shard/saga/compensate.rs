@@ -50,8 +50,8 @@ impl ApplyContext<'_> {
     }
 
     /// Handles a report that the refund failed, by requesting another refund. The new refund needs a new
-    /// idempotency key at the payment provider. The leader notices the new step by its `step_started_at`, so
-    /// this time must increase.
+    /// idempotency key at the payment provider. That key's age counts from `step_started_at`, so this time
+    /// starts again.
     ///
     /// The report has no refund id, so it may be about an earlier refund. To avoid refunding twice, the next
     /// call to the provider first looks for an existing refund that has not failed.
