@@ -102,7 +102,8 @@ async fn node_that_is_short_of_memory_leads_if_it_must_and_then_hands_over() {
     cluster.start_node(2);
     wait_until("node 2 leads", TIMEOUT, async || cluster.api.leaders(1).await == [Some(2)]).await;
 
-    restart_with_limit(&mut cluster, 3, "0");
+    cluster.node(3).set_env(MEMORY_LIMIT_ENV, "0");
+    cluster.start_node(3);
     wait_for_reserve_status(&cluster, 1, 201).await;
 }
 
