@@ -2570,6 +2570,13 @@ export interface components {
             status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
             title: string;
         };
+        /** @description How the shards' log time compares with the nodes' clocks. */
+        LogTime: {
+            /** @description The IDs of the other shards. */
+            not_answered: number[];
+            /** @description The shards whose leader answered. */
+            shards: components["schemas"]["ShardTime"][];
+        };
         /**
          * @description The role of a member in a shard's Raft group.
          * @enum {string}
@@ -2647,7 +2654,7 @@ export interface components {
         };
         /** @description The status of a node. */
         NodeStatus: {
-            /** @description Why the node avoids leading shards, if its disk is slow, stuck or failing. */
+            /** @description Why the node avoids leading shards, if its disk is slow, stuck or failing, or it is short of memory. */
             degraded?: string | null;
             /** @description The address of the node's HTTP API. */
             http: string;
@@ -4783,6 +4790,12 @@ export interface components {
              *     leader cannot be confirmed then.
              */
             leader?: number | null;
+            /**
+             * Format: int64
+             * @description By how many milliseconds the shard's log time is ahead of most nodes' clocks, or behind them if negative. Null
+             *     if the leader did not report it.
+             */
+            log_time_offset_millis?: number | null;
             /** @description The members of the shard's Raft group, according to its log. */
             members: components["schemas"]["MemberStatus"][];
             /** @description The reachable replicas. */
@@ -4792,6 +4805,20 @@ export interface components {
              * @description The leader's Raft term.
              */
             term: number;
+        };
+        /** @description How one shard's log time compares with the nodes' clocks. */
+        ShardTime: {
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            id: number;
+            /**
+             * Format: int64
+             * @description By how many milliseconds log time is ahead of most nodes' clocks, or behind them if negative.
+             */
+            offset_millis: number;
+            step?: components["schemas"]["TimeStep"] | null;
         };
         /** @description The shop's branding and links. */
         ShopProfile: {
@@ -5086,6 +5113,23 @@ export interface components {
              * @description The amount of refunds in progress.
              */
             refunding: number;
+        };
+        /** @description The effects of moving a shard's log time forward. */
+        TimeStep: {
+            /** @description Up to 100 groups whose sale or draw closes. */
+            closing: string[];
+            /**
+             * Format: int64
+             * @description The number of turns in queues, and of passes at gates, that end.
+             */
+            ending_admissions: number;
+            /**
+             * Format: int64
+             * @description The number of holds that expire, and of payments that time out.
+             */
+            ending_reservations: number;
+            /** @description Up to 100 groups whose sale, queue or draw opens, and gates that open. */
+            opening: string[];
         };
         /** @description An API token. */
         Token: {

@@ -85,7 +85,9 @@ function assess({ nodes, shards, change }: ClusterStatus): { tone: Tone; name: s
     const offset = shards.map((shard) => shard.log_time_offset_millis ?? 0).find(isFarOffset);
     if (offset) {
         const [effect, remedy] =
-            offset > 0 ? ["early", "a restore with “--reset-log-time”"] : ["late", "“flashsale cluster advance-time”"];
+            offset > 0
+                ? ["early", "a restore with “--reset-log-time”"]
+                : ["late", "“flashsale cluster advance-time”"];
         const advice = `Sales open ${count(Math.round(Math.abs(offset) / 1000))} seconds ${effect}, by the nodes’ clocks. If those are right, correct the cluster’s time with ${remedy}.`;
         return { tone: "warning", name: "Wrong time", advice };
     }

@@ -86,7 +86,8 @@ export const cluster = (transport: Transport) => ({
         transport.send({ method: "POST", path: v1`/cluster/accept-loss` }, options),
 
     /** Compares each shard's log time with the nodes' clocks, and previews `advanceTime`. */
-    logTime: (options?: RequestOptions): Promise<api.LogTime> => transport.get(v1`/cluster/log-time`, options),
+    logTime: (options?: RequestOptions): Promise<api.LogTime> =>
+        transport.get(v1`/cluster/log-time`, options),
 
     /** Moves log time forward to the nodes' clocks, which can end holds and open or close sales. */
     advanceTime: (options?: RequestOptions): Promise<api.LogTime> =>
