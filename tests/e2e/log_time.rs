@@ -112,8 +112,15 @@ async fn restore_sets_back_the_time_of_a_cluster_that_started_with_fast_clocks()
     let plain = cluster.run_cli(&[4], restore).await;
     assert!(plain.stderr.contains("restore with --reset-log-time"), "{plain:?}");
     fs::remove_dir_all(cluster.file_path("restored")).expect("the directory exists");
-    let in_future = format!("{restore} --reset-log-time --taken-at 2099-01-01T00:00:00Z");
-    cluster.run_cli(&[4], &in_future).await.assert_one_line_error(2, &["in this machine's future"]);
+    let mistakes = [
+        ("2099-01-01T00:00:00Z", "in this machine's future"),
+        ("2020-01-01T00:00:00Z", "over a week ago"),
+        ("2020-01-01T00:00:00", "an offset"),
+    ];
+    for (time, cause) in mistakes {
+        let command = format!("{restore} --reset-log-time --taken-at {time}");
+        cluster.run_cli(&[4], &command).await.assert_one_line_error(2, &[cause]);
+    }
     cluster.run_cli(&[4], &format!("{restore} --reset-log-time")).await.assert_success();
 
     cluster.api.client.replace_member(1, 4);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use config::backup::Location;
 use config::{Config, NodeSection, node_config};
-use engine::UnixMillis;
+use engine::{DurationMillis, UnixMillis};
 use node::backup::restore::{self, RestoreOptions};
 use node::replica::shard::clock::WALL_CLOCK_GAP_MAX;
 use serde_json::json;
@@ -17,6 +17,7 @@ use crate::output;
 
 /// Connect timeout for probing a node of the old cluster.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+const TAKEN_AT_AGE_MAX: DurationMillis = DurationMillis::from_secs(7 * 86_400);
 
 /// Creates the data directories of a new cluster from a backup.
 ///
@@ -151,14 +152,24 @@ pub fn run(args: &Args) -> Result<(), Error> {
 /// Returns the time at which the backup was taken. It cannot be `now`, because every node must get the same state.
 fn true_backup_time(args: &Args, manifest: &Manifest) -> Result<UnixMillis, Error> {
     let text = args.taken_at.as_ref().unwrap_or(&manifest.taken_at);
-    let time =
-        catalog::time::parse(text, None).map_err(|error| Error::Usage(format!("--taken-at: {error}")))?;
+    let time = catalog::time::parse(text, None).map_err(|_| {
+        Error::Usage(format!(
+            "--taken-at needs a date, a time and an offset, as in 2027-01-01T18:00:00Z, not {text:?}"
+        ))
+    })?;
     let time = UnixMillis(u64::try_from(time.as_millisecond()).unwrap_or(0));
 
     if time.since(wall_clock()) > WALL_CLOCK_GAP_MAX {
         return Err(Error::Usage(format!(
             "the backup cannot have been taken at {text}, which is in this machine's future; check this machine's \
              clock, or give the true time with --taken-at"
+        )));
+    }
+
+    // A mistyped year would end every hold and idempotency key. A time that is too late harms nothing.
+    if args.taken_at.is_some() && wall_clock().since(time) > TAKEN_AT_AGE_MAX {
+        return Err(Error::Usage(format!(
+            "--taken-at {text} is over a week ago; check the date, and for so old a backup give any time of the last week"
         )));
     }
     Ok(time)
