@@ -116,7 +116,9 @@ impl Rewind {
             S::Sagas(sagas) => {
                 for attempt in sagas.iter_mut().flat_map(|saga| &mut saga.attempts) {
                     let times = [&mut attempt.requested_at, &mut attempt.step_started_at];
-                    times.into_iter().chain(&mut attempt.started_at).for_each(|time| self.keep_age(time));
+                    for time in times.into_iter().chain(&mut attempt.started_at) {
+                        self.keep_age(time);
+                    }
                 }
             }
             S::Reservations(rows) => {
@@ -146,8 +148,16 @@ impl Rewind {
                 self.unsent_refunds.extend(unsent.map(|row| row.refund));
             }
             S::IdempotencyRecords(rows) => self.correct_all(rows.iter_mut().map(|row| &mut row.created_at)),
-            S::Access(lists) => lists.iter_mut().for_each(|list| self.change_list(list)),
-            S::AccessEntries(entries) => entries.iter_mut().for_each(|entry| self.change_entry(entry)),
+            S::Access(lists) => {
+                for list in lists {
+                    self.change_list(list);
+                }
+            }
+            S::AccessEntries(entries) => {
+                for entry in entries {
+                    self.change_entry(entry);
+                }
+            }
             S::Cancellations(rows) => self.correct_all(rows.iter_mut().map(|row| &mut row.cancelled_at)),
             S::Report(report) => {
                 self.correct(&mut report.since);
@@ -229,7 +239,7 @@ impl Rewind {
             self.correct(&mut gate.extension.roll_call.excused_until);
         }
 
-        // A queue that opened too early opens again. Everyone who waits in it by then was early, and is shuffled anew.
+        // The opening is in the future again. Everyone who waits has thus joined before it, and is shuffled when it comes.
         if queue.settings.opens_at > Some(self.target) {
             queue.has_opened = false;
             queue.shuffle_seed = None;

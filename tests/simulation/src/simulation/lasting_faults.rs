@@ -157,14 +157,16 @@ fn misset_clocks(sim: &mut Simulation, rng: &SimRng, [observer, _]: [u64; 2], ha
 
     check_progress(sim, None);
     wait_for_offset(sim, observer, LogTimeAction::Compare, -error_ms);
-    sim.slots.iter().for_each(|slot| slot.machine.timing.reset_wall_clock());
+    reset_wall_clocks(sim);
 }
 
 /// Steps every clock forward to the true time, and lets an operator make log time follow while buyers buy.
 fn step_clocks(sim: &mut Simulation, _: &SimRng, [operator, _]: [u64; 2], handle: FaultHandle) {
-    sim.slots.iter().for_each(|slot| slot.machine.timing.reset_wall_clock());
+    reset_wall_clocks(sim);
     sim.clock.skip_wall_time(CLOCK_STEP_MS);
-    sim.payment_provider.iter().for_each(|provider| provider.skip_time(CLOCK_STEP_MS));
+    if let Some(provider) = &sim.payment_provider {
+        provider.skip_time(CLOCK_STEP_MS);
+    }
     handle.mark_effective();
     wait_for_offset(sim, operator, LogTimeAction::Compare, -CLOCK_STEP_MS.cast_signed());
 
@@ -172,6 +174,12 @@ fn step_clocks(sim: &mut Simulation, _: &SimRng, [operator, _]: [u64; 2], handle
     wait_for_offset(sim, operator, LogTimeAction::Advance, 0);
     sim.checker.borrow_mut().expiry_check.time_step = Some((sim.clock.now_ms(), CLOCK_STEP_MS));
     check_progress(sim, None);
+}
+
+fn reset_wall_clocks(sim: &Simulation) {
+    for slot in &sim.slots {
+        slot.machine.timing.reset_wall_clock();
+    }
 }
 
 /// Repeats `action` through `node` until every shard reports about `offset_ms`.
