@@ -10,6 +10,7 @@ use api_model::{
 };
 use engine::{CommandResult, Query, ShardId, ShardResponse};
 use futures_util::future::join_all;
+use node::cluster::health::HealthReport;
 use node::replica::shard::request::ShardOp;
 use node::{
     AbsentVoters, ChangeProgress, LogTimeAction, Node, ReplicaChangeStage, ReplicaInDoubt, ReplicaReport,
@@ -83,7 +84,9 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             }
             .into(),
             zone,
-            degraded: health.get(&id).and_then(node::cluster::health::HealthReport::describe_problem),
+            degraded: health.get(&id).and_then(HealthReport::describe_problem),
+            short_of_memory: health.get(&id).is_some_and(HealthReport::is_short_of_memory),
+            links_on_probation: health.get(&id).is_some_and(HealthReport::has_unsteady_links),
             round_trips: health.get(&id).map(|report| {
                 report
                     .round_trips

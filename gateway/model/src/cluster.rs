@@ -73,6 +73,14 @@ pub struct NodeStatus {
     pub zone: Option<String>,
     /// Why the node avoids leading shards, if its disk is slow, stuck or failing, or it is short of memory.
     pub degraded: Option<String>,
+    /// Whether the node is short of memory.
+    #[serde(default)]
+    #[schema(required)]
+    pub short_of_memory: bool,
+    /// Whether leaderships stay away from the node, because several of its links have stalled recently.
+    #[serde(default)]
+    #[schema(required)]
+    pub links_on_probation: bool,
     /// The round trip to each node that this node is connected to. Null if the node did not report them.
     pub round_trips: Option<Vec<RoundTrip>>,
 }

@@ -1,5 +1,7 @@
 //! `flashsale audit`: checks the cluster's consistency.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use api_model::{
     AlarmCounts, AuditReport, CurrencyTotals, OpenAlarm, PaymentAudit, PaymentCounts, ProductAudit,
 };
@@ -52,6 +54,7 @@ fn format_summary(report: &AuditReport) -> String {
             .iter()
             .map(|file| format!("warning: {file}; the file was replaced; check the disk")),
     );
+    lines.extend(lag_note(&report.products));
     if !report.files_not_checked.is_empty() {
         let nodes = format_nodes(&report.files_not_checked);
         lines.push(format!(
@@ -73,6 +76,30 @@ fn format_summary(report: &AuditReport) -> String {
     }
     lines.extend(alarm_summary(&report.payments));
     lines.join("\n")
+}
+
+/// Explains rows of one product that differ because their replicas have applied different parts of the log.
+fn lag_note(rows: &[ProductAudit]) -> Option<String> {
+    let figures = |row: &ProductAudit| [row.total, row.available, row.held, row.sold];
+    let mut newest = BTreeMap::<&str, &ProductAudit>::new();
+    for row in rows {
+        let known = newest.entry(&row.product_id).or_insert(row);
+        if row.index > known.index {
+            *known = row;
+        }
+    }
+
+    let outdated = rows.iter().filter(|row| {
+        let newest = newest[row.product_id.as_str()];
+        row.index < newest.index && figures(row) != figures(newest)
+    });
+    let nodes = Vec::from_iter(BTreeSet::from_iter(outdated.map(|row| row.node)));
+    (!nodes.is_empty()).then(|| {
+        format!(
+            "some figures of {} are older, because other replicas have applied more",
+            format_nodes(&nodes)
+        )
+    })
 }
 
 /// Formats node ids as `node 2`, `nodes 1 and 3` or `nodes 1, 2 and 3`.
@@ -253,6 +280,16 @@ mod tests {
             "payments": payments,
         });
         serde_json::from_value(report).expect("a report")
+    }
+
+    #[test]
+    fn summary_names_a_node_whose_figures_are_older() {
+        let mut report = payment_report(0);
+        report.products.push(ProductAudit { node: 2, index: 9, ..report.products[0].clone() });
+        assert_eq!(format_summary(&report), "audit passed");
+
+        report.products[2].held += 1;
+        assert!(format_summary(&report).starts_with("some figures of node 1 are older"));
     }
 
     #[test]

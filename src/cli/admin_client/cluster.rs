@@ -23,8 +23,6 @@ const ELECTION_WAIT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The total time that `--check` waits for one node's status, including any election.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(8);
-const PAUSED_WARNING: &str = "warning: sales and payments are paused after a restore; run `flashsale reconcile`, \
-     correct the stock, then run `flashsale cluster resume` (docs/operate/recovery.md#review-and-resume)";
 const SINGLE_REPLICA_WARNING: &str = "each shard has one replica, so there is no failover; with three storage nodes, \
      run `flashsale cluster rebalance --replicas 3`";
 
@@ -146,10 +144,16 @@ fn leaderless_shards(status: &ClusterStatus) -> impl Iterator<Item = &ShardStatu
 }
 
 fn has_reachable_quorum(shard: &ShardStatus) -> bool {
+    has_quorum_of(shard, |_| true)
+}
+
+/// Returns whether most voters are reachable and have a replica that `counts`.
+fn has_quorum_of(shard: &ShardStatus, counts: impl Fn(&ReplicaStatus) -> bool) -> bool {
     let voters = || shard.members.iter().filter(|member| member.role != MemberRole::Learner);
-    let is_reached =
-        |member: &&MemberStatus| shard.replicas.iter().any(|replica| replica.node == member.node);
-    voters().filter(is_reached).count() * 2 > voters().count()
+    let is_counted = |member: &&MemberStatus| {
+        shard.replicas.iter().any(|replica| replica.node == member.node && counts(replica))
+    };
+    voters().filter(is_counted).count() * 2 > voters().count()
 }
 
 fn format_status(cluster: ClusterStatus) -> String {
@@ -201,7 +205,10 @@ fn format_status(cluster: ClusterStatus) -> String {
     }
 
     if cluster.paused {
-        sections.push(PAUSED_WARNING.to_owned());
+        sections.push(format!(
+            "warning: sales and payments are paused after a restore; {} (docs/operate/recovery.md#review-and-resume)",
+            steps_to_resume(cluster.payment_provider != Some(false))
+        ));
         let selling = cluster.shards.iter().filter(|shard| shard.leader.is_some());
         let selling = selling.filter(|shard| !cluster.paused_shards.contains(&shard.id));
         let ids = Vec::from_iter(selling.map(|shard| shard.id.to_string())).join(", ");
@@ -215,9 +222,48 @@ fn format_status(cluster: ClusterStatus) -> String {
 
     sections.extend(accept_loss::describe_wait(&cluster).map(|wait| format!("warning: {wait}")));
     sections.extend(advance_time::status_warnings(&cluster));
+    sections.extend(isolation_warning(&cluster));
+    sections.extend(memory_warning(&cluster));
     sections.extend(cluster_warnings(&cluster));
     sections.extend(cluster.nodes.iter().flat_map(|node| health_warnings(node, &cluster)));
     sections.join("\n\n")
+}
+
+/// Without a payment provider, there is nothing to reconcile the orders with.
+pub(crate) fn steps_to_resume(has_payment_provider: bool) -> String {
+    let reconcile = if has_payment_provider { "run `flashsale reconcile`, " } else { "" };
+    format!("{reconcile}correct the stock, then run `flashsale cluster resume`")
+}
+
+/// A node that is cut off sees the same as the last node that runs.
+fn isolation_warning(cluster: &ClusterStatus) -> Option<String> {
+    let id = cluster.answered_by;
+    let lacks_quorum = cluster.shards.iter().any(|shard| !has_reachable_quorum(shard));
+    let unreachable_count = cluster.nodes.iter().filter(|node| !node.reachable).count();
+
+    (lacks_quorum && unreachable_count * 2 > cluster.nodes.len()).then(|| {
+        format!(
+            "warning: node {id} cannot reach most nodes; if they run, node {id} is cut off and they may still sell, so \
+             ask one of them with --url"
+        )
+    })
+}
+
+/// Names the shards that could sell if their nodes had more memory.
+fn memory_warning(cluster: &ClusterStatus) -> Option<String> {
+    let is_short = |id| cluster.nodes.iter().any(|node| node.id == id && node.short_of_memory);
+    let refusing = cluster.shards.iter().filter(|shard| {
+        has_reachable_quorum(shard) && !has_quorum_of(shard, |replica| !is_short(replica.node))
+    });
+    let ids = Vec::from_iter(refusing.map(|shard| u64::from(shard.id)));
+
+    (!ids.is_empty()).then(|| {
+        format!(
+            "warning: new holds are refused on {}, because no quorum has enough memory; see \
+             docs/operate/archive.md#memory",
+            accept_loss::list("shard", &ids)
+        )
+    })
 }
 
 fn longest_round_trip(node: &NodeStatus) -> Option<&RoundTrip> {
@@ -228,13 +274,20 @@ fn format_micros(micros: u64) -> String {
     format!("{}.{} ms", micros / 1_000, micros % 1_000 / 100)
 }
 
-/// Returns a warning for a sick disk, a slow link and each broken link of `node`.
+/// Returns a warning for each problem with the disk, the memory and the links of `node`.
 fn health_warnings(node: &NodeStatus, cluster: &ClusterStatus) -> Vec<String> {
     let id = node.id;
     let mut lines = Vec::new();
     if let Some(problem) = &node.degraded {
         lines.push(format!(
             "warning: node {id} is degraded: {problem}; see docs/operate/alerts.md#degraded-node"
+        ));
+    }
+
+    if node.links_on_probation {
+        lines.push(format!(
+            "warning: the links of node {id} are on probation, because several have stalled; see \
+             docs/operate/alerts.md#unreliable-links"
         ));
     }
 
@@ -455,6 +508,46 @@ mod tests {
         }
     }
 
+    /// Formats the status of three nodes with one shard. `fields` are added to each node that has a replica.
+    fn format_with_nodes(fields: &[serde_json::Value]) -> String {
+        let node = |id: usize| {
+            let mut node = fields.get(id - 1).cloned().unwrap_or(serde_json::json!({}));
+            node["id"] = id.into();
+            node["http"] = "".into();
+            node["peer"] = "".into();
+            node["reachable"] = (id <= fields.len()).into();
+            node
+        };
+        let nodes = [node(1), node(2), node(3)];
+        let status = serde_json::json!({ "name": "shop", "answered_by": 1, "nodes": nodes, "shards": [] });
+
+        format_status(ClusterStatus {
+            shards: vec![shard(None, &vec![0; fields.len()])],
+            ..serde_json::from_value(status).expect("a valid status")
+        })
+    }
+
+    #[test]
+    fn status_says_when_no_quorum_has_memory() {
+        let healthy = || serde_json::json!({});
+        let short = || serde_json::json!({ "short_of_memory": true });
+        let warning = "new holds are refused on shard 0";
+
+        assert!(!format_with_nodes(&[healthy(), healthy(), short()]).contains(warning));
+        assert!(format_with_nodes(&[healthy(), short(), short()]).contains(warning));
+        assert!(format_with_nodes(&[healthy(), short()]).contains(warning), "node 3 is down");
+    }
+
+    #[test]
+    fn status_names_probation_and_a_node_that_may_be_cut_off() {
+        let on_probation = || serde_json::json!({ "links_on_probation": true });
+
+        let alone = format_with_nodes(&[on_probation()]);
+        assert!(alone.contains("the links of node 1 are on probation"), "{alone}");
+        assert!(alone.contains("node 1 is cut off"), "{alone}");
+        assert!(!format_with_nodes(&[on_probation(), on_probation()]).contains("cut off"));
+    }
+
     #[test]
     fn warns_of_zone_majority_and_gateway_with_replicas() {
         let warnings_for = |zones: [&str; 3], role: &str| {
@@ -468,6 +561,8 @@ mod tests {
                 pid: None,
                 zone: Some(zone.to_owned()),
                 degraded: None,
+                short_of_memory: false,
+                links_on_probation: false,
                 round_trips: None,
             };
             let (nodes, shards) = ((1..).zip(zones).map(node).collect(), vec![shard(Some(1), &[0, 0, 0])]);

@@ -9,7 +9,7 @@ mod api_response;
 mod audit;
 mod backup;
 mod buyer;
-mod cluster;
+pub(crate) mod cluster;
 mod cluster_change;
 mod code;
 mod compact;

@@ -13,6 +13,7 @@ use serde_json::json;
 use super::stored::{self, VerifiedBackup};
 use super::{Error, Manifest};
 use crate::admin_client::advance_time::format_gap;
+use crate::admin_client::cluster::steps_to_resume;
 use crate::output;
 
 /// Connect timeout for probing a node of the old cluster.
@@ -137,10 +138,10 @@ pub fn run(args: &Args) -> Result<(), Error> {
             ));
         }
         if is_paused {
-            output::print_line(
-                "sales and payments are paused: restore every node with the same options, start them, run \
-                 `flashsale reconcile`, correct the stock, then run `flashsale cluster resume`",
-            );
+            output::print_line(format!(
+                "sales and payments are paused: restore every node with the same options, start them, {}",
+                steps_to_resume(config.payment.is_some())
+            ));
         }
         if let Some(id) = id.filter(|_| nodes.len() < config.nodes.len()) {
             output::print_line(format!("restore the other nodes with --backup {id}"));

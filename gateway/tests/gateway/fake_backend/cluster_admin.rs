@@ -52,6 +52,8 @@ impl ClusterAdmin for FakeBackend {
                 role: NodeRole::Storage.into(),
                 zone: None,
                 degraded: None,
+                short_of_memory: false,
+                links_on_probation: false,
                 round_trips: None,
             }],
             shards: Vec::new(),

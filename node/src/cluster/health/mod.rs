@@ -58,6 +58,14 @@ impl HealthReport {
         let memory = self.extension.is_short_of_memory.then(|| "it is short of memory".to_owned());
         self.disk.describe_problem().or(memory)
     }
+
+    pub fn is_short_of_memory(&self) -> bool {
+        self.extension.is_short_of_memory
+    }
+
+    pub fn has_unsteady_links(&self) -> bool {
+        self.extension.links != LinkHealth::Steady
+    }
 }
 
 /// The health of this node, and what its peers last reported. Clones share it.
