@@ -78,6 +78,11 @@ impl ShardLog {
         self.writer_driver.log_state.counters.latest_sync_time()
     }
 
+    /// Counts the frames of all shards.
+    pub(crate) fn written_frame_count(&self) -> u64 {
+        self.writer_driver.log_state.counters.frames_written()
+    }
+
     /// Durably removes everything but the vote, so that the log can start again at any index. No openraft
     /// group may be using the log.
     pub async fn reset(&self) -> io::Result<()> {

@@ -79,6 +79,10 @@ impl Counters {
         Duration::from_millis(self.latest_sync_ms.load(Relaxed))
     }
 
+    pub(super) fn frames_written(&self) -> u64 {
+        self.frames_written.load(Relaxed)
+    }
+
     pub(super) fn record_relocation(&self) {
         self.entries_relocated.fetch_add(1, Relaxed);
     }

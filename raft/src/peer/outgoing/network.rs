@@ -251,9 +251,12 @@ impl<S: SnapshotSource> RaftNetworkV2<RaftTypes> for RaftClient<S> {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
+        // A quorum may be waiting for a voter, but no request waits for a learner.
+        let yields_to = self.log.as_ref().filter(|_| !self.membership.get().is_voter(self.target));
+
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
-            sent = send_snapshot(&self.peers, self.target, self.shard, vote, snapshot, option.soft_ttl()) => sent,
+            sent = send_snapshot(&self.peers, self.target, self.shard, vote, snapshot, option.soft_ttl(), yields_to) => sent,
         }
     }
 

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use openraft::RPCTypes;
 use openraft::errors::{RPCError, StreamingError, Unreachable};
 use openraft::raft::SnapshotResponse;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::connection::{OutgoingRequest, PeerConnection, decode_response};
 use super::voter_instances::send_voter_instances;
+use crate::log::ShardLog;
 use crate::peer::stream::FrameBody;
 use crate::peer::{Error, FrameKind, PeerPool, SnapshotSource, wire};
 use crate::types::{NodeId, RaftTypes, SnapshotMeta, Vote};
@@ -18,10 +19,15 @@ use crate::types::{NodeId, RaftTypes, SnapshotMeta, Vote};
 const CHUNK_BYTES_MIN: usize = 4 << 10;
 /// How long a chunk may occupy the link.
 const CHUNK_TIME_MAX: Duration = Duration::from_millis(100);
+/// Length of a pause, as a multiple of the time of the chunk before it.
+const PAUSE_FACTOR: u32 = 3;
+/// Keeps a slow link busy.
+const PAUSE_MAX: Duration = Duration::from_millis(20);
 
 pub(super) type Snapshot<S> = openraft::alias::SnapshotOf<RaftTypes, S>;
 
-/// Sends a snapshot to `node` and waits until that node installs it or responds with a higher Raft vote.
+/// Sends a snapshot to `node` and waits until that node installs it or responds with a higher Raft vote. While
+/// `yields_to` is being written, the transfer pauses between chunks.
 pub(super) async fn send_snapshot<S: SnapshotSource>(
     peers: &PeerPool,
     node: NodeId,
@@ -29,6 +35,7 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
     vote: Vote,
     snapshot: Snapshot<S>,
     timeout_min: Duration,
+    yields_to: Option<&ShardLog>,
 ) -> Result<SnapshotResponse<RaftTypes>, StreamingError<RaftTypes>> {
     let options = peers.options();
     let map_error = |error: Error| to_streaming_error(options.node, node, &error);
@@ -42,11 +49,17 @@ pub(super) async fn send_snapshot<S: SnapshotSource>(
         .await
         .map_err(map_error)?;
     let mut offset = 0;
+    let mut frame_count = yields_to.map(ShardLog::written_frame_count);
     while !bytes.is_empty() {
         let next_offset = offset + bytes.len() as u64;
         let sent_at = Instant::now();
         transfer.send_chunk(offset, bytes, chunk_timeout).await.map_err(map_error)?;
         chunk_size.adapt(sent_at.elapsed());
+
+        let earlier_count = std::mem::replace(&mut frame_count, yields_to.map(ShardLog::written_frame_count));
+        if frame_count != earlier_count {
+            sleep((sent_at.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX)).await;
+        }
         peers.check_not_spared(node, shard).map_err(map_error)?;
 
         offset = next_offset;
