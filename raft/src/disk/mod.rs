@@ -40,8 +40,8 @@ pub trait Disk: Send + Sync + 'static {
     /// Returns `NotFound` if the file does not exist.
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>>;
 
-    /// Renames a file within one directory, replacing any file at `to`. The rename is durable only after
-    /// [`Disk::sync_dir`].
+    /// Renames a file, replacing any file at `to`. The rename is durable only after [`Disk::sync_dir`] of both
+    /// directories.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// Unlinks a file. Open handles remain readable. The removal is durable only after [`Disk::sync_dir`].
@@ -52,6 +52,9 @@ pub trait Disk: Send + Sync + 'static {
     /// # Errors
     /// Returns `InvalidData` if a name is not valid Unicode.
     fn list(&self, dir: &Path) -> io::Result<Vec<String>>;
+
+    /// Like [`Disk::list`], for the directories in `dir`.
+    fn list_dirs(&self, dir: &Path) -> io::Result<Vec<String>>;
 
     /// Makes creations, renames and removals in `dir` durable. Costs about as much as syncing a file.
     ///

@@ -46,15 +46,11 @@ impl Disk for RealDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for entry in fs::read_dir(dir)? {
-            let entry = entry?;
-            if entry.file_type()?.is_file() {
-                names.push(entry.file_name().into_string().map_err(|_| io::ErrorKind::InvalidData)?);
-            }
-        }
-        names.sort_unstable();
-        Ok(names)
+        list_entries(dir, fs::FileType::is_file)
+    }
+
+    fn list_dirs(&self, dir: &Path) -> io::Result<Vec<String>> {
+        list_entries(dir, fs::FileType::is_dir)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
@@ -76,6 +72,19 @@ impl Disk for RealDisk {
             Err(fs::TryLockError::Error(error)) => Err(error),
         }
     }
+}
+
+fn list_entries(dir: &Path, is_listed: fn(&fs::FileType) -> bool) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if is_listed(&entry.file_type()?) {
+            names.push(entry.file_name().into_string().map_err(|_| io::ErrorKind::InvalidData)?);
+        }
+    }
+
+    names.sort_unstable();
+    Ok(names)
 }
 
 struct RealFile {

@@ -102,6 +102,12 @@ impl Disk for SimDisk {
         self.state()?.list(dir)
     }
 
+    fn list_dirs(&self, dir: &Path) -> io::Result<Vec<String>> {
+        let state = self.state()?;
+        let children = state.dirs.iter().filter(|path| path.parent() == Some(dir));
+        Ok(children.filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect())
+    }
+
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let mut state = self.shared.lock_state_for_sync();
         state.check_alive(self.boot_count)?;
