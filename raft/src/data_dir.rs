@@ -73,8 +73,8 @@ pub enum Error {
     MissingIdentity { path: PathBuf, found: &'static str },
     /// An earlier run exited because its state diverged from the other replicas.
     #[error(
-        "{reason}; refusing to start: keep {dir} for investigation and replace this node with a new one; \
-         {advice}; if you are sure that its data is correct and agrees with the cluster's, remove {path}",
+        "{reason}; refusing to start: keep {dir} for investigation and replace this node with a new one, or let it \
+         set the files aside with `flashsale cluster rejoin`; {advice}; if you are sure that its data is correct and agrees with the cluster's, remove {path}",
         advice = operator_advice::ONLY_COPY_ADVICE,
         dir = .path.parent().unwrap_or(Path::new("")).display()
     )]
@@ -115,14 +115,7 @@ impl DataDir {
     /// Fails if the directory is locked, has a different owner, has data but no identity, has lost its log or
     /// is marked as diverged, and on I/O errors.
     pub fn open(disk: &Arc<dyn Disk>, path: &Path, owner: &DataDirOwner) -> Result<DataDir, Error> {
-        disk.create_dir(path).map_err(Error::io("create", path))?;
-        let lock_path = path.join(LOCK_FILE);
-        let lock = match disk.lock(&lock_path) {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                return Err(Error::InUse { path: path.to_owned() });
-            }
-            other => other.map_err(Error::io("lock", &lock_path))?,
-        };
+        let lock = lock(&**disk, path)?;
         let identity = match identity_file(path).read::<DataDirIdentity>(&**disk)? {
             Some(identity) => identity,
             None => create_identity(&**disk, path, owner)?,
@@ -194,6 +187,38 @@ impl DataDir {
     pub fn divergence_marker(&self) -> DivergenceMarker {
         DivergenceMarker { disk: Arc::clone(&self.disk), dir: self.path.clone() }
     }
+}
+
+/// Creates the directory at `path` if needed, and locks it.
+///
+/// # Errors
+/// Fails if the directory is locked, and on I/O errors.
+pub fn lock(disk: &dyn Disk, path: &Path) -> Result<Box<dyn FileLockGuard>, Error> {
+    disk.create_dir(path).map_err(Error::io("create", path))?;
+
+    let lock_path = path.join(LOCK_FILE);
+    disk.lock(&lock_path).map_err(|error| match error.kind() {
+        io::ErrorKind::WouldBlock => Error::InUse { path: path.to_owned() },
+        _ => Error::io("lock", lock_path)(error),
+    })
+}
+
+/// Returns the instance id of the directory at `path`, if it has a readable one.
+pub fn read_instance_id(disk: &dyn Disk, path: &Path) -> Option<u128> {
+    Some(identity_file(path).read::<DataDirIdentity>(disk).ok()??.instance_id)
+}
+
+/// Gives the directory at `path` the id that a rejoin has allotted. The caller must hold its lock.
+///
+/// # Errors
+/// Fails on I/O errors.
+pub fn write_identity(
+    disk: &dyn Disk,
+    path: &Path,
+    owner: DataDirOwner,
+    instance_id: u128,
+) -> Result<(), Error> {
+    Ok(identity_file(path).write(disk, &DataDirIdentity { owner, instance_id })?)
 }
 
 /// A data directory that is only read. Its node cannot start until this is dropped.

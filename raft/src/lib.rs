@@ -11,6 +11,7 @@ pub mod disk;
 pub mod fatal_exit;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
+pub mod instance_id;
 pub mod io_throttle;
 pub mod log;
 pub mod members;

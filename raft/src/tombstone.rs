@@ -81,9 +81,10 @@ impl TombstoneStore {
         for shard in names.iter().filter_map(|name| name.parse().ok()).map(ShardId) {
             let stored =
                 self.shard_file(shard).read::<StoredTombstone>(&*self.disk).map_err(|error| match error {
-                    atomic_file::Error::Corrupt { .. } => {
-                        io::Error::other(format!("{error}; {}", operator_advice::CORRUPT_FILES_ADVICE))
-                    }
+                    atomic_file::Error::Corrupt { .. } => io::Error::new(
+                        io::ErrorKind::InvalidData,
+                        format!("{error}; {}", operator_advice::CORRUPT_FILES_ADVICE),
+                    ),
                     atomic_file::Error::Io { .. } => io::Error::other(error),
                 })?;
             tombstones.extend(stored.map(|(last_log_id, removal_index, is_reopened)| {

@@ -12,9 +12,11 @@ use crate::types::NodeId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Dispute {
     /// The peer rejects this node, but is not known to belong to this node's cluster.
-    Rejected { reason: String, demands_exit: bool },
+    Rejected { reason: String, demands_exit: bool, may_rejoin: bool },
     /// The peer's data directory is not the registered one.
     PeerChanged,
+    /// The peer has no usable data directory, and waits to rejoin.
+    PeerApplies,
 }
 
 #[derive(Default)]

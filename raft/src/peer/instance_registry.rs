@@ -5,11 +5,12 @@
 //! Each node therefore records a peer's instance id before the two exchange their first Raft message, or
 //! earlier if the peer is known to belong to the cluster. From then on, the node rejects that peer if it
 //! presents a different instance id. A follower also records the instance ids of its shards' voters, which
-//! the leader sends before a membership.
+//! the leader sends before a membership. Only a rejoin changes a record, to a later [generation](instance_id).
 //!
 //! When an operator replaces one node with another, the registry records both ids before the replacement
 //! starts. On completion, it records the old node's id as *retired*: that id is never accepted again.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -22,6 +23,7 @@ use super::disputes::Disputes;
 use crate::blocking::{self, lock};
 use crate::disk::Disk;
 use crate::disk::atomic_file::{self, AtomicFile};
+use crate::instance_id;
 use crate::replacement_history::{ReplacementConflict, ReplacementHistory, ReplacementUpdate};
 use crate::types::NodeId;
 
@@ -52,14 +54,21 @@ struct Inner {
     /// Serializes writers.
     write_lock: Mutex<()>,
     storage: Option<(Arc<dyn Disk>, AtomicFile)>,
-    /// The reason why this node was evicted (permanently excluded from the cluster), if it was.
-    eviction_reason: watch::Sender<Option<String>>,
+    eviction: watch::Sender<Option<Eviction>>,
     disputes: Disputes,
 }
 
+/// Why this node is excluded from the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Eviction {
+    pub reason: String,
+    /// Whether only the data directory is excluded, and not the node id.
+    pub may_rejoin: bool,
+}
+
 /// Contents of the registry file.
-#[derive(Clone, Debug, Default, Encode, Decode)]
-struct RegistryData {
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct RegistryData {
     instances: InstanceIds,
     replacements: ReplacementHistory,
 }
@@ -68,13 +77,14 @@ struct RegistryData {
 pub(crate) enum RegisterError {
     #[error(
         "node {node} is registered with a different data directory: restore access to its original directory, \
-         which on a storage node may hold acknowledged writes; if that is lost, the node needs an unused id: use \
-         `flashsale cluster replace` for a storage node, or `remove-node` and `add-node` for a gateway"
+         which on a storage node may hold acknowledged writes; if that is lost or retired, run `flashsale cluster rejoin \
+         {node}` and start the node; to give it an unused id instead, use `flashsale cluster replace` for a storage \
+         node, or `remove-node` and `add-node` for a gateway"
     )]
     InstanceMismatch { node: NodeId },
     #[error(
-        "node {node} has run with two data directories, so it may have lost acknowledged writes; replace it with \
-         an unused id: `flashsale cluster replace`"
+        "node {node} has run with two data directories, so it may have lost acknowledged writes; run `flashsale \
+         cluster rejoin {node}`, or replace it with an unused id: `flashsale cluster replace`"
     )]
     InstanceConflict { node: NodeId },
     #[error(
@@ -91,7 +101,12 @@ pub(crate) enum RegisterError {
 impl RegisterError {
     /// Returns whether the peer is permanently excluded from the cluster and must exit.
     pub(crate) fn is_permanent(&self) -> bool {
-        matches!(self, Self::InstanceMismatch { .. } | Self::InstanceConflict { .. } | Self::Retired { .. })
+        self.concerns_directory() || matches!(self, Self::Retired { .. })
+    }
+
+    /// Returns whether the peer's node id is still valid, although its data directory is not.
+    pub(crate) fn concerns_directory(&self) -> bool {
+        matches!(self, Self::InstanceMismatch { .. } | Self::InstanceConflict { .. })
     }
 }
 
@@ -111,6 +126,12 @@ pub enum RecordReplacementError {
 #[error("{0}; this file records the data directory of each peer: {remedy}", remedy = crate::operator_advice::CORRUPT_FILES_ADVICE)]
 pub struct RegistryReadError(#[from] atomic_file::Error);
 
+impl RegistryReadError {
+    pub fn is_corruption(&self) -> bool {
+        matches!(self.0, atomic_file::Error::Corrupt { .. })
+    }
+}
+
 impl PeerRegistry {
     /// Opens the registry in the data directory `dir`, whose own instance id is `own_instance_id`.
     ///
@@ -121,7 +142,7 @@ impl PeerRegistry {
         dir: &Path,
         own_instance_id: Uuid,
     ) -> Result<PeerRegistry, RegistryReadError> {
-        let file = AtomicFile { magic: MAGIC, path: dir.join(FILE_NAME) };
+        let file = registry_file(dir);
         let data = file.read::<RegistryData>(&*disk)?.unwrap_or_default();
         Ok(PeerRegistry::new(own_instance_id.as_u128(), data, Some((disk, file)), false))
     }
@@ -138,7 +159,7 @@ impl PeerRegistry {
         is_detached: bool,
     ) -> PeerRegistry {
         let data = watch::Sender::new(data);
-        let eviction_reason = watch::Sender::new(None);
+        let eviction = watch::Sender::new(None);
         let write_lock = Mutex::default();
         PeerRegistry(Arc::new(Inner {
             own_instance_id,
@@ -146,7 +167,7 @@ impl PeerRegistry {
             data,
             write_lock,
             storage,
-            eviction_reason,
+            eviction,
             disputes: Disputes::default(),
         }))
     }
@@ -161,20 +182,24 @@ impl PeerRegistry {
         self.0.is_detached
     }
 
-    pub(crate) fn own_instance_id(&self) -> u128 {
+    pub fn own_instance_id(&self) -> u128 {
         self.0.own_instance_id
     }
 
-    /// Waits until this node is evicted from the cluster and returns the reason.
-    pub async fn wait_for_eviction(&self) -> String {
-        let mut eviction = self.0.eviction_reason.subscribe();
-        let reason = eviction.wait_for(Option::is_some).await;
-        reason.expect("the registry owns the sender").clone().unwrap_or_default()
+    /// Waits until this node is evicted from the cluster.
+    pub async fn wait_for_eviction(&self) -> Eviction {
+        let mut eviction = self.0.eviction.subscribe();
+        let eviction = eviction.wait_for(Option::is_some).await;
+        eviction.expect("the registry owns the sender").clone().expect("the wait ends with an eviction")
     }
 
-    /// Marks this node as evicted, because it was replaced or is registered with a different data directory.
+    /// Marks this node as evicted for good, for example because it was replaced.
     pub fn evict(&self, reason: &str) {
-        self.0.eviction_reason.send_replace(Some(reason.to_owned()));
+        self.evict_with(Eviction { reason: reason.to_owned(), may_rejoin: false });
+    }
+
+    pub fn evict_with(&self, eviction: Eviction) {
+        self.0.eviction.send_replace(Some(eviction));
     }
 
     pub(super) fn dispute_state(&self) -> &Disputes {
@@ -186,8 +211,21 @@ impl PeerRegistry {
         self.0.data.borrow().instances.get(&node).map(|&registered| registered == instance.as_u128())
     }
 
+    /// Returns the registered instance id of `node`, unless it has none or has run with two.
+    pub fn instance_id(&self, node: NodeId) -> Option<u128> {
+        self.0.data.borrow().instances.get(&node).copied().filter(|&id| id != CONFLICTING_INSTANCES)
+    }
+
+    /// Returns the registry with which the peer `rejoining` starts again. `own_id` is this node's id.
+    pub fn copy_for(&self, rejoining: NodeId, own_id: NodeId) -> RegistryData {
+        let mut data = self.0.data.borrow().clone();
+        data.instances.remove(&rejoining);
+        data.instances.insert(own_id, self.0.own_instance_id);
+        data
+    }
+
     pub(crate) fn is_evicted(&self) -> bool {
-        self.0.eviction_reason.borrow().is_some()
+        self.0.eviction.borrow().is_some()
     }
 
     /// Verifies the instance id of `node`. An unknown node passes, but is not registered.
@@ -236,11 +274,17 @@ impl PeerRegistry {
         nodes.iter().filter_map(|node| Some((*node, *data.instances.get(node)?))).collect()
     }
 
+    pub(crate) fn rejoined_instance_ids(&self) -> InstanceIds {
+        let mut instances = self.0.data.borrow().instances.clone();
+        instances.retain(|_, id| instance_id::generation(*id) > 0);
+        instances
+    }
+
     /// Durably registers the instance ids that `leader` has for a shard's voters.
     ///
-    /// If a voter is already registered with another id, this node cannot tell which directory has the
-    /// voter's data. It then disconnects from the voter and rejects both directories. As a leader,
-    /// it passes the conflict on to its followers.
+    /// The later generation of two ids wins. If a voter is registered with another id of the same generation, this
+    /// node cannot tell which directory has the voter's data. It then disconnects from the voter and rejects both
+    /// directories. As a leader, it passes the conflict on to its followers.
     pub(crate) async fn register_voters(
         &self,
         leader: NodeId,
@@ -259,9 +303,12 @@ impl PeerRegistry {
         let mut data = self.0.data.borrow().clone();
         let mut changed_nodes = Vec::new();
         for (node, instance) in voters {
-            let registered = data.instances.get(&node).copied();
-            let merged =
-                if registered.is_none_or(|id| id == instance) { instance } else { CONFLICTING_INSTANCES };
+            let registered = data.instances.get(&node).copied().unwrap_or(instance);
+            let merged = match instance_id::generation(instance).cmp(&instance_id::generation(registered)) {
+                Ordering::Less => registered,
+                Ordering::Equal if instance != registered => CONFLICTING_INSTANCES,
+                Ordering::Equal | Ordering::Greater => instance,
+            };
             if data.instances.insert(node, merged) != Some(merged) {
                 changed_nodes.push((node, merged));
             }
@@ -316,11 +363,25 @@ impl PeerRegistry {
         self.0.data.borrow().replacements.retired_nodes().clone()
     }
 
-    /// Waits until `node` is rejected with any data directory, and returns the reason.
-    pub(crate) async fn wait_until_excluded(&self, node: NodeId) -> RegisterError {
+    /// Runs the `traffic` of a connection, until its peer is rejected. No frame is read after that, because a response
+    /// from a retired directory could be counted for the node's new one.
+    pub(crate) async fn unless_excluded<T>(
+        &self,
+        node: NodeId,
+        instance: u128,
+        traffic: impl Future<Output = T>,
+    ) -> Result<T, RegisterError> {
+        tokio::select! {
+            biased;
+            reason = self.wait_until_excluded(node, instance) => Err(reason),
+            output = traffic => Ok(output),
+        }
+    }
+
+    async fn wait_until_excluded(&self, node: NodeId, instance: u128) -> RegisterError {
         let mut data = self.0.data.subscribe();
         loop {
-            if let Some(reason) = data.borrow_and_update().exclusion_reason(node) {
+            if let Some(Err(reason)) = data.borrow_and_update().verify(node, instance) {
                 return reason;
             }
             data.changed().await.expect("the registry owns the sender");
@@ -348,22 +409,33 @@ impl RegistryChanges {
 }
 
 impl RegistryData {
-    /// Checks `instance` against the one registered for `node`. Returns `None` if the node is new.
-    fn verify(&self, node: NodeId, instance: u128) -> Option<Result<(), RegisterError>> {
-        if let Some(reason) = self.exclusion_reason(node) {
-            return Some(Err(reason));
-        }
-        let registered = *self.instances.get(&node)?;
-        Some(if registered == instance { Ok(()) } else { Err(RegisterError::InstanceMismatch { node }) })
+    /// Durably makes this the registry of the data directory `dir`. Blocks the thread.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
+    pub fn store(&self, disk: &dyn Disk, dir: &Path) -> Result<(), atomic_file::Error> {
+        registry_file(dir).write(disk, self)
     }
 
-    fn exclusion_reason(&self, node: NodeId) -> Option<RegisterError> {
+    /// Checks `instance` against the one registered for `node`. Returns `None` if it must be registered, because the
+    /// node is new or has rejoined.
+    fn verify(&self, node: NodeId, instance: u128) -> Option<Result<(), RegisterError>> {
         if self.replacements.retired_nodes().contains(&node) {
-            return Some(RegisterError::Retired { node });
+            return Some(Err(RegisterError::Retired { node }));
         }
-        let has_conflict = self.instances.get(&node) == Some(&CONFLICTING_INSTANCES);
-        has_conflict.then_some(RegisterError::InstanceConflict { node })
+
+        match *self.instances.get(&node)? {
+            CONFLICTING_INSTANCES if instance_id::generation(instance) > 0 => None,
+            CONFLICTING_INSTANCES => Some(Err(RegisterError::InstanceConflict { node })),
+            registered if registered == instance => Some(Ok(())),
+            registered if instance_id::succeeds(instance, registered) => None,
+            _ => Some(Err(RegisterError::InstanceMismatch { node })),
+        }
     }
+}
+
+fn registry_file(dir: &Path) -> AtomicFile {
+    AtomicFile { magic: MAGIC, path: dir.join(FILE_NAME) }
 }
 
 impl std::fmt::Debug for PeerRegistry {
@@ -423,12 +495,44 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn later_generation_excludes_the_earlier_ones_for_good() {
+        let disk = SimDisk::new();
+        let registry = open(&disk);
+        let [first, second] = [1, 2].map(|generation| instance_id::with_generation(20, generation));
+        registry.register(2, 20).await.expect("new");
+        assert!(registry.verify(2, instance_id::with_generation(21, 1)).is_err(), "another cluster's");
+
+        registry.register(2, first).await.expect("it has rejoined");
+        let old_connection = registry.unless_excluded(2, 20, async { "a frame" }).await;
+        assert!(matches!(old_connection, Err(RegisterError::InstanceMismatch { node: 2 })));
+
+        for from_leader in [second, first, 20, CONFLICTING_INSTANCES] {
+            registry.register_voters(3, [(2, from_leader)].into()).await.expect("stored");
+        }
+        disk.crash(5);
+        let registry = open(&disk);
+        assert_eq!([20, first, second].map(|id| registry.verify(2, id).is_ok()), [false, false, true]);
+    }
+
+    #[tokio::test]
+    async fn rejoin_ends_a_conflict() {
+        let registry = PeerRegistry::in_memory(1);
+        registry.register(2, 20).await.expect("new");
+        registry.register_voters(3, [(2, 21)].into()).await.expect("stored");
+        assert_eq!(registry.instance_id(2), None);
+
+        let rejoined = instance_id::with_generation(21, 1);
+        registry.register(2, rejoined).await.expect("it has rejoined");
+        assert_eq!(registry.instance_id(2), Some(rejoined));
+    }
+
+    #[tokio::test]
     async fn retired_node_is_always_rejected() {
         let disk = SimDisk::new();
         let registry = open(&disk);
         registry.register(2, 20).await.expect("new");
         registry.record_replacement(retirement_update([2, 9].into())).await.expect("recorded");
-        registry.wait_until_excluded(2).await;
+        registry.wait_until_excluded(2, 20).await;
         assert!(matches!(registry.register(2, 20).await, Err(RegisterError::Retired { node: 2 })));
         disk.crash(5);
         let registry = open(&disk);
@@ -522,6 +626,6 @@ mod tests {
     async fn eviction_wakes_waiter() {
         let registry = PeerRegistry::in_memory(1);
         registry.evict("node 1 is registered with a different data directory");
-        assert!(registry.wait_for_eviction().await.contains("node 1"));
+        assert!(registry.wait_for_eviction().await.reason.contains("node 1"));
     }
 }

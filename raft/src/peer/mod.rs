@@ -14,6 +14,7 @@
 //! A [`Transport`] provides the byte streams. If mutual TLS is enabled, it wraps those streams. The hello
 //! exchange and all later traffic are generic over `AsyncRead` and `AsyncWrite`.
 
+mod application;
 mod disputes;
 mod error;
 mod incoming;
@@ -29,11 +30,14 @@ mod traffic_counters;
 mod transport;
 pub(crate) mod wire;
 
+pub use application::{Applicant, ApplicationServer};
 pub use disputes::Dispute;
 pub use error::{Error, PeerRefusal};
 pub use incoming::{CallResponder, IncomingCall, PeerRequestHandler, PeerServer};
 pub(crate) use instance_registry::InstanceIds;
-pub use instance_registry::{PeerRegistry, RecordReplacementError, RegistryReadError};
+pub use instance_registry::{
+    Eviction, PeerRegistry, RecordReplacementError, RegistryData, RegistryReadError,
+};
 pub use options::Options;
 pub use outgoing::{MatchIndex, NetworkFactory, PeerPool, RaftClient, RefusedDialTimes};
 pub use snapshot::{SnapshotSink, SnapshotSource};

@@ -36,7 +36,7 @@ impl FrameSample {
     }
 
     /// Creates a sample that uses the standard codec.
-    pub(super) fn with_codec<M>(kind: FrameKind, name: &'static str, message: M) -> FrameSample
+    pub fn with_codec<M>(kind: FrameKind, name: &'static str, message: M) -> FrameSample
     where
         M: bincode::Encode + bincode::Decode<()> + PartialEq + Debug + 'static,
     {

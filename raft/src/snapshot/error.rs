@@ -15,8 +15,8 @@ pub enum Error {
     Sync { path: PathBuf, source: io::Error },
     #[error(
         "snapshot {path} is corrupt at byte {offset}: {reason}; if it is part of a backup, use another \
-         backup; if it belongs to a node, replace that node with a new one (the other nodes continue \
-         without it)"
+         backup; if it belongs to a node, run `flashsale cluster rejoin` for it, or replace that node with a new one \
+         (the other nodes continue without it)"
     )]
     Corrupt { path: PathBuf, offset: u64, reason: String },
     #[error("{path} has format {found}, but this version supports format {supported}; run a newer version")]

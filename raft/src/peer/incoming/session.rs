@@ -64,6 +64,7 @@ impl CloseReason {
 struct Session<H> {
     handler: Arc<H>,
     peer_id: NodeId,
+    peer_instance_id: u128,
     /// `Some` until the peer registry has recorded the peer's instance id, which identifies its data
     /// directory.
     unregistered_peer: Option<UnregisteredPeer>,
@@ -108,6 +109,7 @@ where
     let mut session = Session {
         handler,
         peer_id: established.node,
+        peer_instance_id: established.instance_id,
         unregistered_peer: established.unregistered_peer,
         response_sink: Arc::new(ResponseSink { send_queue, counters }),
         log_limiter,
@@ -126,13 +128,15 @@ where
     };
 
     let registry = session.options.peer_registry.clone();
-    let from = session.peer_id;
-    let reason = tokio::select! {
-        reason = session.read_loop(established.reader) => reason,
-        written = writing => written.map_or_else(CloseReason::Write, |()| CloseReason::Closed),
-        () = stop.cancelled() => CloseReason::Stopping,
-        reason = registry.wait_until_excluded(from) => reason.into(),
+    let traffic = async {
+        tokio::select! {
+            reason = session.read_loop(established.reader) => reason,
+            written = writing => written.map_or_else(CloseReason::Write, |()| CloseReason::Closed),
+            () = stop.cancelled() => CloseReason::Stopping,
+        }
     };
+    let reason = registry.unless_excluded(established.node, established.instance_id, traffic).await;
+    let reason = reason.unwrap_or_else(CloseReason::from);
 
     session.closed.cancel();
     session.snapshot_transfers.clear();
@@ -175,7 +179,7 @@ impl<H: PeerRequestHandler> Session<H> {
     ) -> Result<(), CloseReason> {
         let is_raft = !matches!(frame.header.kind, FrameKind::Ping | FrameKind::Call);
         if is_raft || (!peer.is_probe && self.handler.knows_node(self.peer_id)) {
-            self.options.peer_registry.register(self.peer_id, peer.instance_id).await?;
+            self.options.peer_registry.register(self.peer_id, self.peer_instance_id).await?;
             self.unregistered_peer = None;
         }
         self.dispatch(frame)
@@ -278,6 +282,8 @@ impl<H: PeerRequestHandler> Session<H> {
             FrameKind::Hello
             | FrameKind::Welcome
             | FrameKind::Reject
+            | FrameKind::Application
+            | FrameKind::Verdict
             | FrameKind::Pong
             | FrameKind::Response
             | FrameKind::Refusal => Err(CloseReason::NotARequest(kind)),

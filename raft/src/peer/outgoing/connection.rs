@@ -97,14 +97,18 @@ impl PeerConnection {
         });
         on_ready(connection.clone());
 
-        let reason: Arc<str> = tokio::select! {
-            reason = connection.read_and_ping(established.reader, options.silent_intervals_max, stall_count) => reason,
-            reason = options.peer_registry.wait_until_excluded(connection.node) => reason.to_string().into(),
-            written = write_frames(established.writer, queued_frames, options.write_timeout, counters) => match written {
-                Ok(()) => "the send queue closed".into(),
-                Err(error) => format!("write failed: {error}").into(),
-            },
+        let traffic = async {
+            tokio::select! {
+                reason = connection.read_and_ping(established.reader, options.silent_intervals_max, stall_count) => reason,
+                written = write_frames(established.writer, queued_frames, options.write_timeout, counters) => match written {
+                    Ok(()) => "the send queue closed".into(),
+                    Err(error) => format!("write failed: {error}").into(),
+                },
+            }
         };
+        let unless_excluded =
+            options.peer_registry.unless_excluded(established.node, established.instance_id, traffic);
+        let reason: Arc<str> = unless_excluded.await.unwrap_or_else(|reason| reason.to_string().into());
 
         connection.pending_requests.close(reason.clone());
         reason

@@ -14,7 +14,7 @@ use crate::peer::{Options, SplitStream, TrafficCounters};
 use crate::types::NodeId;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum DialError {
+pub(crate) enum DialError {
     #[error("connecting to {address} failed: {error}")]
     Connect { address: Arc<str>, error: std::io::Error },
     #[error("connecting to {address} timed out after {after:?}")]
@@ -44,6 +44,20 @@ impl DialError {
 pub(super) type DialledConnection =
     EstablishedConnection<Box<dyn AsyncRead + Send + Unpin>, Box<dyn AsyncWrite + Send + Unpin>>;
 
+/// Connects to `node`, and runs the TLS handshake. The caller must apply a timeout.
+pub(crate) async fn open_stream(
+    options: &Options,
+    node: NodeId,
+    address: &Arc<str>,
+) -> Result<SplitStream, DialError> {
+    let stream = options.transport.dial(address).await;
+    let stream = stream.map_err(|error| DialError::Connect { address: address.clone(), error })?;
+
+    let Some(tls) = &options.tls else { return Ok(stream) };
+    let secured = tls.connect(stream, &options.cluster_name, node).await;
+    secured.map_err(|error| DialError::Tls { address: address.clone(), error })
+}
+
 /// Connects to `node` at `address` within `Options::connect_timeout`.
 pub(super) async fn dial(
     options: &Options,
@@ -53,13 +67,7 @@ pub(super) async fn dial(
 ) -> Result<DialledConnection, DialError> {
     let connect_timeout = options.connect_timeout;
     let dialling = async {
-        let connect_error = |error| DialError::Connect { address: address.clone(), error };
-        let tls_error = |error| DialError::Tls { address: address.clone(), error };
-        let raw_stream = options.transport.dial(address).await.map_err(connect_error)?;
-        let SplitStream { reader, writer } = match &options.tls {
-            Some(tls) => tls.connect(raw_stream, &options.cluster_name, node).await.map_err(tls_error)?,
-            None => raw_stream,
-        };
+        let SplitStream { reader, writer } = open_stream(options, node, address).await?;
 
         let reader = FrameReader::new(reader, options.frame_bytes_max, counters);
         let established = send_hello(reader, writer, options, node).await;
@@ -67,7 +75,7 @@ pub(super) async fn dial(
             HelloError::Read(ReadError::Io(io_error))
                 if let Some(rejection) = HandshakeError::from_alert(io_error) =>
             {
-                tls_error(rejection)
+                DialError::Tls { address: address.clone(), error: rejection }
             }
             _ => DialError::Hello { address: address.clone(), error },
         })

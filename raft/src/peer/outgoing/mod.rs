@@ -14,6 +14,7 @@ mod pending_requests;
 mod send_snapshot;
 mod voter_instances;
 
+pub(super) use dial::open_stream;
 pub use match_index::MatchIndex;
 pub use network::{NetworkFactory, RaftClient};
 pub use peer::RefusedDialTimes;

@@ -68,7 +68,7 @@ impl PeerPool {
         Self { inner: Arc::new(inner) }
     }
 
-    pub(super) fn options(&self) -> &Options {
+    pub(crate) fn options(&self) -> &Options {
         &self.inner.options
     }
 

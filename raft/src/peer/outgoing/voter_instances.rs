@@ -34,13 +34,15 @@ pub(super) fn voters_in_entries(entries: &[Entry]) -> Vec<NodeId> {
     memberships.flat_map(|membership| membership.voter_ids()).collect()
 }
 
-/// Sends the instance ids of `voters`, and waits until the follower has stored them.
+/// Sends the instance ids of `voters`, and waits until the follower has stored them. It also sends those of the nodes
+/// that have rejoined, so that no later leader takes a retired directory for a learner.
 pub(super) async fn send_voter_instances(
     connection: &Arc<PeerConnection>,
     options: &Options,
     voters: &[NodeId],
 ) -> Result<(), Error> {
     let mut instance_ids = options.peer_registry.instance_ids(voters);
+    instance_ids.extend(options.peer_registry.rejoined_instance_ids());
     instance_ids.remove(&connection.node);
     instance_ids.retain(|node, id| lock(&connection.sent_instance_ids).get(node) != Some(id));
     if instance_ids.is_empty() {

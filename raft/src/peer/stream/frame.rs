@@ -34,6 +34,10 @@ pub enum FrameKind {
     Ping = 4,
     /// Keepalive response.
     Pong = 5,
+    /// Answers a hello, if the node waits to rejoin.
+    Application = 6,
+    /// Answers an application.
+    Verdict = 7,
     /// Appends Raft log entries. The appends of one shard stay in order.
     Append = 16,
     /// An append without entries. Overtakes queued appends.
@@ -67,6 +71,8 @@ impl FrameKind {
             3 => Self::Reject,
             4 => Self::Ping,
             5 => Self::Pong,
+            6 => Self::Application,
+            7 => Self::Verdict,
             16 => Self::Append,
             17 => Self::Heartbeat,
             18 => Self::Vote,

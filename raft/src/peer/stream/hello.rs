@@ -22,7 +22,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
 use super::{Frame, FrameHeader, FrameKind, FrameReader, OutgoingFrame, ReadError};
 use crate::peer::instance_registry::RegisterError;
-use crate::peer::{Dispute, Options, tls};
+use crate::peer::{Dispute, Eviction, Options, tls};
 use crate::types::NodeId;
 
 /// Identifies the peer protocol.
@@ -34,6 +34,9 @@ const HELLO_BYTES_MAX: usize = 1024;
 /// remote node. The mark is in the frame header because release 0.1.0 ignores a hello's request id, but
 /// cannot decode a longer [`Hello`].
 const PROBE_REQUEST_ID: u64 = 1;
+/// The shard in the header of a rejection that concerns only the data directory, and not the node id. Releases up to
+/// 0.5.0 send 0 there and ignore it.
+const MAY_REJOIN_SHARD: u16 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Hello {
@@ -55,6 +58,32 @@ pub(crate) struct HelloRejection {
     pub(crate) is_permanent: bool,
 }
 
+impl Hello {
+    fn new(options: &Options, to: NodeId) -> Hello {
+        Hello {
+            magic: MAGIC,
+            protocol_version: PROTOCOL_VERSION,
+            cluster_name: options.cluster_name.clone(),
+            from: options.node,
+            to,
+            instance_id: options.peer_registry.own_instance_id(),
+        }
+    }
+}
+
+/// A hello whose sender has the certificate of the node that it claims to be.
+pub(crate) struct ReceivedHello {
+    hello: Hello,
+    is_probe: bool,
+}
+
+impl ReceivedHello {
+    /// Fails unless the hello is meant for this node of this cluster.
+    pub(crate) fn check_addressee(&self, options: &Options) -> Result<(), HelloError> {
+        describe_mismatch(&self.hello, options).map_or(Ok(()), |mismatch| Err(HelloError::Mismatch(mismatch)))
+    }
+}
+
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HelloError {
     #[error("the hello timed out after {0:?}")]
@@ -70,7 +99,9 @@ pub(crate) enum HelloError {
     #[error("rejected by the peer: {0}")]
     Rejected(String),
     #[error("rejected by a peer that may itself be stale: {reason}")]
-    Disputed { reason: String, demands_exit: bool },
+    Disputed { reason: String, demands_exit: bool, may_rejoin: bool },
+    #[error("the peer waits to rejoin the cluster")]
+    Applying,
     #[error("{0}")]
     Mismatch(String),
     #[error("the peer claims to be node {from} of cluster {cluster:?}, but its certificate does not match")]
@@ -86,9 +117,10 @@ pub(crate) enum HelloError {
 impl HelloError {
     pub(crate) fn dispute(&self) -> Option<Dispute> {
         match self {
-            HelloError::Disputed { reason, demands_exit } => {
-                Some(Dispute::Rejected { reason: reason.clone(), demands_exit: *demands_exit })
+            &HelloError::Disputed { ref reason, demands_exit, may_rejoin } => {
+                Some(Dispute::Rejected { reason: reason.clone(), demands_exit, may_rejoin })
             }
+            HelloError::Applying => Some(Dispute::PeerApplies),
             HelloError::Registry(RegisterError::InstanceMismatch { .. }) => Some(Dispute::PeerChanged),
             _ => None,
         }
@@ -101,7 +133,6 @@ impl HelloError {
 /// handled.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct UnregisteredPeer {
-    pub(crate) instance_id: u128,
     /// Whether the dialler only inspects this node, and may belong to another cluster of the same name.
     pub(crate) is_probe: bool,
 }
@@ -111,6 +142,7 @@ pub(crate) struct UnregisteredPeer {
 pub(crate) struct EstablishedConnection<R, W> {
     /// The node at the other end.
     pub(crate) node: NodeId,
+    pub(crate) instance_id: u128,
     /// `None` on an outgoing connection.
     pub(crate) unregistered_peer: Option<UnregisteredPeer>,
     pub(crate) reader: FrameReader<R>,
@@ -129,14 +161,7 @@ where
     W: AsyncWrite + Unpin,
 {
     reader.set_frame_bytes_max(HELLO_BYTES_MAX);
-    let hello = Hello {
-        magic: MAGIC,
-        protocol_version: PROTOCOL_VERSION,
-        cluster_name: options.cluster_name.clone(),
-        from: options.node,
-        to,
-        instance_id: options.peer_registry.own_instance_id(),
-    };
+    let hello = Hello::new(options, to);
 
     let request_id = if options.peer_registry.is_detached() { PROBE_REQUEST_ID } else { 0 };
     write_hello_frame(
@@ -150,6 +175,7 @@ where
     let welcome = match response.header.kind {
         FrameKind::Welcome => decode_welcome(&response, &hello)?,
         FrameKind::Reject => return Err(handle_rejection(&response, options, to)),
+        FrameKind::Application => return Err(HelloError::Applying),
         kind => return Err(HelloError::WrongProtocol(format!("unexpected first frame {kind:?}"))),
     };
     options.peer_registry.register(welcome.from, welcome.instance_id).await?;
@@ -157,7 +183,44 @@ where
     let node = welcome.from;
     reader.set_frame_bytes_max(options.frame_bytes_max);
     reader.read_count = options.read_counts.counter(node);
-    Ok(EstablishedConnection { node, unregistered_peer: None, reader, writer })
+    Ok(EstablishedConnection {
+        node,
+        instance_id: welcome.instance_id,
+        unregistered_peer: None,
+        reader,
+        writer,
+    })
+}
+
+/// Writes a hello on which node `to` does not register this node.
+pub(crate) async fn write_probe<W: AsyncWrite + Unpin>(
+    writer: &mut W,
+    options: &Options,
+    to: NodeId,
+) -> std::io::Result<()> {
+    let header = FrameHeader::without_shard_or_deadline(FrameKind::Hello, PROBE_REQUEST_ID);
+    write_hello_frame(writer, header, codec::encode(&Hello::new(options, to))).await
+}
+
+/// Reads the hello on an incoming connection.
+pub(crate) async fn read_hello<R: AsyncRead + Unpin>(
+    reader: &mut FrameReader<R>,
+    options: &Options,
+    certificate: Option<&CertificateDer<'_>>,
+) -> Result<ReceivedHello, HelloError> {
+    reader.set_frame_bytes_max(HELLO_BYTES_MAX);
+    let first_frame = reader.next().await?.ok_or(HelloError::Closed)?;
+    let hello = decode_hello(&first_frame)?;
+
+    if certificate.is_some_and(|certificate| {
+        !tls::certificate_identifies_node(certificate, &options.cluster_name, hello.from)
+    }) {
+        return Err(HelloError::CertificateMismatch {
+            from: hello.from,
+            cluster: options.cluster_name.clone(),
+        });
+    }
+    Ok(ReceivedHello { hello, is_probe: first_frame.header.request_id == PROBE_REQUEST_ID })
 }
 
 /// Reads the hello on an incoming connection, then welcomes or rejects the peer. A peer whose certificate
@@ -172,32 +235,21 @@ where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin,
 {
-    reader.set_frame_bytes_max(HELLO_BYTES_MAX);
-    let first_frame = reader.next().await?.ok_or(HelloError::Closed)?;
-    let hello = decode_hello(&first_frame)?;
+    let received = read_hello(&mut reader, options, certificate).await?;
+    let validation = validate_hello(&received, options);
+    let ReceivedHello { hello, is_probe } = received;
 
-    if certificate.is_some_and(|certificate| {
-        !tls::certificate_identifies_node(certificate, &options.cluster_name, hello.from)
-    }) {
-        return Err(HelloError::CertificateMismatch {
-            from: hello.from,
-            cluster: options.cluster_name.clone(),
-        });
-    }
-
-    let is_probe = first_frame.header.request_id == PROBE_REQUEST_ID;
-    if let Err(error) = validate_hello(&hello, options) {
+    if let Err(error) = validation {
         let registry = &options.peer_registry;
         let is_excluded = matches!(&error, HelloError::Registry(cause) if cause.is_permanent());
         let is_permanent = is_excluded && (is_probe || registry.is_voter());
         let sender = if is_excluded { fingerprint(registry.own_instance_id()) } else { 0 };
         let rejection = HelloRejection { reason: error.to_string(), is_permanent };
-        write_hello_frame(
-            &mut writer,
-            FrameHeader::without_shard_or_deadline(FrameKind::Reject, sender),
-            codec::encode(&rejection),
-        )
-        .await?;
+        let mut header = FrameHeader::without_shard_or_deadline(FrameKind::Reject, sender);
+        if matches!(&error, HelloError::Registry(cause) if cause.concerns_directory()) {
+            header.shard = MAY_REJOIN_SHARD;
+        }
+        write_hello_frame(&mut writer, header, codec::encode(&rejection)).await?;
         writer.shutdown().await?;
 
         // If the registry rejects a probe permanently, report that the probe came from another cluster. The
@@ -209,9 +261,8 @@ where
         });
     }
 
-    let unregistered_peer = Some(UnregisteredPeer { instance_id: hello.instance_id, is_probe });
-    let instance_id = options.peer_registry.own_instance_id();
-    let welcome = Hello { from: hello.to, to: hello.from, instance_id, ..hello };
+    let unregistered_peer = Some(UnregisteredPeer { is_probe });
+    let welcome = Hello::new(options, hello.from);
     write_hello_frame(
         &mut writer,
         FrameHeader::without_shard_or_deadline(FrameKind::Welcome, 0),
@@ -221,14 +272,18 @@ where
 
     reader.set_frame_bytes_max(options.frame_bytes_max);
     reader.read_count = options.read_counts.counter(welcome.to);
-    Ok(EstablishedConnection { node: welcome.to, unregistered_peer, reader, writer })
+    Ok(EstablishedConnection {
+        node: hello.from,
+        instance_id: hello.instance_id,
+        unregistered_peer,
+        reader,
+        writer,
+    })
 }
 
-fn validate_hello(hello: &Hello, options: &Options) -> Result<(), HelloError> {
-    match describe_mismatch(hello, options) {
-        Some(mismatch) => Err(HelloError::Mismatch(mismatch)),
-        None => Ok(options.peer_registry.verify(hello.from, hello.instance_id)?),
-    }
+fn validate_hello(received: &ReceivedHello, options: &Options) -> Result<(), HelloError> {
+    received.check_addressee(options)?;
+    Ok(options.peer_registry.verify(received.hello.from, received.hello.instance_id)?)
 }
 
 fn decode_hello(frame: &Frame) -> Result<Hello, HelloError> {
@@ -288,12 +343,14 @@ fn handle_rejection(response: &Frame, options: &Options, peer: NodeId) -> HelloE
     let registry = &options.peer_registry;
     let sender = response.header.request_id;
     let is_registered = registry.instance_ids(&[peer]).into_values().any(|id| fingerprint(id) == sender);
+    let may_rejoin = response.header.shard == MAY_REJOIN_SHARD;
+
     match codec::decode::<HelloRejection>(&response.body) {
         Ok(HelloRejection { reason, is_permanent }) => {
             if is_permanent && (is_registered || registry.is_detached()) {
-                registry.evict(&reason);
+                registry.evict_with(Eviction { reason: reason.clone(), may_rejoin });
             } else if is_permanent || sender != 0 {
-                return HelloError::Disputed { reason, demands_exit: is_permanent };
+                return HelloError::Disputed { reason, demands_exit: is_permanent, may_rejoin };
             }
             HelloError::Rejected(reason)
         }
@@ -301,7 +358,7 @@ fn handle_rejection(response: &Frame, options: &Options, peer: NodeId) -> HelloE
     }
 }
 
-pub(super) async fn write_hello_frame<W: AsyncWrite + Unpin>(
+pub(crate) async fn write_hello_frame<W: AsyncWrite + Unpin>(
     writer: &mut W,
     header: FrameHeader,
     body: Vec<u8>,

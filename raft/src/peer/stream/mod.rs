@@ -21,7 +21,10 @@ pub(crate) use frame::{Frame, FrameBody, FrameHeader, OutgoingFrame, body_bytes_
 pub(crate) use hello::Hello;
 #[cfg(feature = "fuzzing")]
 pub(crate) use hello::HelloRejection;
-pub(crate) use hello::{EstablishedConnection, HelloError, UnregisteredPeer, accept_hello, send_hello};
+pub(crate) use hello::{
+    EstablishedConnection, HelloError, UnregisteredPeer, accept_hello, read_hello, send_hello,
+    write_hello_frame, write_probe,
+};
 pub(crate) use packet_check::{check_full_packets, pong_body};
 pub(crate) use read::{FrameReader, ReadError, ReadProgress};
 pub(crate) use send_queue::{Priority, SendQueue, new_send_queue};
