@@ -12,6 +12,7 @@ pub fn build_node_config(config: &Config, node: &NodeSection) -> NodeConfig {
         peer_addresses: config.peer_addresses(),
         node_attributes: config.nodes.iter().map(|node| (node.id, node.attributes.clone())).collect(),
         is_bootstrap_allowed: config.cluster.bootstrap,
+        auto_heal_after: config.cluster.auto_heal.then_some(config.cluster.auto_heal_after),
         replica_count: config.replica_count(),
         shard_count: config.cluster.shards,
         data_dir: node.data_dir.clone(),

@@ -97,6 +97,10 @@ pub struct ClusterSection {
     pub keep_events: bool,
     /// Whether nodes without data may create a new cluster.
     pub bootstrap: bool,
+    /// Whether nodes rejoin, and replicas move away from unreachable nodes, without an operator.
+    pub auto_heal: bool,
+    #[serde(deserialize_with = "duration::<_, 10_000, 2_592_000_000>")]
+    pub auto_heal_after: Duration,
     pub api_version: gateway::ApiVersion,
 }
 

@@ -73,10 +73,12 @@ pub enum Bug {
     DroppedFrameTrusted,
     /// Followers apply committed entries that their leader has not applied yet.
     FollowersApplyFirst,
+    /// A node that rejoins with a new data directory stays a voter, and so votes before it has caught up.
+    VoteBeforeCatchingUp,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 32] = [
+    pub const ALL: [Bug; 33] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -109,6 +111,7 @@ impl Bug {
         Bug::StaleLine,
         Bug::DroppedFrameTrusted,
         Bug::FollowersApplyFirst,
+        Bug::VoteBeforeCatchingUp,
     ];
 
     pub fn name(self) -> &'static str {
@@ -145,6 +148,7 @@ impl Bug {
             Bug::StaleLine => "stale-line",
             Bug::DroppedFrameTrusted => "dropped-frame-trusted",
             Bug::FollowersApplyFirst => "followers-apply-first",
+            Bug::VoteBeforeCatchingUp => "vote-before-catching-up",
         }
     }
 

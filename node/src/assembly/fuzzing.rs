@@ -11,6 +11,9 @@ use raft::replacement_history::ReplacementUpdate;
 use crate::base::log_entry;
 use crate::cluster::audit::replica_report::{ReportRequest, ReportResponse};
 use crate::cluster::failover::exit_poll::Candidacy;
+use crate::cluster::healing::healer::Obstacles;
+use crate::cluster::healing::messages::{Application, Verdict};
+use crate::cluster::healing::new_directory::StoredAdmission;
 use crate::cluster::health::HealthReport;
 use crate::cluster::journal_repair::{FetchResponse, JournalRequest};
 use crate::cluster::log_doubt::{LogReport, ReplicaInDoubt};
@@ -66,6 +69,10 @@ fn count_accepting_decoders(body: &[u8]) -> usize {
         codec::decode::<ChangesPage>(body).is_ok(),
         codec::decode::<Option<Candidacy>>(body).is_ok(),
         codec::decode::<HealthReport>(body).is_ok(),
+        codec::decode::<Application>(body).is_ok(),
+        codec::decode::<Verdict>(body).is_ok(),
+        codec::decode::<StoredAdmission>(body).is_ok(),
+        codec::decode::<Obstacles>(body).is_ok(),
         codec::decode::<LogReport>(body).is_ok(),
         codec::decode::<Option<LogTimeReport>>(body).is_ok(),
         codec::decode::<Vec<ReplicaInDoubt>>(body).is_ok(),

@@ -10,7 +10,7 @@ mod sample_messages;
 pub(crate) mod start;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
-mod tests;
+pub(crate) mod tests;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use std::time::Duration;
 use engine::ShardId;
 use raft::data_dir::DataDir;
 use raft::log::{self, Log};
-use raft::peer::{PeerPool, PeerRegistry, PeerServer};
+use raft::peer::{self, PeerPool, PeerRegistry, PeerServer};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -27,6 +27,7 @@ use crate::backup::Backups;
 use crate::base::config::Config;
 use crate::base::randomness_beacon::{BeaconFetchStats, RandomnessBeacon};
 use crate::cluster::failover::leadership;
+use crate::cluster::healing::messages::DataLoss;
 use crate::cluster::health::Health;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::memory_shortage::MemoryRoom;
@@ -43,12 +44,22 @@ use crate::reads::remote_cache::RemoteShardCache;
 use crate::replica::lane_requests::LanesHandle;
 use crate::replica::payment_tasks::PaymentTaskQueue;
 use crate::replica::product_cache::ProductCache;
-use crate::replica::replicas::Replicas;
+use crate::replica::replicas::{ReplicaSlot, Replicas};
 use crate::route::ShardRouter;
 use crate::storage::order_archive::Archive;
 
 /// Interval between checks for connected peers during the shutdown leadership transfer.
 const PEER_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Why a node must stop.
+#[derive(Clone, Debug)]
+pub struct Eviction {
+    pub reason: String,
+    /// `Some` if only the data directory is excluded, so that the node can [apply] to rejoin.
+    ///
+    /// [apply]: crate::cluster::healing::applicant::apply
+    pub loss: Option<DataLoss>,
+}
 
 /// The handles of a running node's subsystems.
 pub struct Node {
@@ -104,10 +115,13 @@ impl Node {
         self.raft_log.stats()
     }
 
-    /// Waits until a peer reports that this node was replaced or is registered with a different data
-    /// directory, and returns the reason. The node's data is then invalid, so the process must exit.
-    pub async fn wait_for_eviction(&self) -> String {
-        self.peer_registry.wait_for_eviction().await
+    /// Waits until the cluster excludes this node or its data directory. The node must then stop.
+    pub async fn wait_for_eviction(&self) -> Eviction {
+        let peer::Eviction { reason, may_rejoin } = self.peer_registry.wait_for_eviction().await;
+
+        let is_empty = self.replicas.slots().iter().all(ReplicaSlot::has_never_had_data);
+        let loss = if is_empty { DataLoss::Empty } else { DataLoss::Rejected };
+        Eviction { reason, loss: may_rejoin.then_some(loss) }
     }
 
     /// Returns whether this node and its connected peers form a quorum of at least one shard. If not, the

@@ -28,6 +28,7 @@ use crate::cluster::failover::exit_poll::{LeaderExitCall, candidacy_after_exit};
 use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::failover::silence::SilentLeaders;
+use crate::cluster::healing::healer::{HealingObstaclesCall, RetirementPointCall};
 use crate::cluster::health::{FullHealthCall, Health, HealthCall, HealthReport};
 use crate::cluster::journal_repair::{self, EventJournalCall};
 use crate::cluster::log_doubt::{self, CommitBlankCall, DoubtsCall, LogReportCall};
@@ -132,6 +133,13 @@ impl NodePeerRequestHandler {
             }
             ReplicaMoveProgressCall::KIND => {
                 ReplicaMoveProgressCall::respond(&coordinator.lock_move_stages())
+            }
+            RetirementPointCall::KIND => {
+                let node = RetirementPointCall::request(&body)?;
+                RetirementPointCall::respond(&coordinator.retirement_point_as_leader(shard, node).await)
+            }
+            HealingObstaclesCall::KIND => {
+                HealingObstaclesCall::respond(&coordinator.lock_healing().obstacles)
             }
             StateMachineVersionCall::KIND => {
                 StateMachineVersionCall::respond(&self.config.max_state_machine_version)

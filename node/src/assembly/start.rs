@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, join_all, try_join};
-use raft::data_dir::{DataDir, DataDirOwner};
+use raft::data_dir::DataDir;
 use raft::disk::Disk;
 use raft::fatal_exit::abort_on_panic;
 use raft::log::{self, Log, LogHandle};
@@ -25,6 +25,7 @@ use crate::base::error::Error;
 use crate::cluster::audit::{consistency_check, log_loss_check};
 use crate::cluster::failover::silence::SilentLeaders;
 use crate::cluster::failover::{balancing, fast_failover, leadership, silence};
+use crate::cluster::healing::new_directory;
 use crate::cluster::health::Health;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::membership::{bootstrap, eviction, state_machine_upgrade};
@@ -116,12 +117,8 @@ impl Node {
             draw_entries_per_command,
         } = env;
 
-        let data_dir_owner = DataDirOwner {
-            cluster: config.cluster_name.clone(),
-            node: config.node,
-            shard_count: config.shard_count,
-        };
-        let data_dir = DataDir::open(&disk, &config.data_dir, &data_dir_owner)?;
+        new_directory::install_if_admitted(&disk, &config)?;
+        let data_dir = DataDir::open(&disk, &config.data_dir, &config.data_dir_owner())?;
 
         let log_options = log::Options {
             segment_bytes: config.segment_bytes,
@@ -275,6 +272,7 @@ impl Node {
             peer_registry: peer_registry.clone(),
             archive: archive.clone(),
             replica_move_stages: Arc::default(),
+            healing: Arc::default(),
         };
 
         let file_repair =

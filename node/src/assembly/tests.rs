@@ -12,7 +12,7 @@ use crate::base::config::{Config, RaftTiming};
 
 const SHARD: ShardId = ShardId(0);
 
-fn node_config(
+pub(crate) fn node_config(
     node: NodeId,
     peer_addresses: BTreeMap<NodeId, String>,
     replica_count: u16,
@@ -40,6 +40,7 @@ fn node_config(
         retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
         journal_retention: crate::base::config::JournalRetention::default(),
         archive_after: None,
+        auto_heal_after: None,
         is_bootstrap_allowed: true,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }

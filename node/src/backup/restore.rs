@@ -14,7 +14,7 @@ use engine::lane::{LaneView, SharedProductState};
 use engine::lanes::{LaneReset, lane_shard};
 use engine::{Feature, MAX_STATE_MACHINE_VERSION, ProductId, Shard, ShardId, UnixMillis};
 use openraft::BasicNode;
-use raft::data_dir::{DataDir, DataDirOwner};
+use raft::data_dir::DataDir;
 use raft::disk::{Disk, ReadOnlyDisk, RealDisk};
 use raft::snapshot::{self, SnapshotFile, SnapshotStore, SnapshotWriter};
 use raft::types::{LeaderId, LogId, NodeId, SnapshotMeta, StoredMembership};
@@ -178,12 +178,7 @@ pub fn restore(
         std::fs::remove_dir_all(&staging_dir).map_err(io_error("remove", &staging_dir))?;
     }
 
-    let owner = DataDirOwner {
-        cluster: config.cluster_name.clone(),
-        node: config.node,
-        shard_count: config.shard_count,
-    };
-    let data_dir = DataDir::open(&disk, &staging_dir, &owner)?;
+    let data_dir = DataDir::open(&disk, &staging_dir, &config.data_dir_owner())?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
     let _throttle_bypass = store.throttle_bypass().engage();
 
@@ -191,7 +186,7 @@ pub fn restore(
     if placements.iter().any(|placement| !placement.voters.contains(&config.node)) {
         // Record that every shard already exists. Some shards are assigned only to other nodes. If the
         // operator restored none of those nodes, they would otherwise create such a shard as new and empty.
-        mark_all_shards_existing(Arc::clone(&disk), &staging_dir, config.shard_count)
+        mark_all_shards_existing(Arc::clone(&disk), &staging_dir, config.shard_count, Default::default())
             .map_err(io_error("write to", &staging_dir))?;
     }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use engine::ShardId;
 use engine::limits::DRAW_ALLOCATION_ENTRIES_MAX;
+use raft::data_dir::DataDirOwner;
 use raft::disk::{Disk, RealDisk};
 use raft::log::{FatalErrorHook, WriteMode};
 use raft::peer::{TcpTransport, Tls, Transport};
@@ -32,6 +33,9 @@ pub struct Config {
     pub node_attributes: BTreeMap<NodeId, NodeAttributes>,
     /// Whether this node may create a new cluster if neither it nor its peers have data.
     pub is_bootstrap_allowed: bool,
+    /// How long a node may be unreachable before its replicas move. `None` also keeps this node from rejoining by
+    /// itself.
+    pub auto_heal_after: Option<Duration>,
     /// Number of replicas of each shard in a new cluster.
     pub replica_count: u16,
     /// Number of shards. Fixed when the cluster is created.
@@ -119,6 +123,9 @@ impl Config {
     /// Default for [`Config::retained_entry_count`]: about one second of writes on a busy shard.
     pub const DEFAULT_RETAINED_ENTRY_COUNT: u64 = 256;
 
+    /// Default for [`Config::auto_heal_after`], if healing is on.
+    pub const DEFAULT_AUTO_HEAL_AFTER: Duration = Duration::from_secs(600);
+
     /// Maximum number of nodes in a cluster, including gateways.
     pub const NODES_MAX: usize = 128;
 
@@ -139,6 +146,10 @@ impl Config {
 
     pub fn role(&self) -> Role {
         self.attributes_of(self.node).role
+    }
+
+    pub(crate) fn data_dir_owner(&self) -> DataDirOwner {
+        DataDirOwner { cluster: self.cluster_name.clone(), node: self.node, shard_count: self.shard_count }
     }
 
     /// Returns the configured storage nodes with their zones.

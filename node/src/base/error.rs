@@ -44,6 +44,10 @@ pub enum Error {
     /// be removed.
     #[error("cannot complete the deletion of a replica: {0}")]
     ReplicaDeletion(#[source] io::Error),
+    #[error("cannot set the old files aside and create the new data directory: {0}")]
+    NewDirectory(#[source] io::Error),
+    #[error(transparent)]
+    Blocking(#[from] raft::blocking::BlockingError),
     #[error("invalid election timing: {0}")]
     ElectionTiming(#[from] openraft::ConfigError),
     #[error("shard {shard} failed to start: {reason}")]

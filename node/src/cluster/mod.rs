@@ -3,6 +3,7 @@
 pub(crate) mod archive_calls;
 pub(crate) mod audit;
 pub(crate) mod failover;
+pub mod healing;
 pub mod health;
 pub(crate) mod journal_repair;
 pub(crate) mod log_doubt;

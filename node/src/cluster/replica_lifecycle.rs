@@ -44,7 +44,7 @@ impl ReplicaLifecycle {
                     .get(usize::from(slot.shard.0))
                     .is_some_and(|shard| shard.voters.contains(&config.node));
             if state.has_snapshot()
-                || !has_never_had_replica_data(slot)
+                || !slot.has_never_had_data()
                 || (is_initial_voter && !self.cluster_view.is_raft_group_known(slot.shard))
             {
                 self.start(slot, state).await?;
@@ -103,7 +103,7 @@ impl ReplicaLifecycle {
         };
 
         let mut result = Ok(());
-        if !has_never_had_replica_data(slot) {
+        if !slot.has_never_had_data() {
             result = self.store.delete(slot, removal_index).await.map_err(Error::ReplicaDeletion);
             if result.is_ok() {
                 info!(shard = %slot.shard, "deleted the replica, because the shard has moved to other nodes");
@@ -136,10 +136,12 @@ impl ReplicaLifecycle {
     }
 
     /// Returns the log index of the shard's current membership, if the shard's leader confirms that this node
-    /// is not a member.
+    /// is not a member. A retired directory keeps its replicas, so that they are set aside with it.
     async fn confirm_removal(&self, shard: ShardId) -> Option<u64> {
         let members = self.cluster_view.fetch_confirmed_members(shard).await?;
-        members.log_index.filter(|_| !members.contains(self.deps.config.node))
+        members
+            .log_index
+            .filter(|_| !members.contains(self.deps.config.node) && !self.cluster_view.is_directory_retired())
     }
 
     async fn open(&self, slot: &ReplicaSlot, stop: &CancellationToken) -> Result<(), Error> {
@@ -166,10 +168,4 @@ impl ReplicaLifecycle {
         self.replicas.set_replica(slot, Some(replica));
         Ok(())
     }
-}
-
-/// Returns whether this node has never voted or stored an entry in the shard's Raft group, and has never
-/// deleted a replica of the shard.
-fn has_never_had_replica_data(slot: &ReplicaSlot) -> bool {
-    slot.log.vote().is_none() && slot.log.last_log_id().is_none() && !slot.has_tombstone()
 }

@@ -98,6 +98,12 @@ impl ReplicaSlot {
     pub(crate) fn has_tombstone(&self) -> bool {
         self.tombstone.borrow().is_some()
     }
+
+    /// Returns whether this node has never voted or stored an entry in the shard's Raft group, and has never
+    /// deleted a replica of the shard.
+    pub(crate) fn has_never_had_data(&self) -> bool {
+        self.log.vote().is_none() && self.log.last_log_id().is_none() && !self.has_tombstone()
+    }
 }
 
 /// One [`ReplicaSlot`] per shard. Clones share the slots.

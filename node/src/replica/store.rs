@@ -5,10 +5,12 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use openraft::storage::RaftLogStorage;
 use raft::blocking;
 use raft::disk::Disk;
 use raft::snapshot::SnapshotStore;
 use raft::tombstone::{Tombstone, TombstoneStore};
+use raft::types::Vote;
 
 use crate::replica::replicas::ReplicaSlot;
 use crate::storage::event_journal;
@@ -32,6 +34,7 @@ impl ReplicaStore {
             if slot.is_deleted() {
                 self.remove_data(slot).await?;
             }
+            raise_vote_to_tombstone(slot).await?;
         }
         Ok(())
     }
@@ -99,4 +102,17 @@ impl ReplicaStore {
     fn tombstone_store(&self) -> TombstoneStore {
         TombstoneStore::new(Arc::clone(&self.disk), &self.data_dir)
     }
+}
+
+/// A directory that a rejoin has created has tombstones, but no votes. It must not follow a leader from before them, which
+/// would count it as the node's old directory.
+async fn raise_vote_to_tombstone(slot: &ReplicaSlot) -> io::Result<()> {
+    let Some(last_log_id) = slot.tombstone().and_then(|tombstone| tombstone.last_log_id) else {
+        return Ok(());
+    };
+    if slot.log.vote().is_some_and(|vote| vote.leader_id >= last_log_id.leader_id) {
+        return Ok(());
+    }
+
+    slot.log.clone().save_vote(&Vote { leader_id: last_log_id.leader_id, committed: false }).await
 }

@@ -105,6 +105,7 @@ pub(crate) fn node_config(node: u64, peer_addresses: BTreeMap<u64, String>, data
         retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
         journal_retention: node::JournalRetention::default(),
         archive_after: None,
+        auto_heal_after: None,
         is_bootstrap_allowed: true,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }

@@ -65,3 +65,11 @@ pub(super) async fn pinned_results(case: &Case<'_>) {
     send_pinned(&format!("POST {order}/refunds"), json!({"restock": true})).await;
     case.expect(&case.ok(&format!("GET {order}"), EMPTY).await["returned_quantity"], json!([1, 2]));
 }
+
+pub(super) async fn self_healing(case: &Case<'_>) {
+    let response =
+        case.call("PUT cluster/change", json!({"type": "rejoin", "node": 2, "dry_run": true})).await;
+
+    case.expect(&response.status.into(), json!([409, 200]));
+    assert!(case.is_active || response.str_field("detail").contains("finish the upgrade"), "{response:?}");
+}

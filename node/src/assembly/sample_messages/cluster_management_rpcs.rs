@@ -8,11 +8,15 @@ use std::collections::BTreeMap;
 
 use engine::ShardId;
 use raft::members::Members;
+use raft::peer::{FrameKind, PeerRegistry};
 use raft::replacement_history::ReplacementHistory;
 use raft::sample_messages::FrameSample;
 
 use super::{call, empty_call};
 use crate::base::config::Role;
+use crate::cluster::healing::healer::{HealingObstaclesCall, Obstacles, RetirementPointCall};
+use crate::cluster::healing::messages::{Admission, Application, DataLoss, Verdict};
+use crate::cluster::healing::records::{Cure, HealingRecords, RejoinRecord};
 use crate::cluster::log_doubt::{
     AbsentVoters, CommitBlankCall, DoubtsCall, LogPosition, LogReport, LogReportCall, ReplicaInDoubt,
 };
@@ -48,7 +52,7 @@ pub(super) fn samples() -> Vec<FrameSample> {
         closing: ["hat".to_owned()].into(),
     };
 
-    vec![
+    let mut samples = vec![
         call::<PollClusterViewCall>("call: directory", request),
         FrameSample::response("directory update: add", cluster_view_update(add_node_change)),
         FrameSample::response(
@@ -75,6 +79,49 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("doubts", vec![doubt]),
         call::<LogTimeCall>("call: log time", LogTimeAction::Advance),
         FrameSample::response("log time", Some(LogTimeReport { offset_ms: -120_000, step: Some(due_work) })),
+    ];
+    samples.extend(healing_samples(LogPosition { leader, index: 90_001 }));
+    samples
+}
+
+fn healing_samples(point: LogPosition) -> Vec<FrameSample> {
+    let application = Application {
+        loss: DataLoss::Rejected,
+        instance_id: Some(7 << 100),
+        is_automatic: true,
+        shard_count: 513,
+        obstacle: Some("no room".to_owned()),
+    };
+    let admission = Admission {
+        instance_id: 8 << 100,
+        retirement_points: vec![point],
+        registry: PeerRegistry::in_memory(300).copy_for(2, 300),
+        peer_addresses: [(300, "c:9080".to_owned())].into(),
+    };
+
+    let mut update = cluster_view_update(ClusterChange::Heal { cure: Cure::Evacuate, node: 2 });
+    let record = RejoinRecord {
+        generation: 300,
+        is_retiring: true,
+        is_requested: false,
+        streak: 2,
+        started_at_ms: 90_000,
+    };
+    update.layout.as_mut().unwrap().healing =
+        HealingRecords { rejoins: [(1, record)].into(), evacuated_nodes: [2].into() };
+
+    vec![
+        FrameSample::with_codec(FrameKind::Application, "application", application),
+        FrameSample::with_codec(FrameKind::Verdict, "verdict: wait", Verdict::Wait("no room".to_owned())),
+        FrameSample::with_codec(FrameKind::Verdict, "verdict: admit", Verdict::Admit(admission)),
+        FrameSample::response(
+            "directory update: rejoin",
+            cluster_view_update(ClusterChange::Rejoin { node: 2 }),
+        ),
+        FrameSample::response("directory update: heal", update),
+        call::<RetirementPointCall>("call: retirement point", 300),
+        empty_call::<HealingObstaclesCall>("call: healing obstacles"),
+        FrameSample::response("healing obstacles", Obstacles::from([(300, "no room".to_owned())])),
     ]
 }
 
@@ -103,6 +150,7 @@ fn cluster_view_update(request: ClusterChange) -> FeedUpdate {
         nodes: [(1, layout_node(Some("west"), Role::Storage)), (2, layout_node(None, Role::Gateway))].into(),
         former_addresses: Default::default(),
         preferred_leaders: vec![1, 300],
+        healing: Default::default(),
         active_change: Some(ActiveChange {
             request,
             moves: replica_moves,

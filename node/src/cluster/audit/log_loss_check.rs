@@ -17,6 +17,9 @@ use crate::replica::Replica;
 use crate::replica::replicas::Replicas;
 use crate::replica::shard::request::LeaderTerm;
 
+/// Tells the marker of an outdated node from that of a diverged one. Every release writes it.
+pub(crate) const LOST_ENTRIES: &str = "lost acknowledged entries";
+
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for the leader's response. A slower leader is asked again at the next check.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(800);
@@ -110,13 +113,13 @@ fn exit_on_loss(replica: &Replica, loss: LogLoss, divergence_marker: &Divergence
     let node = *replica.raft.node_id();
     let LogLoss { leader_term, log_len, acked_index } = loss;
     let message = format!(
-        "node {node} lost acknowledged entries: its log of shard {shard} has {log_len} entries, but it \
+        "node {node} {LOST_ENTRIES}: its log of shard {shard} has {log_len} entries, but it \
          acknowledged entry {acked_index} to node {}; its data is an older copy or partly lost",
         leader_term.node
     );
     divergence_marker.write(&message);
     fatal_exit::exit_with_error(&format!(
-        "{message}; exiting, the cluster continues without this node: replace the node"
+        "{message}; exiting, the cluster continues without this node: replace the node, or let it rejoin"
     ));
 }
 

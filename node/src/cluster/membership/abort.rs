@@ -28,6 +28,10 @@ pub(super) fn plan_abort(
         return Ok(layout);
     }
 
+    if let Some(node) = aborted.as_ref().and_then(ActiveChange::healed_node) {
+        return Err(ChangeRefusal::HealingNotAbortable { node });
+    }
+
     let mut leaving_nodes = end_replacements(&mut layout, report);
     if let Some(aborted) = &aborted {
         leaving_nodes.extend(&aborted.joining_nodes);

@@ -54,7 +54,7 @@ impl MembershipCoordinator {
         };
 
         if stored_layout.is_none() || listed.peer_address != address {
-            self.check_nodes_upgraded(&report).await?;
+            self.check_nodes_upgraded(&report, Feature::AddressChanges.version()).await?;
             if let Some(gateway) = stopped_gateways.first().filter(|_| layout.former_addresses.is_empty()) {
                 return Err(ChangeError::Refused(format!(
                     "gateway {gateway} is not responding, so it may run an older release: start it, or remove it with \

@@ -8,6 +8,8 @@ use raft::types::NodeId;
 
 use crate::base::config::{Config, Role};
 use crate::base::placement;
+use crate::cluster::healing::policy;
+use crate::cluster::healing::records::Cure;
 use crate::cluster::membership::abort;
 use crate::cluster::membership::change_refusal::ChangeRefusal;
 use crate::cluster::membership::layout::{
@@ -29,8 +31,14 @@ pub(crate) fn plan_change(
         return abort::plan_abort(current_layout, cluster_report);
     }
 
+    if let ClusterChange::Heal { cure, node } = *request {
+        policy::check_cure(current_layout, cure, node, cluster_report)?;
+    }
+
     let mut layout = current_layout.clone();
+    let dropped = layout.active_change.take_if(|change| gives_way(change, request, cluster_report));
     let superseded = take_superseded_change(&mut layout, request, cluster_report)?;
+    layout.healing.evacuated_nodes.retain(|&node| !cluster_report.is_reachable(node));
     for (id, node) in &mut layout.nodes {
         if let Some(Ok(report)) = cluster_report.reports.get(id) {
             // Keep the stored address, which is known to work. Use the reported address only if none is
@@ -85,10 +93,14 @@ pub(crate) fn plan_change(
                 );
             }
         }
-        ClusterChange::Substitute { .. } if !is_superseding => {
-            return Err(ChangeRefusal::ChangeEnded);
-        }
         ClusterChange::Substitute { old, new, address } => {
+            if !is_superseding {
+                if dropped.is_none() && !current_layout.healing.evacuated_nodes.contains(old) {
+                    return Err(ChangeRefusal::ChangeEnded);
+                }
+                stored_request = ClusterChange::Remove { node: *old };
+            }
+
             add_nodes(&mut layout, &[(*new, address.clone())].into(), cluster_report)?;
             if layout.nodes[new].role == Role::Gateway {
                 return Err(ChangeRefusal::Gateway { node: *new });
@@ -96,7 +108,17 @@ pub(crate) fn plan_change(
             joining_nodes.insert(*new);
             leaving_nodes.insert(*old);
         }
-        ClusterChange::Abort | ClusterChange::SetAddress { .. } => unreachable!("planned elsewhere"),
+        ClusterChange::Heal { cure: Cure::Evacuate, node } => {
+            // An unreachable spare could not take a replica either.
+            let mut absent_nodes = cluster_report.unreachable_nodes();
+            absent_nodes.retain(|id| id == node || layout.nodes[id].role == Role::Storage);
+            layout.healing.evacuated_nodes.extend(absent_nodes);
+        }
+        ClusterChange::Heal { cure: Cure::Readmit, .. } => {}
+        ClusterChange::Abort
+        | ClusterChange::SetAddress { .. }
+        | ClusterChange::Rejoin { .. }
+        | ClusterChange::Heal { cure: Cure::Rejoin, .. } => unreachable!("planned elsewhere"),
         ClusterChange::Rebalance { replica_count } => {
             layout.replica_count = replica_count.unwrap_or(layout.replica_count)
         }
@@ -139,6 +161,10 @@ pub(crate) fn plan_change(
         }
     }
 
+    if matches!(request, ClusterChange::Heal { cure: Cure::Evacuate, .. }) {
+        policy::check_zones(&layout, &moves)?;
+    }
+
     layout.active_change = Some(ActiveChange {
         request: stored_request,
         moves,
@@ -149,6 +175,19 @@ pub(crate) fn plan_change(
     Ok(layout)
 }
 
+/// Returns whether `change` simply ends in favour of `request`. A cure or a rejoin adds and removes no node, so the next
+/// plan can start from wherever it has got to.
+fn gives_way(change: &ActiveChange, request: &ClusterChange, cluster_report: &ClusterReport) -> bool {
+    match (&change.request, request) {
+        (ClusterChange::Heal { .. }, _) => true,
+        (
+            ClusterChange::Rejoin { node: rejoining },
+            ClusterChange::Remove { node } | ClusterChange::Substitute { old: node, .. },
+        ) => node == rejoining || !cluster_report.is_reachable(*node),
+        _ => false,
+    }
+}
+
 /// Takes the change in progress out of `layout` if `request` may supersede it. A request may do so only if it
 /// removes or replaces a joining or unreachable node, so that a failed node never blocks the cluster. Any
 /// other request is refused while a change or a node replacement is in progress.
@@ -157,20 +196,20 @@ fn take_superseded_change(
     request: &ClusterChange,
     cluster_report: &ClusterReport,
 ) -> Result<Option<ActiveChange>, ChangeRefusal> {
-    match (layout.active_change.take(), request, cluster_report.replacements.unfinished_replacement()) {
-        (Some(change), ClusterChange::Remove { node } | ClusterChange::Substitute { old: node, .. }, _)
+    match (layout.active_change.take(), request) {
+        (Some(change), ClusterChange::Remove { node } | ClusterChange::Substitute { old: node, .. })
             if change.joining_nodes.contains(node) || !cluster_report.is_reachable(*node) =>
         {
             Ok(Some(change))
         }
-        (Some(change), ..) => Err(ChangeRefusal::ChangeInProgress { reason: change.conflict_reason() }),
-        (None, _, Some((old, new))) => Err(ChangeRefusal::ReplacementInProgress {
-            old,
-            new,
-            remedy: continue_replacement_remedy(old, new),
-        }),
-        (None, _, None) => Ok(None),
+        (Some(change), _) => Err(ChangeRefusal::ChangeInProgress { reason: change.conflict_reason() }),
+        (None, _) => check_no_replacement(cluster_report).map(|()| None),
     }
+}
+
+pub(crate) fn check_no_replacement(cluster_report: &ClusterReport) -> Result<(), ChangeRefusal> {
+    let Some((old, new)) = cluster_report.replacements.unfinished_replacement() else { return Ok(()) };
+    Err(ChangeRefusal::ReplacementInProgress { old, new, remedy: continue_replacement_remedy(old, new) })
 }
 
 /// Scales back the superseded change if, without `removed_node`, too few nodes remain to store the replicas.
@@ -286,6 +325,7 @@ fn check_node_and_replica_counts(
     }
     match request {
         _ if storage_node_count >= usize::from(replica_count) => Ok(()),
+        ClusterChange::Heal { .. } => Err(ChangeRefusal::NoSpare),
         ClusterChange::Remove { node } if storage_node_count == 0 => {
             Err(ChangeRefusal::OnlyStorageNode { node: *node })
         }
@@ -328,7 +368,10 @@ fn check_nodes_available_for_move(
     cluster_report: &ClusterReport,
 ) -> Result<(), ChangeRefusal> {
     let members = &cluster_report.shard_memberships[shard];
-    let removed = if let ClusterChange::Remove { node } = request { Some(*node) } else { None };
+    let removed = match *request {
+        ClusterChange::Remove { node } | ClusterChange::Heal { cure: Cure::Evacuate, node } => Some(node),
+        _ => None,
+    };
     let find_unresponsive = |nodes: &BTreeSet<NodeId>| {
         let others = nodes.iter().filter(|&&node| Some(node) != removed);
         others.copied().find_map(|node| Some((node, cluster_report.report(node).err()?)))

@@ -85,6 +85,39 @@ pub(crate) enum ChangeRefusal {
     #[error(transparent)]
     ConflictingReplacement(ReplacementConflict),
 
+    #[error(
+        "a rejoin or a cure cannot be aborted: let it finish or, if node {node} is permanently lost, remove or replace \
+         that node"
+    )]
+    HealingNotAbortable { node: NodeId },
+
+    // The cluster must not heal itself now.
+    #[error("another change must finish first: {change}")]
+    CureMustWait { change: String },
+    #[error(
+        "node {other} is lost too, and the cluster does not heal several nodes by itself; bring one back, or use \
+         `flashsale cluster rejoin`, `replace` or `remove-node`"
+    )]
+    SeveralLost { other: NodeId },
+    #[error("other nodes still reach it; check the network between it and shard 0's leader")]
+    ReachedByOthers,
+    #[error(
+        "no other storage node can take its replicas; start it, add a storage node with `flashsale cluster add-node`, \
+         or use `flashsale cluster replace`"
+    )]
+    NoSpare,
+    #[error(
+        "moving its replicas would put a majority of shard {shard} in one zone; start it, or add a storage node in its \
+         zone"
+    )]
+    NoSpareInZone { shard: usize },
+    #[error(
+        "shard {shard} has no quorum without node {node}: start its other nodes or, if they are permanently lost, \
+         follow {runbook}",
+        runbook = LOST_QUORUM_RUNBOOK
+    )]
+    NoQuorumWithout { node: NodeId, shard: usize },
+
     // A node that the change needs does not respond. The same request can succeed once it does.
     #[error(
         "node {node} cannot join: {reason}; check that {peer_address} is its peer address (`peer.advertise`), \

@@ -12,16 +12,19 @@ use raft::types::NodeId;
 use tokio::time::{Instant, timeout};
 use tracing::info;
 
+use crate::cluster::healing::policy;
+use crate::cluster::healing::records::Cure;
 use crate::cluster::membership::change_lock::NodeReplacementLock;
 use crate::cluster::membership::change_refusal::ChangeRefusal;
 use crate::cluster::membership::coordinator::{MembershipCoordinator, MoveStages, StoredLayout};
 use crate::cluster::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode};
-use crate::cluster::membership::node_reports::ClusterReport;
+use crate::cluster::membership::node_reports::{ClusterReport, ReportError};
 use crate::cluster::membership::replace::NodeReplacement;
 use crate::cluster::membership::replica_change::ReplicaChangeStage;
 use crate::cluster::membership::state_machine_upgrade::fetch_supported_version;
 use crate::cluster::membership::status::STATUS_TIMEOUT;
 use crate::cluster::membership::{change_planner, change_warnings};
+use crate::replica::shard::clock::ClockReading;
 
 /// Maximum attempts to plan a request while concurrent requests keep changing the layout.
 const PLAN_ATTEMPTS_MAX: usize = 3;
@@ -155,9 +158,10 @@ impl MembershipCoordinator {
                 Err(error) => return Err(error),
             };
 
-            let Some(change) = layout.active_change.clone() else { return Ok(completed_progress()) };
+            let Some(change) = layout.current_change() else { return Ok(completed_progress()) };
             let needs_no_moves = stored.layout.as_ref().is_none_or(|stored| stored.active_change.is_none())
                 && change.leaving_nodes.is_empty()
+                && layout.rejoining_nodes().is_empty()
                 && change
                     .moves
                     .iter()
@@ -181,7 +185,13 @@ impl MembershipCoordinator {
             if stored.layout.as_ref() == Some(&layout) {
                 return Ok(completed_progress());
             }
-            if self.write_layout(stored.version, &mut layout).await? {
+            let is_stored = match *request {
+                ClusterChange::Heal { cure, node } => {
+                    self.write_healing_step(stored.version, &mut layout, cure.into(), node).await?
+                }
+                _ => self.write_layout(stored.version, &mut layout).await?,
+            };
+            if is_stored {
                 info!(change = %request, "cluster change recorded");
                 return Ok(if needs_no_moves { completed_progress() } else { plan });
             }
@@ -226,12 +236,38 @@ impl MembershipCoordinator {
         cluster_report.replacements = ReplacementHistory::from_retired(current_layout.removed_nodes.clone())
             .merge(&cluster_report.replacements);
 
-        if *request == ClusterChange::Abort && cluster_report.replacements.unfinished_replacement().is_some()
-        {
-            self.check_nodes_upgraded(&cluster_report).await?;
+        for (&node, record) in &current_layout.healing.rejoins {
+            if self.known_generation(node) < record.generation && cluster_report.is_reachable(node) {
+                cluster_report.reports.insert(node, Err(ReportError::RetiredDirectory));
+            }
         }
 
-        let layout = change_planner::plan_change(&current_layout, request, &cluster_report)?;
+        match request {
+            ClusterChange::Abort if cluster_report.replacements.unfinished_replacement().is_some() => {
+                self.check_nodes_upgraded(&cluster_report, Feature::AddressChanges.version()).await?;
+            }
+            ClusterChange::Rejoin { .. } => {
+                self.check_upgrade_finished(&cluster_report, Feature::SelfHealing.version()).await?
+            }
+            ClusterChange::Heal { .. } => {
+                let version = self.config.max_state_machine_version.max(Feature::SelfHealing.version());
+                self.check_upgrade_finished(&cluster_report, version).await?;
+            }
+            _ => {}
+        }
+
+        let layout = match *request {
+            ClusterChange::Rejoin { node } | ClusterChange::Heal { cure: Cure::Rejoin, node } => {
+                policy::plan_rejoin(
+                    &current_layout,
+                    node,
+                    request,
+                    &cluster_report,
+                    ClockReading::now().wall_ms,
+                )?
+            }
+            _ => change_planner::plan_change(&current_layout, request, &cluster_report)?,
+        };
         let voters = Vec::from_iter(cluster_report.shard_memberships.iter().flat_map(Members::all_voters));
         match voters.iter().find(|&node| stored_layout.is_none() && !current_layout.nodes.contains_key(node))
         {
@@ -242,20 +278,31 @@ impl MembershipCoordinator {
         }
     }
 
-    /// Checks that every responding node supports [`Feature::AddressChanges`]. The active version does not
+    /// Checks that rules `version` is active in every shard, and that the gateways can read its layout.
+    async fn check_upgrade_finished(&self, report: &ClusterReport, version: u16) -> Result<(), ChangeError> {
+        if self.replicas.slots().iter().any(|slot| slot.stats.active_state_machine_version() < version) {
+            return Err(ChangeError::Refused(format!(
+                "rules version {version} is not active yet: finish the upgrade or, if a node that it needs is lost, use \
+                 `flashsale cluster replace`"
+            )));
+        }
+        self.check_nodes_upgraded(report, version).await
+    }
+
+    /// Checks that every responding node supports rules `version_min`. The active version does not
     /// tell: it ignores gateways, and a lost node keeps it from rising.
-    pub(super) async fn check_nodes_upgraded(&self, report: &ClusterReport) -> Result<(), ChangeError> {
+    pub(super) async fn check_nodes_upgraded(
+        &self,
+        report: &ClusterReport,
+        version_min: u16,
+    ) -> Result<(), ChangeError> {
         let deadline = Instant::now() + STATUS_TIMEOUT;
         let mut nodes = report.responding_nodes();
         nodes.remove(&self.config.node);
         let fetches =
             Vec::from_iter(nodes.iter().map(|&node| fetch_supported_version(&self.peers, node, deadline)));
         let versions = join_all(fetches).await;
-        match nodes
-            .iter()
-            .zip(versions)
-            .find(|(_, version)| *version < Some(Feature::AddressChanges.version()))
-        {
+        match nodes.iter().zip(versions).find(|(_, version)| *version < Some(version_min)) {
             Some((node, Some(_))) => {
                 Err(ChangeError::Refused(format!("node {node} runs an older release: upgrade it first")))
             }
@@ -334,15 +381,21 @@ impl MembershipCoordinator {
     }
 
     async fn progress(&self, layout: &ClusterLayout) -> ChangeProgress {
-        let Some(change) = &layout.active_change else { return ChangeProgress::done() };
+        let Some(change) = &layout.current_change() else { return ChangeProgress::done() };
         let shard_memberships = self.known_shard_memberships();
-        let progress = match self.fetch_move_stages(layout.version).await {
+        let mut progress = match self.fetch_move_stages(layout.version).await {
             Some(stages) => change_progress(change, &shard_memberships, &stages),
             None => ChangeProgress {
                 wait_reason: Some("the leader of shard 0 has not taken up the change yet".to_owned()),
                 ..change_progress(change, &shard_memberships, &MoveStages::new())
             },
         };
+
+        let is_retiring = |&node: &NodeId| layout.healing.rejoin(node).is_retiring;
+        let are_moves_done = progress.moves.iter().all(|moved| moved.stage == ReplicaChangeStage::Done);
+        if let Some(node) = self.awaited_rejoin(layout).filter(|node| are_moves_done || !is_retiring(node)) {
+            progress.wait_reason = Some(format!("node {node} has not started with a new data directory yet"));
+        }
         ChangeProgress { warnings: change_warnings::warnings(layout, &BTreeSet::new()), ..progress }
     }
 }

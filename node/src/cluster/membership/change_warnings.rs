@@ -13,6 +13,7 @@ const LISTED_IDS_MAX: usize = 12;
 /// Returns the warnings for the change in progress in `layout`. `down` has the nodes that do not respond.
 pub(super) fn warnings(layout: &ClusterLayout, down: &BTreeSet<NodeId>) -> Vec<String> {
     let Some(change) = &layout.active_change else { return Vec::new() };
+    let down = &(down - &layout.rejoining_nodes());
     let shards_where = |is_affected: &dyn Fn(&BTreeSet<NodeId>, &BTreeSet<NodeId>) -> bool| {
         let shards =
             (0..).zip(&change.moves).filter_map(|(shard, PlannedMove { original_voters, target_voters })| {
@@ -60,12 +61,8 @@ pub(super) fn warnings(layout: &ClusterLayout, down: &BTreeSet<NodeId>) -> Vec<S
         ));
     }
 
-    let has_zone_majority = |voters: &BTreeSet<NodeId>| {
-        let zones = Vec::from_iter(voters.iter().filter_map(|node| layout.nodes.get(node)?.zone.as_deref()));
-        zones.iter().any(|zone| zones.iter().filter(|&other| other == zone).count() * 2 > voters.len())
-    };
     if let Some(shards) =
-        shards_where(&|from, to| count > 1 && has_zone_majority(to) && !has_zone_majority(from))
+        shards_where(&|from, to| count > 1 && layout.has_zone_majority(to) && !layout.has_zone_majority(from))
     {
         warnings.push(format!(
             "{shards} will no longer survive the loss of a zone; add a storage node in another zone"

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use engine::command::CasRegister;
+use engine::operator::{Activity, RecordedCommand};
 use engine::{Command, CommandResult, Query, ShardId, ShardResponse, codec};
 use futures_util::{StreamExt, stream};
 use raft::peer::{PeerPool, PeerRegistry};
@@ -21,6 +22,8 @@ use tracing::{info, warn};
 
 use crate::base::config::Config;
 use crate::base::peer_call::{Call, call};
+use crate::cluster::healing::healer::HealingState;
+use crate::cluster::healing::steps::HealingStep;
 use crate::cluster::membership::change_lock::NodeReplacementLock;
 use crate::cluster::membership::change_requests::ChangeError;
 use crate::cluster::membership::layout::{ActiveChange, ClusterLayout, PlannedMove};
@@ -33,7 +36,7 @@ use crate::route::ShardRouter;
 use crate::storage::order_archive::Archive;
 
 /// The shard whose register holds the layout.
-const LAYOUT_SHARD: ShardId = ShardId(0);
+pub(crate) const LAYOUT_SHARD: ShardId = ShardId(0);
 /// Number of shards that move to other nodes at the same time. Copying a shard competes with sales for disk,
 /// network and CPU.
 const CONCURRENT_MOVES_MAX: usize = 2;
@@ -71,6 +74,7 @@ pub struct MembershipCoordinator {
     /// Each shard's progress in the last change that this node drove, with the version of the layout that
     /// describes the change.
     pub(crate) replica_move_stages: Arc<Mutex<(u64, MoveStages)>>,
+    pub(crate) healing: Arc<Mutex<HealingState>>,
 }
 
 /// The value that is encoded in the register. If both fields are `None`, the register holds no bytes instead.
@@ -81,21 +85,21 @@ struct LayoutAndLock {
 }
 
 /// The content of the register.
-pub(super) struct StoredLayout {
-    pub(super) version: u64,
+pub(crate) struct StoredLayout {
+    pub(crate) version: u64,
     /// `None` if this cluster has not stored a layout.
-    pub(super) layout: Option<ClusterLayout>,
+    pub(crate) layout: Option<ClusterLayout>,
     /// Set while a node replacement blocks other cluster changes.
     pub(super) replacement_lock: Option<NodeReplacementLock>,
 }
 
 impl MembershipCoordinator {
     pub(crate) async fn run(self) {
-        tokio::join!(self.watch_layout(), self.drive_changes());
+        tokio::join!(self.watch_layout(), self.drive_changes(), self.heal());
     }
 
     /// Reads the layout linearizably.
-    pub(super) async fn read_layout(&self) -> Result<StoredLayout, ChangeError> {
+    pub(crate) async fn read_layout(&self) -> Result<StoredLayout, ChangeError> {
         match self.request_layout_shard(ShardOp::Query(Query::CasRegister)).await? {
             CommandResult::Done { response: ShardResponse::CasRegister(register), .. } => {
                 self.decode_and_publish_layout(&register)
@@ -128,6 +132,16 @@ impl MembershipCoordinator {
         layout: Option<&mut ClusterLayout>,
         replacement_lock: Option<NodeReplacementLock>,
     ) -> Result<bool, ChangeError> {
+        self.write_register(version, layout, replacement_lock, None).await
+    }
+
+    pub(crate) async fn write_register(
+        &self,
+        version: u64,
+        layout: Option<&mut ClusterLayout>,
+        replacement_lock: Option<NodeReplacementLock>,
+        activity: Option<Activity>,
+    ) -> Result<bool, ChangeError> {
         let version = version + 1;
         let layout = layout.map(|layout| {
             layout.version = version;
@@ -136,18 +150,24 @@ impl MembershipCoordinator {
         let content = LayoutAndLock { layout, replacement_lock };
         let is_empty = content.layout.is_none() && replacement_lock.is_none();
         let value = if is_empty { Vec::new() } else { codec::encode(&content) };
-        let is_stored = self.compare_and_set(CasRegister { version, value }).await?;
+        let is_stored = self.compare_and_set(CasRegister { version, value }, activity).await?;
         if is_stored && let Some(layout) = content.layout {
             self.cluster_view.set_layout(layout);
         }
         Ok(is_stored)
     }
 
-    async fn compare_and_set(&self, register: CasRegister) -> Result<bool, ChangeError> {
-        match self
-            .request_layout_shard(ShardOp::Command(Command::SetCasRegister(Box::new(register)), None))
-            .await?
-        {
+    async fn compare_and_set(
+        &self,
+        register: CasRegister,
+        activity: Option<Activity>,
+    ) -> Result<bool, ChangeError> {
+        let mut command = Command::SetCasRegister(Box::new(register));
+        if let Some(activity) = activity {
+            command = Command::Recorded(Box::new(RecordedCommand { activity, command }));
+        }
+
+        match self.request_layout_shard(ShardOp::Command(command, None)).await? {
             CommandResult::Done { .. } => Ok(true),
             CommandResult::Refused(engine::Refusal::Invalid(_)) => Err(ChangeError::Refused(
                 "the layout would be too large: use shorter addresses and zone names".to_owned(),
@@ -181,11 +201,11 @@ impl MembershipCoordinator {
         self.replica_move_stages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn leader(&self, shard: ShardId) -> Option<NodeId> {
+    pub(crate) fn leader(&self, shard: ShardId) -> Option<NodeId> {
         *self.replicas.slot(shard)?.leader.borrow()
     }
 
-    fn leads_layout_shard(&self) -> bool {
+    pub(crate) fn leads_layout_shard(&self) -> bool {
         self.replicas.slot(LAYOUT_SHARD).is_some_and(|slot| slot.leader_info.borrow().is_some())
     }
 
@@ -240,7 +260,7 @@ impl MembershipCoordinator {
             let Some(layout) = self.cluster_view.layout().filter(|_| self.leads_layout_shard()) else {
                 continue;
             };
-            let Some(change) = &layout.active_change else { continue };
+            let Some(change) = &layout.current_change() else { continue };
             let interrupted = async {
                 while self.leads_layout_shard()
                     && self.cluster_view.layout().is_some_and(|newest| newest.version == layout.version)
@@ -261,11 +281,25 @@ impl MembershipCoordinator {
         *self.lock_move_stages() = (layout.version, MoveStages::new());
         let moves = (0..).zip(&change.moves).map(|(shard, planned)| self.move_shard(ShardId(shard), planned));
         let moves = Vec::from_iter(moves);
-        stream::iter(moves).buffer_unordered(CONCURRENT_MOVES_MAX).count().await;
+        // Nobody has chosen a quiet hour for healing.
+        let concurrency = if change.healed_node().is_some() { 1 } else { CONCURRENT_MOVES_MAX };
+        stream::iter(moves).buffer_unordered(concurrency).count().await;
+
+        // An admission writes a new layout, which interrupts this wait.
+        while self.awaited_rejoin(layout).is_some() {
+            sleep(STEP_INTERVAL).await;
+        }
+
         let mut completed = layout.clone();
         completed.complete_change();
+        let written = match change.healed_node() {
+            Some(node) => {
+                self.write_healing_step(layout.version, &mut completed, HealingStep::Finish, node).await
+            }
+            None => self.write_layout(layout.version, &mut completed).await,
+        };
         // If the write fails, the loop in `drive_changes` finds a newer layout or drives this change again.
-        if self.write_layout(layout.version, &mut completed).await == Ok(true) {
+        if written == Ok(true) {
             info!(change = %change.requested_change(), "cluster change complete");
         }
     }

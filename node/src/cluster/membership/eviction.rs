@@ -7,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use raft::peer::Dispute;
+use raft::peer::{Dispute, Eviction};
 use raft::types::NodeId;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::coordinator::MembershipCoordinator;
@@ -18,6 +18,14 @@ use crate::base::config::Role;
 use crate::replica::replicas::ReplicaSlot;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Outlasts a witness's connection to a peer that has just come back with another directory.
+const LEFT_OVER_DELAY: Duration = Duration::from_secs(3);
+
+enum Finding {
+    Rejected(Eviction),
+    /// This node seems to be left from an earlier cluster.
+    LeftOver(String),
+}
 
 pub(crate) async fn run(node: MembershipCoordinator) {
     let MembershipCoordinator { config, replicas, cluster_view, peer_registry, .. } = &node;
@@ -28,13 +36,21 @@ pub(crate) async fn run(node: MembershipCoordinator) {
     {
         return peer_registry.evict(bootstrap::FORBIDDEN);
     }
+
     let mut logged = BTreeMap::new();
+    let mut unsuspected_at = Instant::now();
     loop {
         peer_registry.set_is_voter(replicas.slots().iter().any(ReplicaSlot::is_serving));
         let disputes = peer_registry.disputes();
-        if let Some(reason) = find_reason_to_exit(&node, &disputes).await {
-            return peer_registry.evict(&reason);
+        match find_retirement(&node).map(Finding::Rejected).or(examine(&node, &disputes).await) {
+            Some(Finding::Rejected(eviction)) => return peer_registry.evict_with(eviction),
+            Some(Finding::LeftOver(reason)) if unsuspected_at.elapsed() >= LEFT_OVER_DELAY => {
+                return peer_registry.evict(&reason);
+            }
+            Some(Finding::LeftOver(_)) => {}
+            None => unsuspected_at = Instant::now(),
         }
+
         for (peer, dispute) in disputes {
             if logged.insert(peer, dispute.clone()).as_ref() != Some(&dispute) {
                 warn!(node = config.node, "{}", describe(peer, &dispute));
@@ -54,13 +70,29 @@ pub(crate) fn describe(peer: NodeId, dispute: &Dispute) -> String {
             "node {peer} is refused, because its data directory has changed; either it has lost its data, or this \
              node is left from an earlier cluster of this name and must be stopped"
         ),
+        Dispute::PeerApplies => format!("node {peer} cannot use its data directory, and applies to rejoin"),
     }
 }
 
-async fn find_reason_to_exit(
-    node: &MembershipCoordinator,
-    disputes: &BTreeMap<NodeId, Dispute>,
-) -> Option<String> {
+/// A directory that is being retired keeps running while a shard has it, because that shard may need it for a quorum.
+fn find_retirement(node: &MembershipCoordinator) -> Option<Eviction> {
+    let own_id = node.config.node;
+    if !node.cluster_view.is_directory_retired() {
+        return None;
+    }
+
+    let has_successor =
+        node.cluster_view.layout()?.healing.rejoin(own_id).generation > node.known_generation(own_id);
+    let is_needed = node.known_shard_memberships().iter().any(|members| members.contains(own_id));
+    (has_successor || !is_needed).then(|| Eviction {
+        reason: format!(
+            "its data directory is retired; run `flashsale cluster rejoin {own_id}` and start it again"
+        ),
+        may_rejoin: true,
+    })
+}
+
+async fn examine(node: &MembershipCoordinator, disputes: &BTreeMap<NodeId, Dispute>) -> Option<Finding> {
     if disputes.is_empty() {
         return None;
     }
@@ -72,8 +104,10 @@ async fn find_reason_to_exit(
         disputes.iter().filter(|(peer, _)| config.attributes_of(**peer).role == Role::Storage)
     {
         match dispute {
-            Dispute::Rejected { reason, demands_exit: true } => _ = rejections.insert(peer, reason),
-            Dispute::Rejected { .. } => {}
+            &Dispute::Rejected { ref reason, demands_exit: true, may_rejoin } => {
+                rejections.insert(peer, Eviction { reason: reason.clone(), may_rejoin });
+            }
+            Dispute::Rejected { .. } | Dispute::PeerApplies => {}
             Dispute::PeerChanged => changed_peers.push(peer),
         }
     }
@@ -87,10 +121,10 @@ async fn find_reason_to_exit(
 
     let has_log = has_log(node).await;
     let may_be_wiped_voter = !has_log && config.role() == Role::Storage;
-    if let Some(&reason) = rejections.values().next()
+    if let Some(eviction) = rejections.values().next()
         && (may_be_wiped_voter || rejections.len() * 2 > voters.len())
     {
-        return Some(reason.clone());
+        return Some(Finding::Rejected(eviction.clone()));
     }
     changed_peers.retain(|peer| voters.contains(peer));
     if has_log || changed_peers.is_empty() {
@@ -104,11 +138,11 @@ async fn find_reason_to_exit(
         statuses.iter().any(|status| changed_peers.iter().any(|peer| status.connected_peers.contains(peer)))
     };
     is_stale.then(|| {
-        format!(
+        Finding::LeftOver(format!(
             "it knows nodes {changed_peers:?} with other data directories, so it is probably left from an earlier \
              cluster of this name; check that their volumes are mounted, then empty {}, which holds no shard",
             config.data_dir.display()
-        )
+        ))
     })
 }
 

@@ -15,6 +15,7 @@ use raft::types::NodeId;
 
 use crate::base::config::{Config, NodeAttributes, Role};
 use crate::base::placement::{self, ZonesByNode};
+use crate::cluster::healing::records::{Cure, HealingRecords};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterLayout {
@@ -31,6 +32,8 @@ pub struct ClusterLayout {
     pub former_addresses: OmittedIfDefault<BTreeMap<NodeId, Vec<String>>>,
     /// The node that should lead each shard, in shard order. Empty until the first change.
     pub preferred_leaders: Vec<NodeId>,
+    /// Needs rules version 6.
+    pub healing: HealingRecords,
     pub active_change: Option<ActiveChange>,
     /// The nodes that were added by completed changes. A request to add such a node again is treated as a
     /// retry, not as reuse of its id.
@@ -49,10 +52,10 @@ pub struct LayoutNode {
     pub role: Role,
 }
 
-/// A change to the cluster that an operator requests. If `replicas` is `None`, the replica count stays the
-/// same.
+/// A change to the cluster. If `replica_count` is `None`, the replica count stays the same.
 ///
-/// Only the first three variants are stored, so that release 0.2.0 can read and drive every change.
+/// Before rules version 6, only the first three variants are stored, so that release 0.2.0 can read and drive every
+/// change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ClusterChange {
     /// Adds the nodes at these peer addresses, and moves their share of the replicas to them.
@@ -67,6 +70,10 @@ pub enum ClusterChange {
     SetAddress { node: NodeId, address: String },
     /// Continues the change in progress with node `new` in place of `old`.
     Substitute { old: NodeId, new: NodeId, address: String },
+    /// Retires a node's data directory, and lets the node come back with a new one.
+    Rejoin { node: NodeId },
+    /// The only change that no operator requests.
+    Heal { cure: Cure, node: NodeId },
 }
 
 /// A change that is recorded and not complete.
@@ -140,11 +147,17 @@ impl ClusterLayout {
         }
     }
 
-    /// Returns the storage nodes other than those that are `leaving`.
+    /// Returns the storage nodes other than those that are `leaving` or evacuated.
     pub(crate) fn storage_nodes(&self, leaving: &BTreeSet<NodeId>) -> ZonesByNode {
-        let nodes =
-            self.nodes.iter().filter(|(id, node)| node.role == Role::Storage && !leaving.contains(id));
+        let is_left_out = |id| leaving.contains(id) || self.healing.evacuated_nodes.contains(id);
+        let nodes = self.nodes.iter().filter(|(id, node)| node.role == Role::Storage && !is_left_out(*id));
         nodes.map(|(&id, node)| (id, node.zone.clone())).collect()
+    }
+
+    /// Returns whether most of `voters` are in one zone.
+    pub(crate) fn has_zone_majority(&self, voters: &BTreeSet<NodeId>) -> bool {
+        let zones = Vec::from_iter(voters.iter().filter_map(|node| self.nodes.get(node)?.zone.as_deref()));
+        zones.iter().any(|zone| zones.iter().filter(|&other| other == zone).count() * 2 > voters.len())
     }
 
     /// Returns whether `node` has moved away from `address`. A configuration that still has it is outdated.
@@ -165,9 +178,19 @@ impl ClusterLayout {
         };
         self.nodes.retain(|node, _| !leaving_nodes.contains(node));
         self.added_nodes.extend(joining_nodes);
+        self.forget_absent_nodes();
+        self.removed_nodes.extend(leaving_nodes);
+
+        for record in self.healing.rejoins.values_mut() {
+            record.is_requested = false;
+        }
+    }
+
+    fn forget_absent_nodes(&mut self) {
         self.added_nodes.retain(|node| self.nodes.contains_key(node));
         self.former_addresses.0.retain(|node, _| self.nodes.contains_key(node));
-        self.removed_nodes.extend(leaving_nodes);
+        self.healing.rejoins.retain(|node, _| self.nodes.contains_key(node));
+        self.healing.evacuated_nodes.retain(|node| self.nodes.contains_key(node));
     }
 
     /// Replaces the `outgoing` nodes with `new_node_id`, both in the list of nodes and in the preferred
@@ -180,8 +203,7 @@ impl ClusterLayout {
     ) {
         self.nodes.retain(|id, _| !outgoing.contains(id));
         self.nodes.insert(new_node_id, node);
-        self.added_nodes.retain(|id| !outgoing.contains(id));
-        self.former_addresses.0.retain(|id, _| !outgoing.contains(id));
+        self.forget_absent_nodes();
         self.removed_nodes.extend(outgoing);
         for leader in self.preferred_leaders.iter_mut().filter(|leader| outgoing.contains(leader)) {
             *leader = new_node_id;
@@ -205,9 +227,11 @@ impl ClusterLayout {
             ClusterChange::Substitute { old, new, .. } => {
                 self.removed_nodes.contains(old) && self.added_nodes.contains(new)
             }
-            ClusterChange::Rebalance { .. } | ClusterChange::Abort | ClusterChange::SetAddress { .. } => {
-                false
-            }
+            ClusterChange::Rebalance { .. }
+            | ClusterChange::Abort
+            | ClusterChange::SetAddress { .. }
+            | ClusterChange::Rejoin { .. }
+            | ClusterChange::Heal { .. } => false,
         }
     }
 
@@ -220,6 +244,8 @@ impl ClusterLayout {
                     && change.joining_nodes.contains(new)
                     && !change.leaving_nodes.contains(new)
             }
+            ClusterChange::Rejoin { node } => self.healing.rejoin(*node).is_requested,
+            ClusterChange::Heal { cure: Cure::Rejoin, node } => self.healing.rejoin(*node).is_retiring,
             _ => change.requested_change() == *request,
         })
     }
@@ -260,12 +286,29 @@ impl ActiveChange {
         if self.request == Self::STORED_ABORT { ClusterChange::Abort } else { self.request.clone() }
     }
 
+    /// Returns whether a shard is to have a replica on `node`.
+    pub(crate) fn has_target(&self, node: NodeId) -> bool {
+        self.moves.iter().any(|planned| planned.target_voters.contains(&node))
+    }
+
+    /// Returns the node that is being healed or is rejoining, if that is the purpose of this change.
+    pub(crate) fn healed_node(&self) -> Option<NodeId> {
+        match self.request {
+            ClusterChange::Rejoin { node } | ClusterChange::Heal { node, .. } => Some(node),
+            _ => None,
+        }
+    }
+
     /// Returns the error message for an operator who requests another change or a node replacement while this
     /// change is in progress.
     pub(crate) fn conflict_reason(&self) -> String {
         let request = self.requested_change();
-        let abort =
-            if request == ClusterChange::Abort { "" } else { ", or `flashsale cluster abort` to end it" };
+        if matches!(request, ClusterChange::Heal { .. }) {
+            return format!("the cluster is healing itself, by {request}; retry when that is complete");
+        }
+
+        let can_abort = request != ClusterChange::Abort && self.healed_node().is_none();
+        let abort = if can_abort { ", or `flashsale cluster abort` to end it" } else { "" };
         format!(
             "another change is in progress: run `{request}` to wait for it{abort}; if it waits for a node that is \
              permanently lost, continue with a spare: `flashsale cluster replace --old LOST --new ID --peer HOST:PORT`"
@@ -273,7 +316,7 @@ impl ActiveChange {
     }
 }
 
-/// Formats the change as the CLI command that requests it.
+/// Formats the change as the CLI command that requests it, if there is one.
 impl fmt::Display for ClusterChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let replicas = match self {
@@ -283,6 +326,16 @@ impl fmt::Display for ClusterChange {
                 replica_count
             }
             ClusterChange::Remove { node } => return write!(f, "flashsale cluster remove-node {node}"),
+            ClusterChange::Rejoin { node } => return write!(f, "flashsale cluster rejoin {node}"),
+            ClusterChange::Heal { cure: Cure::Rejoin, node } => {
+                return write!(f, "the rejoin of node {node}");
+            }
+            ClusterChange::Heal { cure: Cure::Evacuate, node } => {
+                return write!(f, "the evacuation of node {node}");
+            }
+            ClusterChange::Heal { cure: Cure::Readmit, node } => {
+                return write!(f, "the readmission of node {node}");
+            }
             ClusterChange::Abort => return f.write_str("flashsale cluster abort"),
             ClusterChange::SetAddress { node, address } => {
                 return write!(f, "flashsale cluster set-address {node}={address}");

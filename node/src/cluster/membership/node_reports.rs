@@ -40,6 +40,8 @@ pub(crate) enum ReportError {
     /// The node is running, but does not know [`NodeReportCall`].
     #[error("it runs an older release")]
     OlderRelease,
+    #[error("it runs with a retired data directory")]
+    RetiredDirectory,
     #[error(transparent)]
     CallFailed(Error),
 }
@@ -72,7 +74,7 @@ impl ClusterReport {
         self.report(node).is_ok()
     }
 
-    pub(super) fn responding_nodes(&self) -> BTreeSet<NodeId> {
+    pub(crate) fn responding_nodes(&self) -> BTreeSet<NodeId> {
         self.reports.keys().copied().filter(|&node| self.is_reachable(node)).collect()
     }
 
@@ -93,7 +95,7 @@ impl ClusterReport {
 
 impl MembershipCoordinator {
     /// Returns the newest known membership of each shard.
-    pub(super) fn known_shard_memberships(&self) -> Vec<Members> {
+    pub(crate) fn known_shard_memberships(&self) -> Vec<Members> {
         self.replicas.slots().iter().map(|slot| self.cluster_view.members(slot.shard)).collect()
     }
 

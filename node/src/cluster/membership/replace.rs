@@ -104,7 +104,8 @@ impl MembershipCoordinator {
         }
         if old == new_node_id {
             return Err(ReplaceError::Refused(format!(
-                "node {new_node_id} cannot replace itself: the new node needs an unused id"
+                "node {new_node_id} cannot replace itself: the new node needs an unused id; to keep the id, use \
+                 `flashsale cluster rejoin {old}`"
             )));
         }
 
@@ -116,9 +117,10 @@ impl MembershipCoordinator {
                 ReplacementHistory::from_retired(layout.removed_nodes.clone()).merge(&preflight.replacements);
             let request =
                 ClusterChange::Substitute { old, new: new_node_id, address: replacement.address.clone() };
-            if !preflight.replacements.is_same_lineage(old, new_node_id)
-                && (layout.active_change.is_some() || layout.has_completed(&request))
-            {
+            let is_planned = layout.active_change.is_some()
+                || layout.healing.evacuated_nodes.contains(&old)
+                || layout.has_completed(&request);
+            if is_planned && !preflight.replacements.is_same_lineage(old, new_node_id) {
                 return self.continue_change(old, &request).await;
             }
         }

@@ -39,12 +39,9 @@ impl MembershipCoordinator {
         let outdated_change_error =
             || ReplicaChangeStage::Waiting("the change has ended or was superseded".to_owned());
         let layout = stored_layout.layout.ok_or_else(outdated_change_error)?;
-        let shard = usize::from(replica.shard.0);
-        let planned_move = layout
-            .active_change
-            .as_ref()
-            .and_then(|change| change.moves.get(shard))
-            .ok_or_else(outdated_change_error)?;
+        let change = layout.current_change().ok_or_else(outdated_change_error)?;
+        let planned_move =
+            change.moves.get(usize::from(replica.shard.0)).ok_or_else(outdated_change_error)?;
 
         let target_nodes = layout.nodes.iter().filter(|(id, _)| planned_move.target_voters.contains(id));
         let target_addresses: BTreeMap<NodeId, String> =
@@ -61,16 +58,25 @@ impl MembershipCoordinator {
         let next_step = next_step(&view.members, &target_addresses, view.leader, &lags);
         if matches!(next_step, ChangeStep::Change(ChangeMembers::SetNodes(_), ..)) {
             for &node in planned_move.target_voters.iter().filter(|&&node| !view.members.contains(node)) {
+                // Until this leader has registered the new directory, it would accept the retired one.
+                if self.known_generation(node) < layout.healing.rejoin(node).generation {
+                    return Err(ReplicaChangeStage::Waiting(format!(
+                        "node {node} has not connected with its new data directory"
+                    )));
+                }
                 self.check_version(node).await?;
             }
         }
 
         if next_step.needs_files_copied(&view.members) {
-            self.check_connections(
-                &planned_move.target_voters,
-                &(&planned_move.target_voters - &view.members.all_voters()),
-            )
-            .await?;
+            let incoming_nodes = &planned_move.target_voters - &view.members.all_voters();
+            let mut checked_nodes = planned_move.target_voters.clone();
+            // A rejoin restores a voter that the shard already had, so another one's absence must not hold it up.
+            if incoming_nodes.is_subset(&layout.rejoining_nodes()) {
+                checked_nodes.retain(|node| view.connected.contains(node));
+            }
+            self.check_connections(&checked_nodes, &incoming_nodes).await?;
+
             // Check the leader's files first, because the other voters' files are compared with the leader's.
             let outgoing_voters =
                 &(&view.members.all_voters() - &planned_move.target_voters) & &view.connected;

@@ -20,6 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine::ShardId;
 use raft::disk::Disk;
+use raft::instance_id;
 use raft::members::Members;
 use raft::peer::{PeerPool, PeerRegistry};
 use raft::types::NodeId;
@@ -141,8 +142,14 @@ impl ClusterView {
             || self.merged_view().is_member_without_replica(own_id)
     }
 
-    pub(crate) fn layout(&self) -> Option<Arc<ClusterLayout>> {
+    pub fn layout(&self) -> Option<Arc<ClusterLayout>> {
         self.merged_view().layout.clone()
+    }
+
+    /// Returns whether this node's data directory is retired, or is being retired.
+    pub(crate) fn is_directory_retired(&self) -> bool {
+        let generation = instance_id::generation(self.peer_registry.own_instance_id());
+        self.layout().is_some_and(|layout| layout.healing.is_retired(self.config.node, generation))
     }
 
     /// Adopts `layout` and passes it on to all nodes, unless it is outdated or belongs to another cluster.

@@ -65,13 +65,12 @@ pub(crate) fn mark_all_shards_existing(
     disk: Arc<dyn Disk>,
     data_dir: &Path,
     shard_count: u16,
+    peer_addresses: BTreeMap<NodeId, String>,
 ) -> io::Result<()> {
     let ClusterViewStore { disk, file } = ClusterViewStore::new(disk, data_dir);
-    file.write(
-        &*disk,
-        &StoredClusterView { existing_shards: (0..shard_count).collect(), ..StoredClusterView::default() },
-    )
-    .map_err(io::Error::other)
+    let stored =
+        StoredClusterView { peer_addresses, existing_shards: (0..shard_count).collect(), layout: None };
+    file.write(&*disk, &stored).map_err(io::Error::other)
 }
 
 impl ClusterView {
@@ -130,7 +129,7 @@ mod tests {
         let (disk, data_dir) = (SimDisk::new(), Path::new("/data"));
         let store = ClusterViewStore::new(disk.process_handle(), data_dir);
         store.disk.create_dir(data_dir).expect("created");
-        mark_all_shards_existing(disk.process_handle(), data_dir, 2).expect("written");
+        mark_all_shards_existing(disk.process_handle(), data_dir, 2, BTreeMap::new()).expect("written");
         let stored = StoredClusterView {
             peer_addresses: [(300, "c:1".to_owned())].into(),
             ..store.read().expect("readable")

@@ -1,0 +1,379 @@
+//! The task on shard 0's leader that answers the nodes that apply to rejoin, and starts the other cures.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
+
+use engine::{ShardId, codec};
+use futures_util::{StreamExt, stream};
+use raft::instance_id;
+use raft::peer::Dispute;
+use raft::types::NodeId;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::messages::{Admission, Application, DataLoss, Verdict};
+use super::policy;
+use super::records::Cure;
+use super::steps::HealingStep;
+use crate::base::peer_call::{ANY_SHARD, Call, call};
+use crate::cluster::log_doubt::LogPosition;
+use crate::cluster::membership::change_requests::ChangeError;
+use crate::cluster::membership::coordinator::{LAYOUT_SHARD, MembershipCoordinator};
+use crate::cluster::membership::layout::{ClusterChange, ClusterLayout};
+use crate::replica::shard::clock::ClockReading;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// Each attempt to start a cure asks every node, so one that is refused is repeated less often.
+const BLOCKED_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const RETIREMENT_POINT_TIMEOUT: Duration = Duration::from_secs(4);
+const CONCURRENT_SHARDS_MAX: usize = 16;
+/// It is short, because a cluster status request waits for the answer.
+const OBSTACLES_TIMEOUT: Duration = Duration::from_millis(500);
+/// An evacuated node must be back for this fraction of `cluster.auto_heal_after`.
+const RETURN_DIVISOR: u32 = 10;
+
+// Asks a shard's leader for a committed entry of its term at which the given node is no member.
+call!(pub(crate) RetirementPointCall = 52: NodeId => Option<LogPosition>);
+
+// Asks the leader of shard 0 why it cannot heal.
+call!(pub(crate) HealingObstaclesCall = 53: () => Obstacles);
+
+/// For each node that needs a cure, why that cannot start or go on.
+pub type Obstacles = BTreeMap<NodeId, String>;
+
+#[derive(Clone, Debug, Default)]
+pub struct HealingState {
+    /// Empty unless this node leads shard 0.
+    pub obstacles: Obstacles,
+    /// The steps that this process has recorded.
+    pub step_counts: BTreeMap<HealingStep, u64>,
+}
+
+/// Since when a node has been connected, or not.
+#[derive(Clone, Copy)]
+struct Presence {
+    is_connected: bool,
+    since: Instant,
+}
+
+/// The leader's reaction to an application.
+enum Decision {
+    Answer(Verdict),
+    /// The node must wait for something that may never happen without an operator.
+    Blocked(String),
+    /// Like `Blocked`, and the node's replicas must stay assigned to it.
+    Untouchable(String),
+}
+
+impl From<ChangeError> for Decision {
+    fn from(error: ChangeError) -> Decision {
+        Decision::Blocked(error.to_string())
+    }
+}
+
+impl MembershipCoordinator {
+    pub fn healing_state(&self) -> HealingState {
+        self.lock_healing().clone()
+    }
+
+    pub fn is_healing(&self) -> bool {
+        let layout = self.cluster_view.layout().unwrap_or_default();
+        layout.active_change.as_ref().is_some_and(|change| change.healed_node().is_some())
+    }
+
+    pub(crate) fn lock_healing(&self) -> MutexGuard<'_, HealingState> {
+        self.healing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns why the cluster cannot heal, or nothing if shard 0's leader does not answer.
+    pub async fn fetch_healing_obstacles(&self) -> Obstacles {
+        match self.leader(LAYOUT_SHARD) {
+            Some(leader) if leader != self.config.node => {
+                let deadline = Instant::now() + OBSTACLES_TIMEOUT;
+                HealingObstaclesCall::send(&self.peers, leader, ANY_SHARD, &(), deadline)
+                    .await
+                    .unwrap_or_default()
+            }
+            _ => self.lock_healing().obstacles.clone(),
+        }
+    }
+
+    /// Never returns. Every node watches its peers, so that a new leader need not start counting again.
+    pub(crate) async fn heal(&self) {
+        let mut presences = BTreeMap::new();
+        loop {
+            let is_blocked = !self.lock_healing().obstacles.is_empty();
+            sleep(if is_blocked { BLOCKED_CHECK_INTERVAL } else { CHECK_INTERVAL }).await;
+
+            if self.config.auto_heal_after.is_some() {
+                presences = self.observe_presences(&presences);
+            }
+            let obstacles = match self.leads_layout_shard() {
+                true => Box::pin(self.heal_once(&presences)).await,
+                false => Obstacles::new(),
+            };
+
+            let known = std::mem::replace(&mut self.lock_healing().obstacles, obstacles.clone());
+            for (node, reason) in obstacles.iter().filter(|(node, _)| !known.contains_key(node)) {
+                warn!(node, "the cluster cannot heal yet: {reason}");
+            }
+        }
+    }
+
+    fn observe_presences(&self, before: &BTreeMap<NodeId, Presence>) -> BTreeMap<NodeId, Presence> {
+        let connected = self.peers.connected_nodes();
+        let observe = |node| {
+            let is_connected = node == self.config.node || connected.contains(&node);
+            let unchanged = before.get(&node).filter(|presence| presence.is_connected == is_connected);
+            (node, unchanged.copied().unwrap_or(Presence { is_connected, since: Instant::now() }))
+        };
+        self.cluster_view.nodes().into_iter().map(observe).collect()
+    }
+
+    async fn heal_once(&self, presences: &BTreeMap<NodeId, Presence>) -> Obstacles {
+        let mut obstacles = Obstacles::new();
+        let mut settled_nodes = BTreeSet::new();
+
+        let disputes = self.peer_registry.disputes();
+        for node in disputes.into_iter().filter(|(_, it)| *it == Dispute::PeerApplies).map(|(node, _)| node) {
+            let Some(applicant) = self.peers.meet_applicant(node).await else { continue };
+            let Ok(application) = codec::decode(&applicant.application) else { continue };
+
+            let decision = self.decide(node, &application).await.unwrap_or_else(Decision::from);
+            if !matches!(decision, Decision::Blocked(_)) {
+                settled_nodes.insert(node);
+            }
+            let verdict = match decision {
+                Decision::Answer(verdict) => verdict,
+                Decision::Blocked(reason) | Decision::Untouchable(reason) => {
+                    obstacles.insert(node, reason.clone());
+                    Verdict::Wait(reason)
+                }
+            };
+            applicant.answer(codec::encode(&verdict)).await;
+        }
+
+        for (&node, &presence) in presences.iter().filter(|(node, _)| !settled_nodes.contains(node)) {
+            if let Some(cure) = self.due_cure(node, presence)
+                && let Err(error) = self.change_cluster(&ClusterChange::Heal { cure, node }, false).await
+            {
+                obstacles.entry(node).or_insert(error.to_string());
+            }
+        }
+        obstacles
+    }
+
+    /// Returns what the absence or the return of `node` calls for.
+    fn due_cure(&self, node: NodeId, presence: Presence) -> Option<Cure> {
+        let auto_heal_after = self.config.auto_heal_after?;
+        let layout = self.cluster_view.layout().unwrap_or_default();
+        let change = layout.active_change.as_ref();
+
+        if presence.is_connected {
+            let has_returned = layout.healing.evacuated_nodes.contains(&node)
+                && presence.since.elapsed() >= auto_heal_after / RETURN_DIVISOR;
+            return (has_returned && change.is_none()).then_some(Cure::Readmit);
+        }
+        if presence.since.elapsed() < auto_heal_after {
+            return None;
+        }
+
+        // An operator who is removing or replacing the node needs no warning about it.
+        let is_leaving = layout.is_leaving_or_removed(node)
+            || self.peer_registry.replacements().unretired_lineage(node).len() > 1;
+        let is_needed = self.known_shard_memberships().iter().any(|members| members.contains(node))
+            || change.is_some_and(|change| change.has_target(node))
+            || layout.rejoining_nodes().contains(&node);
+        (is_needed && !is_leaving).then_some(Cure::Evacuate)
+    }
+
+    async fn decide(&self, node: NodeId, application: &Application) -> Result<Decision, ChangeError> {
+        let known_layout = self.cluster_view.layout().unwrap_or_default();
+        let is_wanted = |layout: &ClusterLayout| {
+            let record = layout.healing.rejoin(node);
+            application.is_automatic || record.is_requested || record.is_retiring
+        };
+        // This also answers promptly under rules 1, which have no layout to read.
+        if !self.cluster_view.nodes().contains(&node) || !is_wanted(&known_layout) {
+            return Ok(Decision::Answer(Verdict::Refuse));
+        }
+
+        let stored = self.read_layout().await?;
+        let layout = stored.layout.unwrap_or_default();
+        if let Some(decision) = self.find_objection(node, application, &layout) {
+            return Ok(decision);
+        }
+        if layout.healing.rejoin(node).is_retiring {
+            return self.admit(node, application, stored.version, layout).await.map(Decision::Answer);
+        }
+
+        self.change_cluster(&ClusterChange::Heal { cure: Cure::Rejoin, node }, false).await?;
+        Ok(Decision::Answer(Verdict::Wait("the cluster is retiring the old data directory".to_owned())))
+    }
+
+    fn find_objection(
+        &self,
+        node: NodeId,
+        application: &Application,
+        layout: &ClusterLayout,
+    ) -> Option<Decision> {
+        let record = layout.healing.rejoin(node);
+        if !record.is_requested && self.may_have_only_copy(node, application) {
+            let cause = match application.loss {
+                DataLoss::Diverged => "has diverged",
+                _ => "has data that this cluster does not know",
+            };
+            return Some(Decision::Untouchable(format!(
+                "node {node} {cause}, and may hold the only copy of an order; list its orders as in \
+                 docs/operate/recovery.md#list-the-orders-of-a-stopped-node, then run `flashsale cluster rejoin {node}`"
+            )));
+        }
+
+        let ours = self.config.shard_count;
+        if application.shard_count != ours {
+            let theirs = application.shard_count;
+            return Some(Decision::Blocked(format!(
+                "node {node} has {theirs} shards, but this cluster has {ours}: correct `cluster.shards`"
+            )));
+        }
+        if let Some(obstacle) = &application.obstacle {
+            return Some(Decision::Blocked(obstacle.clone()));
+        }
+
+        let auto_heal_after = self.config.auto_heal_after.unwrap_or(crate::Config::DEFAULT_AUTO_HEAL_AFTER);
+        let wait = policy::backoff_left(record, auto_heal_after, ClockReading::now().wall_ms);
+        (!wait.is_zero() && !record.is_requested && !record.is_retiring).then(|| {
+            Decision::Blocked(format!(
+                "node {node} keeps losing its data, so its next rejoin waits for {} s; check its volume, or run \
+                 `flashsale cluster rejoin {node}`",
+                wait.as_secs() + 1
+            ))
+        })
+    }
+
+    /// Returns whether the applicant's directory has data that this cluster has neither copied nor retired.
+    fn may_have_only_copy(&self, node: NodeId, application: &Application) -> bool {
+        let is_known = |(own, registered)| own == registered || instance_id::succeeds(registered, own);
+
+        match application.loss {
+            DataLoss::Empty | DataLoss::Damaged => false,
+            DataLoss::Rejected => {
+                !application.instance_id.zip(self.latest_instance_id(node)).is_some_and(is_known)
+            }
+            DataLoss::Diverged => true,
+        }
+    }
+
+    /// Returns the id of the latest directory that `node` was given, although it may never have connected with it.
+    fn latest_instance_id(&self, node: NodeId) -> Option<u128> {
+        let registered = self.peer_registry.instance_id(node)?;
+        let allotted = self.cluster_view.layout().map_or(0, |layout| layout.healing.rejoin(node).generation);
+
+        let is_outdated = allotted > instance_id::generation(registered);
+        Some(if is_outdated { instance_id::with_generation(registered, allotted) } else { registered })
+    }
+
+    /// Gives `node` its next generation, if every shard has removed it. `layout` is the register's content at `version`.
+    async fn admit(
+        &self,
+        node: NodeId,
+        application: &Application,
+        version: u64,
+        mut layout: ClusterLayout,
+    ) -> Result<Verdict, ChangeError> {
+        let fetches =
+            (0..self.config.shard_count).map(|shard| self.fetch_retirement_point(ShardId(shard), node));
+        let mut points = stream::iter(Vec::from_iter(fetches)).buffered(CONCURRENT_SHARDS_MAX);
+        let mut retirement_points = Vec::new();
+        while let Some(point) = points.next().await {
+            let Some(point) = point else {
+                let shard = retirement_points.len();
+                return Ok(Verdict::Wait(format!(
+                    "shard {shard} has not yet retired the old data directory"
+                )));
+            };
+            retirement_points.push(point);
+        }
+
+        let previous = self.peer_registry.instance_id(node).or(application.instance_id);
+        let previous = previous.unwrap_or_else(|| uuid::Uuid::new_v4().as_u128());
+        let record = layout.healing.rejoins.entry(node).or_default();
+        record.generation = record.generation.max(instance_id::generation(previous)) + 1;
+        record.is_retiring = false;
+        let instance_id = instance_id::with_generation(previous, record.generation);
+
+        // If the result of the write is unknown, nobody gets this generation.
+        if !self.write_healing_step(version, &mut layout, HealingStep::Admit, node).await? {
+            return Ok(Verdict::Wait("the layout changed concurrently".to_owned()));
+        }
+        let peers = layout.nodes.into_iter().filter(|(id, _)| *id != node);
+        Ok(Verdict::Admit(Admission {
+            instance_id,
+            retirement_points,
+            registry: self.peer_registry.copy_for(node, self.config.node),
+            peer_addresses: peers.map(|(id, peer)| (id, peer.peer_address)).collect(),
+        }))
+    }
+
+    async fn fetch_retirement_point(&self, shard: ShardId, node: NodeId) -> Option<LogPosition> {
+        let leader = self.leader(shard)?;
+        if leader == self.config.node {
+            return self.retirement_point_as_leader(shard, node).await;
+        }
+
+        let deadline = Instant::now() + RETIREMENT_POINT_TIMEOUT;
+        RetirementPointCall::send(&self.peers, leader, shard, &node, deadline).await.ok()?
+    }
+
+    /// Handles [`RetirementPointCall`].
+    pub(crate) async fn retirement_point_as_leader(
+        &self,
+        shard: ShardId,
+        node: NodeId,
+    ) -> Option<LogPosition> {
+        // The read also makes this leader drop a delayed step that would add the node under an earlier layout.
+        self.read_layout().await.ok()?.layout.filter(|layout| layout.healing.rejoin(node).is_retiring)?;
+
+        let members = self.cluster_view.confirm_members_as_leader(shard).await?;
+        if members.contains(node) && waits_for_removal() {
+            return None;
+        }
+
+        // An entry of an earlier term would not do, because a log can end in a later term without having it.
+        let replica = self.replicas.get(shard)?;
+        let point = replica.raft.with_raft_state(move |state| {
+            let membership_index = state.membership_state.effective().log_id().map(|id| id.index);
+            let committed = state.local_committed().copied()?;
+            let is_current = membership_index == members.log_index
+                && Some(committed.index) >= membership_index
+                && committed.leader_id == state.vote_ref().leader_id;
+            is_current.then_some(committed.into())
+        });
+        point.await.ok()?
+    }
+
+    /// Returns the generation of the directory with which `node` can connect to this node.
+    pub(crate) fn known_generation(&self, node: NodeId) -> u32 {
+        let own = (node == self.config.node).then(|| self.peer_registry.own_instance_id());
+        own.or_else(|| self.peer_registry.instance_id(node)).map_or(0, instance_id::generation)
+    }
+
+    /// Returns a node that the change in progress must wait for, because it has not started with a new directory.
+    pub(crate) fn awaited_rejoin(&self, layout: &ClusterLayout) -> Option<NodeId> {
+        let is_awaited = |&node: &NodeId| {
+            let record = layout.healing.rejoin(node);
+            record.is_retiring || self.known_generation(node) < record.generation
+        };
+        layout.rejoining_nodes().into_iter().find(is_awaited)
+    }
+}
+
+/// Returns `true`, unless a test has enabled the deliberate bug that keeps a rejoining node a voter.
+fn waits_for_removal() -> bool {
+    #[cfg(feature = "injected-bugs")]
+    if engine::injected_bugs::is_active(engine::injected_bugs::Bug::VoteBeforeCatchingUp) {
+        return false;
+    }
+    true
+}
