@@ -118,6 +118,12 @@ impl ClusterAdmin for NodeClusterAdmin {
             }
             ClusterChange::RemoveNode { node } => node::ClusterChange::Remove { node },
             ClusterChange::Abort => node::ClusterChange::Abort,
+            ClusterChange::Rejoin { node } => node::ClusterChange::Rejoin { node },
+            ClusterChange::Evacuate { .. } | ClusterChange::Readmit { .. } => {
+                return Err(ClusterChangeError::Refused(
+                    "only the cluster itself starts this change".to_owned(),
+                ));
+            }
             ClusterChange::SetAddress { node } => {
                 node::ClusterChange::SetAddress { node: node.id, address: node.peer }
             }

@@ -13,8 +13,8 @@ use futures_util::future::join_all;
 use node::cluster::health::HealthReport;
 use node::replica::shard::request::ShardOp;
 use node::{
-    AbsentVoters, ChangeProgress, LogTimeAction, Node, ReplicaChangeStage, ReplicaInDoubt, ReplicaReport,
-    Role,
+    AbsentVoters, ChangeProgress, Cure, LogTimeAction, Node, ReplicaChangeStage, ReplicaInDoubt,
+    ReplicaReport, Role,
 };
 use raft::members::Members;
 
@@ -30,14 +30,15 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         .map(ShardId)
         .map(|shard| async move { (shard, node.cluster_view.replica_reports(shard, false, None).await) });
     let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.membership.cluster_layout());
-    let (reports, topology, layout, paused_shards, health, doubts, log_times) = tokio::join!(
+    let (reports, topology, layout, paused_shards, health, doubts, log_times, obstacles) = tokio::join!(
         join_all(report_fetches),
         node.cluster_view.topology(),
         layout,
         paused_shards(node),
         node.health.fetch_reports(),
         node.cluster_view.replicas_in_doubt(AbsentVoters::Wait),
-        node.cluster_view.log_times(LogTimeAction::Compare)
+        node.cluster_view.log_times(LogTimeAction::Compare),
+        node.membership.fetch_healing_obstacles()
     );
     let (layout, progress) = layout.ok().and_then(Result::ok).unzip();
     let pids: BTreeMap<u64, u32> = reports
@@ -87,6 +88,8 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             degraded: health.get(&id).and_then(HealthReport::describe_problem),
             short_of_memory: health.get(&id).is_some_and(HealthReport::is_short_of_memory),
             links_on_probation: health.get(&id).is_some_and(HealthReport::has_unsteady_links),
+            evacuated: layout.as_ref().is_some_and(|layout| layout.healing.evacuated_nodes.contains(&id)),
+            cannot_heal: obstacles.get(&id).cloned(),
             round_trips: health.get(&id).map(|report| {
                 report
                     .round_trips
@@ -118,6 +121,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         paused: !paused_shards.is_empty(),
         paused_shards,
         unfinished_replacement: node.membership.unfinished_replacement().map(|(old, new)| vec![old, new]),
+        auto_heal: config.auto_heal_after.is_some(),
         nodes: nodes.collect(),
         shards: shards.collect(),
         replicas: layout
@@ -187,6 +191,11 @@ pub(super) fn change_status(change: node::ClusterChange, progress: ChangeProgres
             ClusterChange::RemoveNode { node }
         }
         node::ClusterChange::Abort => ClusterChange::Abort,
+        node::ClusterChange::Rejoin { node } | node::ClusterChange::Heal { cure: Cure::Rejoin, node } => {
+            ClusterChange::Rejoin { node }
+        }
+        node::ClusterChange::Heal { cure: Cure::Evacuate, node } => ClusterChange::Evacuate { node },
+        node::ClusterChange::Heal { cure: Cure::Readmit, node } => ClusterChange::Readmit { node },
         node::ClusterChange::SetAddress { node: id, address: peer } => {
             ClusterChange::SetAddress { node: NewNode { id, peer } }
         }

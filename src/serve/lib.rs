@@ -23,6 +23,7 @@ mod open_file_limit;
 mod payments;
 mod product_imports;
 mod randomness_beacon_relay;
+mod rejoin;
 mod scheduled_backups;
 mod shard_client;
 mod stats;
@@ -33,7 +34,7 @@ mod trace_export;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -47,7 +48,7 @@ use list_endpoints::ListCache;
 use memory_monitor::MemoryMonitor;
 use node::jobs::payments::{PaymentWorker, ProviderHandle};
 use node::replica::shard::leader::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
-use node::{Node, NodeEnvironment};
+use node::{Eviction, Node, NodeEnvironment};
 use prometheus_client::registry::Registry;
 use scheduled_backups::ScheduledBackups;
 use threads::HttpWorkerThreads;
@@ -83,7 +84,7 @@ pub fn run(config: Config, id: u64) -> Result<(), Error> {
     let http_workers =
         HttpWorkerThreads::start(config.limits.threads - 1, runtime.handle()).map_err(Error::RuntimeStart)?;
 
-    let result = runtime.block_on(serve(&config, id, http_workers.runtime_handles()));
+    let result = runtime.block_on(serve_and_rejoin(&config, id, http_workers.runtime_handles()));
     drop((runtime, http_workers));
     if matches!(result, Ok(()) | Err(Error::RejectedByPeer { .. })) {
         info!(node = id, "node has stopped");
@@ -105,9 +106,26 @@ fn log_platform() {
     }
 }
 
-async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(), Error> {
-    let node_settings = config.node(id)?;
+/// Starts the node again each time the cluster has admitted it with a new data directory.
+async fn serve_and_rejoin(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(), Error> {
     let mut shutdown_signal = pin!(signals::shutdown_signal().map_err(Error::Signals)?);
+
+    while let Err(error) = serve(config, id, http_runtimes.clone(), shutdown_signal.as_mut()).await {
+        tokio::select! {
+            admitted = rejoin::apply(config, id, error) => admitted?,
+            () = &mut shutdown_signal => break,
+        }
+    }
+    Ok(())
+}
+
+async fn serve(
+    config: &Config,
+    id: u64,
+    http_runtimes: Vec<Handle>,
+    mut shutdown_signal: Pin<&mut impl Future<Output = ()>>,
+) -> Result<(), Error> {
+    let node_settings = config.node(id)?;
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
     let listening_since_us = platform::micros_since_boot();
     let listeners = Listeners::bind(node_settings, config.nodes.len() == 1).await?;
@@ -205,9 +223,9 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     };
 
     let drain = async {
-        let eviction_reason = tokio::select! {
+        let eviction = tokio::select! {
             () = shutdown_signal => None,
-            reason = node.wait_for_eviction() => Some(reason),
+            eviction = node.wait_for_eviction() => Some(eviction),
         };
         info!(node = id, "shutting down: transferring leadership and draining requests");
         if let Some(problem) = node.health.disk().describe_problem() {
@@ -218,7 +236,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
         is_draining.store(true, Ordering::Release);
         node.transfer_leadership().await;
         shutdown.cancel();
-        eviction_reason
+        eviction
     };
 
     let jwt_key_watcher = jwt_key_watcher.run(gateway.buyer_auth(), shutdown.clone());
@@ -229,7 +247,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     let revocations = shutdown.run_until_cancelled(Box::pin(revocations));
     let copies = shutdown.run_until_cancelled(gateway.follow_shards());
     let refusal_counts = Box::pin(gateway_sync::submit_refusal_counts(&node, &shutdown));
-    let (_drained, (), (), (), _, _, _, _, _, (), eviction_reason) = tokio::join!(
+    let (_drained, (), (), (), _, _, _, _, _, (), eviction) = tokio::join!(
         public_server,
         admin_server,
         jwt_key_watcher,
@@ -252,7 +270,7 @@ async fn serve(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(
     if let Some(trace_exporter) = trace_exporter {
         trace_exporter.shutdown().await;
     }
-    eviction_reason.map_or(Ok(()), |reason| Err(Error::RejectedByPeer { node: id, reason }))
+    eviction.map_or(Ok(()), |Eviction { reason, loss }| Err(Error::RejectedByPeer { node: id, reason, loss }))
 }
 
 async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {

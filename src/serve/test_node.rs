@@ -52,6 +52,7 @@ fn node_config(id: u64, members: &BTreeMap<u64, String>, parent_dir: &Path) -> C
         retained_entry_count: Config::DEFAULT_RETAINED_ENTRY_COUNT,
         journal_retention: node::JournalRetention::default(),
         archive_after: None,
+        auto_heal_after: None,
         is_bootstrap_allowed: true,
         max_state_machine_version: engine::MAX_STATE_MACHINE_VERSION,
     }

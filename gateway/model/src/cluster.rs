@@ -33,6 +33,10 @@ pub struct ClusterStatus {
     pub paused_shards: Vec<u16>,
     /// The IDs of the old and the new node of a replacement that has started and not finished, if any.
     pub unfinished_replacement: Option<Vec<u64>>,
+    /// Whether the responding node's configuration has `cluster.auto_heal`.
+    #[serde(default)]
+    #[schema(required)]
+    pub auto_heal: bool,
     /// The nodes of the cluster.
     pub nodes: Vec<NodeStatus>,
     /// The shards of the cluster.
@@ -81,6 +85,12 @@ pub struct NodeStatus {
     #[serde(default)]
     #[schema(required)]
     pub links_on_probation: bool,
+    /// Whether the cluster keeps replicas off the node, because it was unreachable for too long.
+    #[serde(default)]
+    #[schema(required)]
+    pub evacuated: bool,
+    /// Why the cluster cannot let the node rejoin, or cannot move its replicas, if it needs that.
+    pub cannot_heal: Option<String>,
     /// The round trip to each node that this node is connected to. Null if the node did not report them.
     pub round_trips: Option<Vec<RoundTrip>>,
 }

@@ -8,11 +8,30 @@ use crate::Word;
 /// A change to the nodes of the cluster or to the placement of its replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterChange {
-    AddNodes { nodes: Vec<NewNode>, replicas_per_shard: Option<u16> },
-    RemoveNode { node: u64 },
-    Rebalance { replicas_per_shard: Option<u16> },
+    AddNodes {
+        nodes: Vec<NewNode>,
+        replicas_per_shard: Option<u16>,
+    },
+    RemoveNode {
+        node: u64,
+    },
+    Rebalance {
+        replicas_per_shard: Option<u16>,
+    },
     Abort,
-    SetAddress { node: NewNode },
+    SetAddress {
+        node: NewNode,
+    },
+    Rejoin {
+        node: u64,
+    },
+    /// Only the cluster itself starts this and the next.
+    Evacuate {
+        node: u64,
+    },
+    Readmit {
+        node: u64,
+    },
 }
 
 /// A node that a change adds, or whose address it sets.
@@ -26,7 +45,7 @@ pub struct NewNode {
     pub peer: String,
 }
 
-/// The kind of a cluster change.
+/// The kind of a cluster change. Only the cluster itself starts `evacuate` and `readmit`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterChangeType {
@@ -35,6 +54,9 @@ pub enum ClusterChangeType {
     Rebalance,
     Abort,
     SetAddress,
+    Rejoin,
+    Evacuate,
+    Readmit,
 }
 
 crate::api_enum!(ClusterChangeType {
@@ -43,6 +65,9 @@ crate::api_enum!(ClusterChangeType {
     Rebalance => "rebalance",
     Abort => "abort",
     SetAddress => "set_address",
+    Rejoin => "rejoin",
+    Evacuate => "evacuate",
+    Readmit => "readmit",
 });
 
 /// A cluster change and its progress.
@@ -54,7 +79,7 @@ pub struct ClusterChangeStatus {
     pub kind: Word<ClusterChangeType>,
     /// The nodes of `add_nodes` or `set_address`. Empty otherwise.
     pub nodes: Vec<NewNode>,
-    /// The ID of the node being removed. Null unless `type` is `remove_node`.
+    /// The ID of the node of `remove_node`, `rejoin`, `evacuate` or `readmit`. Null otherwise.
     pub node: Option<u64>,
     /// The requested number of replicas per shard. Null if the change keeps the number.
     pub replicas: Option<u16>,
@@ -88,6 +113,9 @@ impl ClusterChangeStatus {
             ClusterChange::RemoveNode { node } => {
                 (ClusterChangeType::RemoveNode, Vec::new(), Some(node), None)
             }
+            ClusterChange::Rejoin { node } => (ClusterChangeType::Rejoin, Vec::new(), Some(node), None),
+            ClusterChange::Evacuate { node } => (ClusterChangeType::Evacuate, Vec::new(), Some(node), None),
+            ClusterChange::Readmit { node } => (ClusterChangeType::Readmit, Vec::new(), Some(node), None),
             ClusterChange::Rebalance { replicas_per_shard } => {
                 (ClusterChangeType::Rebalance, Vec::new(), None, replicas_per_shard)
             }

@@ -22,7 +22,7 @@ pub(crate) struct ClusterChangeBody {
     /// The nodes to add for `add_nodes`, or the one node and its new address for `set_address`.
     #[schema(value_type = Option<Vec<NewNodeInput>>, min_items = 1)]
     nodes: Option<Vec<JsonObject<NewNodeInput>>>,
-    /// The ID of the node to remove. Required for `remove_node`.
+    /// The ID of the node. Required for `remove_node` and `rejoin`.
     #[schema(minimum = 1, maximum = 4_294_967_295_u64)]
     #[serde(default, deserialize_with = "deserialize_integer_or_null")]
     node: Option<u32>,
@@ -49,7 +49,7 @@ struct NewNodeInput {
 
 impl JsonBody for ClusterChangeBody {
     const FIELDS: &'static [FieldSpec] = &[
-        ("type", "`add_nodes`, `remove_node`, `rebalance`, `abort` or `set_address`"),
+        ("type", "`add_nodes`, `remove_node`, `rebalance`, `abort`, `set_address` or `rejoin`"),
         (
             "nodes",
             "a non-empty list of objects with `id` and `peer` if `type` is `add_nodes`, a list of one if it is \
@@ -57,7 +57,10 @@ impl JsonBody for ClusterChangeBody {
         ),
         ("nodes.id", "a node ID from 1 to 4294967295, listed once"),
         ("nodes.peer", "the node's own peer address as host:port, with a port from 1 to 65535"),
-        ("node", "a node ID from 1 to 4294967295 if `type` is `remove_node`, and omitted otherwise"),
+        (
+            "node",
+            "a node ID from 1 to 4294967295 if `type` is `remove_node` or `rejoin`, and omitted otherwise",
+        ),
         ("replicas", "1, 3, 5 or 7, and omitted unless `type` is `add_nodes` or `rebalance`"),
         ("dry_run", "true or false"),
     ];
@@ -72,7 +75,12 @@ impl ClusterChangeBody {
             ClusterChangeType::AddNodes => (!nodes.is_empty(), true),
             ClusterChangeType::Rebalance => (nodes.is_empty(), true),
             ClusterChangeType::SetAddress => (nodes.len() == 1, false),
-            ClusterChangeType::RemoveNode | ClusterChangeType::Abort => (nodes.is_empty(), false),
+            ClusterChangeType::RemoveNode | ClusterChangeType::Rejoin | ClusterChangeType::Abort => {
+                (nodes.is_empty(), false)
+            }
+            ClusterChangeType::Evacuate | ClusterChangeType::Readmit => {
+                return Err(Self::invalid_field("type"));
+            }
         };
         Self::check_field("nodes", are_nodes_valid)?;
         Self::check_field(
@@ -87,6 +95,7 @@ impl ClusterChangeBody {
             (ClusterChangeType::RemoveNode, Some(node @ 1..)) => {
                 ClusterChange::RemoveNode { node: node.into() }
             }
+            (ClusterChangeType::Rejoin, Some(node @ 1..)) => ClusterChange::Rejoin { node: node.into() },
             (ClusterChangeType::Abort, None) => ClusterChange::Abort,
             (ClusterChangeType::SetAddress, None) => {
                 ClusterChange::SetAddress { node: Self::validate_nodes(nodes)?.remove(0) }

@@ -42,6 +42,7 @@ impl Collector for NodeMetrics {
         stock_lanes::write(writer, &node)?;
         shards::write_request_metrics(writer, &node)?;
         shards::write_replication_metrics(writer, &node)?;
+        shards::write_healing_metrics(writer, &node)?;
         shards::write_storage_metrics(writer, &node)?;
         journal_and_archive::write_journal_metrics(writer, &node)?;
         journal_and_archive::write_archive_metrics(writer, &node)?;

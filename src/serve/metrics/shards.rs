@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use engine::ShardId;
 use engine::view::AlarmCounts;
-use node::Node;
 use node::replica::shard::stats::ShardStats;
+use node::{HealingState, HealingStep, Node};
 use telemetry::metrics::Histogram;
 
 use super::writer::{MetricWriter, WriteResult};
@@ -158,6 +158,19 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
     peers.remove(&node.config.node);
     let peers = peers.iter().map(|peer| ([("node", peer.to_string())], u64::from(connected.contains(peer))));
     writer.write_labeled_gauge("flashsale_peer_connected", "1 if this node is connected to the peer", peers)
+}
+
+pub(super) fn write_healing_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
+    let HealingState { obstacles, step_counts } = node.membership.healing_state();
+    let steps = HealingStep::ALL
+        .map(|step| ([("step", step.name().to_owned())], step_counts.get(&step).copied().unwrap_or(0)));
+    let help = "Steps of rejoins, evacuations and readmissions that this node has recorded";
+    writer.write_labeled_counter("flashsale_healing_steps", help, steps.into_iter())?;
+
+    let help = "Nodes that need healing and cannot get it, reported by the leader of shard 0";
+    writer.write_gauge("flashsale_healing_blocked_nodes", help, obstacles.len() as u64)?;
+    let help = "1 while a rejoin, an evacuation or a readmission is in progress";
+    writer.write_gauge("flashsale_healing", help, u64::from(node.membership.is_healing()))
 }
 
 /// Writes the write-ahead log's counters and the disk's capacity.
