@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api_model::{
-    ClusterStatus, MemberRole, MemberStatus, NodeRole, NodeStatus, ReplicaStatus, RoundTrip, ShardStatus,
+    ClusterChangeStatus, ClusterChangeType, ClusterStatus, MemberRole, MemberStatus, NodeRole, NodeStatus,
+    ReplicaStatus, RoundTrip, ShardStatus,
 };
 use clap::Subcommand;
 use config::NO_FAILOVER_WARNING;
@@ -14,7 +15,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::table::Table;
 use super::{
-    ApiClient, ApiRequest, ConnectionArgs, Error, accept_loss, advance_time, cluster_change, replace_node,
+    ApiClient, ApiRequest, ConnectionArgs, Error, accept_loss, advance_time, can_stop, cluster_change,
+    replace_node,
 };
 use crate::output;
 
@@ -46,6 +48,8 @@ pub enum Command {
     RemoveNode(cluster_change::RemoveNodeArgs),
     Rebalance(cluster_change::RebalanceArgs),
     Replace(replace_node::Args),
+    Rejoin(cluster_change::RejoinArgs),
+    CanStop(can_stop::Args),
     Compact(super::compact::Args),
     Abort(cluster_change::AbortArgs),
     SetAddress(cluster_change::SetAddressArgs),
@@ -68,6 +72,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Rebalance(args) => cluster_change::rebalance(args).await,
         Command::Compact(args) => super::compact::run(args).await,
         Command::Replace(args) => replace_node::run(args).await,
+        Command::Rejoin(args) => cluster_change::rejoin(args).await,
+        Command::CanStop(args) => can_stop::run(args).await,
         Command::Abort(args) => cluster_change::abort(args).await,
         Command::SetAddress(args) => cluster_change::set_address(args).await,
         Command::AcceptLoss(args) => accept_loss::run(args).await,
@@ -331,11 +337,15 @@ pub(super) fn cluster_warnings(cluster: &ClusterStatus) -> Vec<String> {
                 "warning: node {} cannot reach node {} at {}, but node {} is connected to it; check the network between them",
                 cluster.answered_by, node.id, node.peer, other.id
             ),
-            None => unreachable_warning(cluster.answered_by, node, has_quorum),
+            None => healing_warning(node, cluster)
+                .unwrap_or_else(|| unreachable_warning(cluster.answered_by, node, has_quorum)),
         }
     };
 
     let mut lines = Vec::from_iter(unreachable.map(describe));
+    lines.extend(
+        cluster.nodes.iter().filter(|node| node.reachable).filter_map(|node| healing_warning(node, cluster)),
+    );
     if cluster.nodes.len() == 1 {
         lines.push(format!("warning: {NO_FAILOVER_WARNING}"));
     } else if cluster.shards.iter().any(|shard| shard.members.len() == 1) && cluster.change.is_none() {
@@ -346,6 +356,31 @@ pub(super) fn cluster_warnings(cluster: &ClusterStatus) -> Vec<String> {
         lines.extend(zone_warning(cluster));
     }
     lines
+}
+
+/// Says what the cluster does about a node that has lost its data or is absent, or why it does nothing.
+fn healing_warning(node: &NodeStatus, cluster: &ClusterStatus) -> Option<String> {
+    let id = node.id;
+    let is_rejoining =
+        |change: &ClusterChangeStatus| change.kind == ClusterChangeType::Rejoin && change.node == Some(id);
+
+    let text = match &node.cannot_heal {
+        Some(reason) => format!("the cluster cannot heal node {id}: {reason}"),
+        None if node.evacuated && !node.reachable => format!(
+            "node {id} is evacuated, because it has been unreachable for long; it gets replicas again when it returns; \
+             if it is permanently lost, run `flashsale cluster remove-node {id}`"
+        ),
+        None if node.evacuated && !cluster.auto_heal => {
+            format!(
+                "node {id} is back from its evacuation; give it replicas with `flashsale cluster rebalance`"
+            )
+        }
+        None if !node.reachable && cluster.change.as_ref().is_some_and(is_rejoining) => {
+            format!("node {id} is rejoining, and serves no requests yet; start it if it is not running")
+        }
+        None => return None,
+    };
+    Some(format!("warning: {text}"))
 }
 
 fn gateway_warning(node: &NodeStatus, shards: &[ShardStatus]) -> Option<String> {
@@ -411,7 +446,7 @@ fn unreachable_warning(
         None => {
             "it is still a member, so start it; if it has moved, run `flashsale cluster set-address`; if it is \
              permanently lost, or `cluster accept-loss` went on without it, do not start it, but give its place to a \
-             spare with `flashsale cluster replace`"
+             spare with `flashsale cluster replace`; if only its data is lost, run `flashsale cluster rejoin`"
                 .to_owned()
         }
     };
@@ -563,6 +598,8 @@ mod tests {
                 degraded: None,
                 short_of_memory: false,
                 links_on_probation: false,
+                evacuated: false,
+                cannot_heal: None,
                 round_trips: None,
             };
             let (nodes, shards) = ((1..).zip(zones).map(node).collect(), vec![shard(Some(1), &[0, 0, 0])]);
@@ -571,6 +608,7 @@ mod tests {
                 round_trip_limit_micros: None,
                 open_buyers_exposed: false,
                 scheduled_backups: false,
+                auto_heal: false,
                 payment_provider: None,
                 name: String::new(),
                 answered_by: 1,

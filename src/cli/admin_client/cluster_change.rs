@@ -1,5 +1,5 @@
-//! The `flashsale cluster` subcommands `add-node`, `remove-node`, `rebalance`, `abort` and `set-address`.
-//! Each starts a change of the cluster's nodes or replicas, and shows its progress.
+//! The `flashsale cluster` subcommands `add-node`, `remove-node`, `rebalance`, `rejoin`, `abort` and
+//! `set-address`. Each starts a change of the cluster's nodes or replicas, and shows its progress.
 
 use std::time::{Duration, Instant};
 
@@ -69,6 +69,23 @@ pub struct RebalanceArgs {
     options: ChangeOptions,
 }
 
+/// Lets a node come back under its id with a new data directory; exits with status 1 if that does not complete.
+///
+/// Use it for a node whose directory is empty, damaged or outdated. Run this command, then start the node with its usual
+/// configuration. The other nodes retire its old directory, and it moves any old files to `retired` in its data
+/// directory. It votes again once it has caught up. Every shard needs a quorum without it. Sales continue throughout.
+///
+/// The cluster finishes the rejoin even if this command or a node is interrupted. It cannot be aborted. Run the same
+/// command again to see the progress.
+#[derive(Debug, clap::Args)]
+pub struct RejoinArgs {
+    /// The id of the node.
+    #[arg(value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
+    node: u32,
+    #[command(flatten)]
+    options: ChangeOptions,
+}
+
 /// Ends the change or replacement in progress; exits with status 1 if that does not complete.
 ///
 /// The new nodes give their replicas back and exit, and their ids can never be reused. A node that was being
@@ -131,6 +148,10 @@ pub(super) async fn rebalance(args: RebalanceArgs) -> Result<(), Error> {
     run_change(json!({ "type": "rebalance", "replicas": args.replicas }), args.options).await
 }
 
+pub(super) async fn rejoin(args: RejoinArgs) -> Result<(), Error> {
+    run_change(json!({ "type": "rejoin", "node": args.node }), args.options).await
+}
+
 pub(super) async fn abort(args: AbortArgs) -> Result<(), Error> {
     run_change(json!({ "type": "abort" }), args.options).await
 }
@@ -170,14 +191,14 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
         if change.done {
             output::print_line(if connection.json {
                 raw_body
-            } else if change.kind == ClusterChangeType::Abort && last_progress.is_none() {
-                NOTHING_TO_ABORT.to_owned()
+            } else if let Some(text) = describe_needless(&change).filter(|_| last_progress.is_none()) {
+                text
             } else {
                 format!("done: {}", describe_change(&change))
             });
             // Skip the warnings after a node removal, because the responding node may be the one that is
             // exiting.
-            if change.node.is_none() {
+            if change.kind == ClusterChangeType::Rejoin || change.node.is_none() {
                 print_warnings(&api).await;
             }
             return Ok(());
@@ -227,7 +248,12 @@ pub(super) fn describe_change(change: &ClusterChangeStatus) -> String {
         (_, [node]) if change.kind == ClusterChangeType::SetAddress => {
             format!("set the address of node {node}")
         }
-        (Some(node), _) => format!("remove node {node}"),
+        (Some(node), _) => match change.kind.known() {
+            Some(ClusterChangeType::Rejoin) => format!("rejoin node {node}"),
+            Some(ClusterChangeType::Evacuate) => format!("evacuate node {node}"),
+            Some(ClusterChangeType::Readmit) => format!("readmit node {node}"),
+            _ => format!("remove node {node}"),
+        },
         (None, []) => "rebalance".to_owned(),
         (None, [node]) => format!("add node {node}"),
         (None, nodes) => format!("add nodes {}", format_ids(nodes)),
@@ -239,11 +265,24 @@ pub(super) fn describe_change(change: &ClusterChangeStatus) -> String {
     }
 }
 
+/// Explains a change that was done before it started, if that may come as a surprise.
+fn describe_needless(change: &ClusterChangeStatus) -> Option<String> {
+    match (change.kind.known()?, change.node) {
+        (ClusterChangeType::Abort, _) => Some(NOTHING_TO_ABORT.to_owned()),
+        (ClusterChangeType::Rejoin, Some(node)) => Some(format!(
+            "nothing to do: node {node} runs with the data directory that the cluster knows; to retire that \
+             directory, stop the node first"
+        )),
+        _ => None,
+    }
+}
+
 fn format_plan(change: &ClusterChangeStatus) -> String {
     let heading = format!("dry run: {}", describe_change(change));
-    if change.kind == ClusterChangeType::Abort && change.done {
-        return NOTHING_TO_ABORT.to_owned();
+    if let Some(text) = describe_needless(change).filter(|_| change.done) {
+        return text;
     }
+
     let mut table = Table::new(["shard", "from nodes", "to nodes"]);
     for ShardMove { shard, from, to, .. } in &change.moves {
         table.push_row([shard, &format_ids(from), &format_ids(to)]);

@@ -62,6 +62,8 @@ pub enum Error {
          node at the peer address shown, or repeat the check after the election"
     )]
     NoLeader { node: u64, shards: String },
+    #[error("node {node} cannot be stopped now: {reason}")]
+    CannotStop { node: u64, reason: String },
     #[error("{reason}")]
     AwaitsVoter { reason: String },
     #[error(

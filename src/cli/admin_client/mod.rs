@@ -9,6 +9,7 @@ mod api_response;
 mod audit;
 mod backup;
 mod buyer;
+mod can_stop;
 pub(crate) mod cluster;
 mod cluster_change;
 mod code;

@@ -67,7 +67,7 @@ pub(super) fn render_cluster_toml(
 
     format!(
         "# Written by `flashsale up` each time it starts.\n\n\
-         [cluster]\nname = \"local\"\n{replicas}\n\
+         [cluster]\nname = \"local\"\nauto_heal = true\n{replicas}\n\
          [storage]\ndata = \".\"\n\n\
          [auth]\nbuyers = \"{buyers}\"\n\n\
          [auth.tokens]\nviewer = [\"file:viewer.token\"]\nservice = [\"file:service.token\"]\n\
