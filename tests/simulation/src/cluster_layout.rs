@@ -12,6 +12,14 @@ pub(crate) struct ClusterLayout {
     pub(crate) replica_count: u16,
     /// The nodes that the operator has begun to remove or replace. The cluster must not expel any other node.
     pub(crate) leaving_nodes: BTreeSet<u64>,
+    /// The nodes that have ever started with another data directory. The cluster may reject their directories.
+    pub(crate) rejoined_nodes: BTreeSet<u64>,
+    /// The nodes that may be waiting for a rejoin now.
+    pub(crate) rejoining_nodes: BTreeSet<u64>,
+    /// The only node that gets a wrong clock or damaged files, in a run in which it may also lose its directory.
+    pub(crate) faulty_node: Option<u64>,
+    /// Whether the simulation is injecting faults, so that the operator may cause some too.
+    pub(crate) is_fault_phase: bool,
     /// Whether the operator is still adding, removing or replacing nodes.
     pub(crate) is_changing: bool,
     /// Requests that the simulation has not carried out yet.
@@ -27,6 +35,12 @@ pub(crate) enum MachineRequest {
     Stop(u64),
     /// Cuts the power of a node permanently, while it is still a member of the cluster.
     FailPermanently(u64),
+    /// Crashes a node, and restarts it with an empty disk.
+    Wipe(u64),
+    /// Crashes a node, and restarts it with the disk that it had before the current one.
+    ReturnDisk(u64),
+    /// Keeps a node down for this many milliseconds.
+    Outage(u64, u64),
 }
 
 impl ClusterLayout {

@@ -21,6 +21,7 @@ mod webhook_sender;
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::time::Duration;
 
 pub(crate) use access::AccessSale;
 pub(crate) use after_sale::FinishedSale;
@@ -105,8 +106,14 @@ impl ClientDriver {
     }
 
     /// Spawns an operator that changes the cluster until the clients are stopped.
-    pub(crate) fn start_cluster_changes(&self, may_reduce_redundancy: bool) {
-        self.spawn("cluster operator", |client| cluster_operator::run(client, may_reduce_redundancy));
+    pub(crate) fn start_cluster_changes(
+        &self,
+        may_reduce_redundancy: bool,
+        auto_heal_after: Option<Duration>,
+    ) {
+        self.spawn("cluster operator", |client| {
+            cluster_operator::run(client, may_reduce_redundancy, auto_heal_after)
+        });
     }
 
     /// For each product whose stock is split over several shards (lanes), spawns a client that takes the
@@ -158,7 +165,8 @@ impl ClientDriver {
     /// responds. Returns a counter of the probes that are still pending.
     pub(crate) fn start_probes(&self, shard_count: u16) -> Rc<Cell<usize>> {
         let pending_probe_count = Rc::new(Cell::new(0));
-        for &node in &self.env.layout.borrow().nodes {
+        let layout = self.env.layout.borrow();
+        for &node in layout.nodes.iter().filter(|node| !layout.rejoining_nodes.contains(node)) {
             for shard in (0..shard_count).map(ShardId) {
                 pending_probe_count.set(pending_probe_count.get() + 1);
                 let (pending, env) = (Rc::clone(&pending_probe_count), Rc::clone(&self.env));

@@ -11,9 +11,10 @@ use engine::ShardId;
 use engine::record_lists::ListPage;
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join3;
+use node::cluster::healing::applicant::{self, Outcome};
 use node::jobs::payments::PaymentWorker;
 use node::replica::shard::leader::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
-use node::{Config, LocalReservationsAndOrders, Node, NodeEnvironment, PageQuery};
+use node::{Config, DataLoss, Eviction, LocalReservationsAndOrders, Node, NodeEnvironment, PageQuery};
 use payment::Provider;
 use raft::log::FatalErrorHook;
 use tokio::task::{JoinHandle, spawn_local};
@@ -34,8 +35,30 @@ pub(crate) struct SimProcess {
     /// The task that delivers events, serves other nodes' reads and waits for the node's eviction from the
     /// cluster.
     services_task: Rc<RefCell<Option<JoinHandle<()>>>>,
-    eviction_reason: Rc<OnceCell<String>>,
+    eviction: Rc<OnceCell<Eviction>>,
     job_count: Rc<Cell<usize>>,
+    applicant: Applicant,
+}
+
+/// What the process needs to apply for a rejoin, as `serve` does.
+#[derive(Clone)]
+struct Applicant {
+    env: NodeEnvironment,
+    config: Config,
+    dialer: Dialer,
+}
+
+impl Applicant {
+    /// Returns the state in which the process ends. `if_refused` is that without a rejoin.
+    async fn apply(self, loss: Option<DataLoss>, if_refused: NodeState) -> NodeState {
+        let Some(loss) = loss else { return if_refused };
+
+        match applicant::apply(self.env, self.config, Box::new(self.dialer.listen()), loss).await {
+            Ok(Outcome::Admitted) => NodeState::Admitted,
+            Ok(Outcome::Refused) => if_refused,
+            Err(error) => NodeState::Failed(error.to_string()),
+        }
+    }
 }
 
 /// The lifecycle state of the node.
@@ -47,6 +70,8 @@ pub(crate) enum NodeState {
     Stopping,
     /// Graceful shutdown has completed.
     Stopped,
+    /// The node may start with a new data directory.
+    Admitted,
 }
 
 impl SimProcess {
@@ -63,9 +88,11 @@ impl SimProcess {
         let (listener, task_state) = (dialer.listen(), Rc::clone(&state));
         let payment_worker = Rc::<RefCell<Option<PaymentWorker>>>::default();
         let (liveness, worker_slot) = (Arc::clone(&host.liveness), Rc::clone(&payment_worker));
-        let (services_task, eviction_reason) =
-            (Rc::<RefCell<Option<JoinHandle<()>>>>::default(), Rc::<OnceCell<String>>::default());
-        let (services_slot, eviction_slot) = (Rc::clone(&services_task), Rc::clone(&eviction_reason));
+        let (services_task, eviction) =
+            (Rc::<RefCell<Option<JoinHandle<()>>>>::default(), Rc::<OnceCell<Eviction>>::default());
+        let (services_slot, eviction_slot) = (Rc::clone(&services_task), Rc::clone(&eviction));
+        let applicant = Applicant { env: env.clone(), config: config.clone(), dialer: dialer.clone() };
+        let task_applicant = applicant.clone();
         let _host_guard = node::replica::simulation::enter_host(host.clone());
         runtime.spawn(async move {
             let provider_handle = payment_provider.map(|provider| provider.create_node_handle(&liveness));
@@ -83,7 +110,13 @@ impl SimProcess {
                     services_slot.replace(Some(spawn_local(services)));
                     *task_state.borrow_mut() = NodeState::Up(node);
                 }
-                Err(error) => *task_state.borrow_mut() = NodeState::Failed(error.to_string()),
+                Err(error) => {
+                    // No operator asks for the rejoin of a damaged node, so it would only fail a little later.
+                    let loss =
+                        DataLoss::behind(&error).filter(|_| task_applicant.config.auto_heal_after.is_some());
+                    let end = task_applicant.apply(loss, NodeState::Failed(error.to_string())).await;
+                    task_state.replace(end);
+                }
             }
         });
         SimProcess {
@@ -92,8 +125,9 @@ impl SimProcess {
             state,
             payment_worker,
             services_task,
-            eviction_reason,
+            eviction,
             job_count: Rc::default(),
+            applicant,
         }
     }
 
@@ -120,8 +154,8 @@ impl SimProcess {
     }
 
     /// Returns why the node was evicted from the cluster, or `None` if the node knows of no eviction.
-    pub(crate) fn eviction_reason(&self) -> Option<&String> {
-        self.eviction_reason.get()
+    pub(crate) fn eviction(&self) -> Option<&Eviction> {
+        self.eviction.get()
     }
 
     /// Returns the node's client for the payment provider, if the payment worker is running.
@@ -151,6 +185,8 @@ impl SimProcess {
         self.state.replace(NodeState::Stopping);
         let (job_count, state) = (Rc::clone(&self.job_count), Rc::clone(&self.state));
         let (payment_worker, services) = (self.payment_worker.take(), self.services_task.take());
+        let applicant = self.applicant.clone();
+        let loss = self.eviction().and_then(|eviction| eviction.loss);
         self.runtime.spawn(async move {
             node.transfer_leadership().await;
             let mut poll_interval = tokio::time::interval(Duration::from_millis(5));
@@ -166,7 +202,8 @@ impl SimProcess {
             }
             let node = Arc::into_inner(node).expect("finished jobs hold no reference to the node");
             node.stop().await;
-            *state.borrow_mut() = NodeState::Stopped;
+            let end = applicant.apply(loss, NodeState::Stopped).await;
+            state.replace(end);
         });
         true
     }
@@ -188,10 +225,10 @@ async fn run_services(
     node: Arc<Node>,
     event_receiver: SimEventReceiver,
     liveness: Arc<ProcessLiveness>,
-    eviction_reason: Rc<OnceCell<String>>,
+    eviction: Rc<OnceCell<Eviction>>,
 ) {
     let record_eviction =
-        async { eviction_reason.set(node.wait_for_eviction().await).expect("it is set only here") };
+        async { eviction.set(node.wait_for_eviction().await).expect("it is set only here") };
     join3(
         event_receiver.run_delivery(Arc::clone(&node), liveness),
         node.serve_remote_reads(&StubReservationsAndOrders),

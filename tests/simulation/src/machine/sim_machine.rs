@@ -129,6 +129,13 @@ impl SimMachine {
         ));
     }
 
+    /// Gives the machine another disk, and returns the former one. The node must not be running.
+    pub(crate) fn swap_disk(&mut self, disk: SimDisk) -> SimDisk {
+        assert!(self.process.is_none(), "node {} is running", self.node_id);
+        disk.set_capacity(None);
+        std::mem::replace(&mut self.disk, disk)
+    }
+
     /// Makes the next process support the newest state machine version.
     pub(crate) fn upgrade(&mut self) {
         self.config.max_state_machine_version = engine::MAX_STATE_MACHINE_VERSION;

@@ -11,6 +11,7 @@ use engine::{ApplyOutcome, ShardId};
 use super::simulation::Simulation;
 use super::{replica_placement_checks, storage_checks};
 use crate::invariant_checks;
+use crate::machine::NodeState;
 
 /// Time after healing within which every node must serve every shard.
 const RECOVERY_TIMEOUT_MS: u64 = 5_000;
@@ -49,6 +50,7 @@ pub(super) fn run(sim: &mut Simulation) {
     run_until(sim, CLUSTER_CHANGE_TIMEOUT_MS, "membership (I19): a change did not finish", |sim| {
         !sim.layout.borrow().is_changing
     });
+    run_until(sim, CLUSTER_CHANGE_TIMEOUT_MS, "healing (I19): the cluster did not heal", is_healed);
     run_until(sim, CLIENTS_TIMEOUT_MS, "recovery (I10): clients did not finish", |sim| {
         sim.clients.active_client_count() == 0
     });
@@ -94,6 +96,15 @@ pub(super) fn wait_for_recovery(sim: &mut Simulation) {
     run_until(sim, RECOVERY_TIMEOUT_MS, "recovery (I10): not every node served every shard", |_| {
         pending_probes.get() == 0
     });
+}
+
+/// Returns whether every node runs, and none knows of a cure in progress or of an evacuated node.
+fn is_healed(sim: &Simulation) -> bool {
+    sim.slots.iter().all(|slot| {
+        let Some(NodeState::Up(node)) = slot.machine.state() else { return false };
+        let layout = node.cluster_view.layout().unwrap_or_default();
+        !node.membership.is_healing() && layout.healing.evacuated_nodes.is_empty()
+    })
 }
 
 /// Waits until every order of a cancelled sale is refunded or listed, and reports those that are not in time.

@@ -63,7 +63,8 @@ fn run_fault_phase(sim: &mut Simulation, nemesis: &mut Nemesis, duration_ms: u64
     let end = sim.clock.now_ms() + duration_ms;
     sim.event_receiver.set_faulty(true);
     if sim.plan.scale.has_membership_changes {
-        sim.clients.start_cluster_changes(sim.plan.may_reduce_redundancy());
+        sim.layout.borrow_mut().is_fault_phase = true;
+        sim.clients.start_cluster_changes(sim.plan.may_reduce_redundancy(), sim.plan.auto_heal_after);
     }
     while sim.clock.now_ms() < end && sim.is_passing() {
         nemesis.step(sim);

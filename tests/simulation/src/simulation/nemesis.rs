@@ -88,6 +88,7 @@ impl Nemesis {
     /// Heals all faults except wall-clock skew, and schedules stopped nodes to restart.
     pub(crate) fn heal_all(&mut self, sim: &mut Simulation) {
         sim.timeline.log(format_args!("healing faults"));
+        sim.layout.borrow_mut().is_fault_phase = false;
         sim.network.heal_links();
         sim.network.reset_faulted_connections();
         self.repair(sim, Repair::PaymentProviderLink);
@@ -190,6 +191,8 @@ impl Nemesis {
     fn inject(&mut self, sim: &mut Simulation, fault: FaultKind, handle: FaultHandle) {
         let node = *self.rng.choose(&sim.node_ids());
         sim.timeline.log(format_args!("injecting {fault:?}, node {node}"));
+        let faulty_node = sim.layout.borrow().faulty_node.unwrap_or(node);
+
         match fault {
             FaultKind::Kill => {
                 if self.crash(sim, node, CrashKind::Kill) {
@@ -283,11 +286,11 @@ impl Nemesis {
                 self.schedule_repair(sim, 500, 4_000, Repair::DiskFull(node));
             }
             FaultKind::FileDamage => {
-                let node = *self.damaged_node.get_or_insert(node);
+                let node = *self.damaged_node.get_or_insert(faulty_node);
                 self.damage_file(sim, node, &handle);
             }
             FaultKind::DamagedLastFrame => {
-                let victim = *self.damaged_node.get_or_insert(node);
+                let victim = *self.damaged_node.get_or_insert(faulty_node);
                 self.prepare_frame_damage(sim, victim, handle);
             }
             FaultKind::SlowApply => {
@@ -301,7 +304,7 @@ impl Nemesis {
                 // Skew only one node per run, because the cluster cannot detect two wrong clocks that agree.
                 // That could happen even if two nodes were skewed one after the other: a message with the
                 // first node's wrong time may still be in flight.
-                let node = *self.skewed_node.get_or_insert(node);
+                let node = *self.skewed_node.get_or_insert(faulty_node);
                 let timing = &sim.slot(node).machine.timing;
                 match offset {
                     0 => timing.reset_wall_clock(),

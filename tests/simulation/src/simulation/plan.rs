@@ -164,6 +164,8 @@ pub(crate) struct RunPlan {
     /// Age at which a node deletes the stored events that consumers have acknowledged.
     pub(crate) event_retention: Duration,
     pub(crate) archive_phase: Option<ArchivePhase>,
+    /// `Some` if the cluster heals itself.
+    pub(crate) auto_heal_after: Option<Duration>,
     log_segment_bytes: u32,
     log_cache_bytes: usize,
     snapshot_log_bytes: u64,
@@ -255,6 +257,7 @@ impl RunPlan {
                 JournalRetention::default().max_age
             },
             archive_phase,
+            auto_heal_after: None,
             has_access_sales: rng.percent_chance(ACCESS_SALES_PERCENT),
         };
         if plan.has_access_sales {
@@ -299,6 +302,15 @@ impl RunPlan {
             self.upgrade_at_ms.is_none() && !self.has_access_sales && rng.percent_chance(RESTORE_PERCENT);
         let newest = MAX_STATE_MACHINE_VERSION - u16::from(!self.is_restored);
         self.old_version = *rng.choose(&Vec::from_iter(INITIAL_STATE_MACHINE_VERSION..=newest));
+        self
+    }
+
+    /// Lets half of the clusters with membership changes heal themselves. The delay is so short that other faults cause
+    /// evacuations too.
+    pub(super) fn with_healing(mut self, rng: &SimRng) -> RunPlan {
+        if self.scale.has_membership_changes && rng.percent_chance(50) {
+            self.auto_heal_after = Some(Duration::from_millis(rng.in_range(1_500..=5_000)));
+        }
         self
     }
 
@@ -352,6 +364,7 @@ impl RunPlan {
                 ..JournalRetention::default()
             },
             is_bootstrap_allowed: true,
+            auto_heal_after: self.auto_heal_after,
             archive_after: self.archive_phase.map(|_| Duration::ZERO),
             max_state_machine_version: if runs_old_version {
                 self.old_version

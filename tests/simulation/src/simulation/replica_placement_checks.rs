@@ -48,7 +48,9 @@ fn are_replicas_in_place(sim: &Simulation) -> bool {
 fn has_shard_files(machine: &SimMachine, ShardId(shard): ShardId) -> bool {
     let prefixes =
         [format!("snapshots/shard-{shard:05}."), format!("journal/{shard}/"), format!("archive/{shard}/")];
-    let is_of_shard = |path: &PathBuf| prefixes.iter().any(|prefix| path.to_string_lossy().contains(prefix));
+    let is_of_shard = |path: &PathBuf| {
+        prefixes.iter().any(|prefix| path.to_string_lossy().starts_with(&format!("/data/{prefix}")))
+    };
     machine
         .disk
         .file_paths()

@@ -4,7 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use node::{AbsentVoters, Config, JournalRetention};
+use node::{AbsentVoters, Config, Eviction, JournalRetention};
+use raft::disk::SimDisk;
 
 use super::damaged_frame::DamagedFrame;
 use super::plan::RunPlan;
@@ -48,6 +49,8 @@ pub(crate) struct NodeSlot {
     pub(crate) disk_full_fault: Option<(u64, FaultHandle)>,
     /// Damage to the log that no process has recovered from yet.
     pub(crate) damaged_frame: Option<DamagedFrame>,
+    /// The disk that the machine had before its current one, with any damage to its log.
+    former_disk: Option<(SimDisk, Option<DamagedFrame>)>,
     /// The simulated time, in milliseconds, at which the process starts next.
     pub(crate) start_at: Option<u64>,
 }
@@ -66,6 +69,7 @@ impl NodeSlot {
             sync_fault: None,
             disk_full_fault: None,
             damaged_frame: None,
+            former_disk: None,
             start_at: Some(0),
         }
     }
@@ -141,7 +145,8 @@ impl Simulation {
         let plan = RunPlan::random(&rng.fork("plan"), node_count)
             .with_scale(scale_plan, &scale_rng)
             .with_replica_faults(&SimRng::new(seed).fork("replica faults"))
-            .with_origin(&SimRng::new(seed).fork("origin"));
+            .with_origin(&SimRng::new(seed).fork("origin"))
+            .with_healing(&SimRng::new(seed).fork("healing"));
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
         let mut checker =
             InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shard_count, plan.event_receiver);
@@ -179,7 +184,10 @@ impl Simulation {
             randomness_beacon: randomness_beacon.client_for_node(),
             joint_consensus_crash_trigger: Rc::default(),
         };
-        let layout = plan.initial_layout();
+        let mut layout = plan.initial_layout();
+        if scale_plan.has_membership_changes && !plan.may_reduce_redundancy() {
+            layout.faulty_node = Some(*scale_rng.choose(&layout.storage_nodes()));
+        }
         let new_slot = |node| NodeSlot::new(plan.node_config(node, &layout), &rng, machine_env.clone());
         let slots = layout.nodes.iter().copied().map(new_slot).collect();
         let layout = Rc::new(RefCell::new(layout));
@@ -321,17 +329,27 @@ impl Simulation {
             slot.machine.crash(slot.crash_kind);
             slot.start_at.get_or_insert(now + restart_delay);
         }
-        let eviction = slot.machine.process().and_then(SimProcess::eviction_reason).cloned();
-        if let Some(reason) = &eviction
+        let eviction = slot.machine.process().and_then(SimProcess::eviction).cloned();
+        if let Some(Eviction { reason, loss }) = &eviction
             && slot.machine.process().is_some_and(SimProcess::shut_down)
         {
             self.timeline.log(format_args!("node {node} was evicted: {reason}"));
-            if !self.layout.borrow().leaving_nodes.contains(&node) {
+            let layout = self.layout.borrow();
+            let is_expected = if loss.is_some() { &layout.rejoined_nodes } else { &layout.leaving_nodes };
+            if !is_expected.contains(&node) {
                 report(format!("membership (I19): node {node} was evicted without a request: {reason}"));
             }
         }
         match slot.machine.state() {
-            Some(NodeState::Stopped) if eviction.is_some() => {
+            Some(NodeState::Admitted) => {
+                self.timeline.log(format_args!("node {node} is admitted with a new directory"));
+                self.timeline.increment("directories admitted");
+                self.layout.borrow_mut().rejoined_nodes.insert(node);
+                slot.machine.crash(CrashKind::Kill);
+                slot.damaged_frame = None;
+                slot.start_at = Some(now);
+            }
+            Some(NodeState::Stopped) if eviction.is_some_and(|eviction| eviction.loss.is_none()) => {
                 self.layout.borrow_mut().machine_requests.push(MachineRequest::Stop(node));
             }
             Some(NodeState::Failed(reason)) => {
@@ -376,15 +394,51 @@ impl Simulation {
                     self.has_lost_node = true;
                     self.retire(node, CrashKind::PowerLoss(0));
                 }
+                MachineRequest::Wipe(node) => self.swap_disk(node, SimDisk::new(), None),
+                MachineRequest::ReturnDisk(node) => {
+                    let (disk, damage) =
+                        self.slot(node).former_disk.take().expect("the node was wiped before");
+                    self.swap_disk(node, disk, damage);
+                }
+                MachineRequest::Outage(node, millis) => self.take_down(node, millis),
             }
         }
     }
 
+    fn swap_disk(&mut self, node: u64, disk: SimDisk, damage: Option<DamagedFrame>) {
+        self.timeline.log(format_args!("node {node} gets another disk"));
+        self.has_lost_node = true;
+        self.take_down(node, self.scale_rng.in_range(1..=500));
+
+        let slot = self.slot(node);
+        let former_damage = std::mem::replace(&mut slot.damaged_frame, damage);
+        slot.former_disk = Some((slot.machine.swap_disk(disk), former_damage));
+    }
+
+    fn take_down(&mut self, node: u64, millis: u64) {
+        let start_at = self.clock.now_ms() + millis;
+        // After a power loss, the peers keep their connections, and messages stay in flight.
+        let is_power_loss = self.scale_rng.percent_chance(50);
+        let kind =
+            if is_power_loss { CrashKind::PowerLoss(self.scale_rng.next_u64()) } else { CrashKind::Kill };
+
+        let slot = self.slot(node);
+        slot.machine.crash(kind);
+        slot.start_at = Some(start_at);
+    }
+
     /// Does what an operator must do if a replica in doubt waits for a lost node. Nothing acknowledged is lost, because
-    /// a run that loses nodes damages no frame, so a dropped frame was only torn.
+    /// on every node but the faulty one, a dropped frame was only torn.
     fn accept_loss(&self) {
         let is_in_doubt = |process: &&SimProcess| matches!(process.state(), NodeState::Up(node) if node.replicas.in_doubt_count() > 0);
-        for process in self.slots.iter().filter_map(|slot| slot.machine.process()).filter(is_in_doubt) {
+        let faulty_node = self.layout.borrow().faulty_node;
+        let machines = self
+            .slots
+            .iter()
+            .map(|slot| &slot.machine)
+            .filter(|machine| Some(machine.node_id) != faulty_node);
+
+        for process in machines.filter_map(SimMachine::process).filter(is_in_doubt) {
             self.timeline.increment("requests to accept a loss");
             process.spawn_job(|node| async move {
                 node.cluster_view.replicas_in_doubt(AbsentVoters::AcceptLoss).await;

@@ -106,7 +106,7 @@ fn do_disks_match_manifests(sim: &Simulation) -> bool {
     checker.reference_shards().all(|(shard, reference)| {
         let manifest = reference.state().archive_manifest();
         let manifest_file_ids: BTreeSet<_> = manifest.files().map(|file| file.id).collect();
-        let directory = format!("archive/{}", shard.0);
+        let directory = format!("/data/archive/{}", shard.0);
         manifest.files().all(|file| file.restored_positions.is_empty())
             && sim
                 .slots

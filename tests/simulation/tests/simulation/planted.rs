@@ -18,7 +18,7 @@ fn find_violations(node_count: u64, bug: &str, seeds_max: u64) -> Vec<String> {
     // Runs are slower if they change cluster membership or split a product's stock over shards (`lanes`). So
     // enable each of those features only for the bug that needs it.
     let focus = match bug {
-        "joint-counts-as-done" => "membership",
+        "joint-counts-as-done" | "vote-before-catching-up" => "membership",
         "lane-gains-ignored" => "lanes",
         _ => "basic",
     };
@@ -172,6 +172,17 @@ fn detects_new_idempotency_key_per_provider_call() {
 #[test]
 fn detects_duplicate_charge_after_timeout() {
     assert_detected(3, "charged-at-once", 40, &["single charge", "settlement (I5): charge without an order"]);
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
+fn detects_rejoined_node_that_votes_before_catching_up() {
+    assert_detected(
+        3,
+        "vote-before-catching-up",
+        40,
+        &["log conflict", "durability", "exited unexpectedly: ", "membership (I19)"],
+    );
 }
 
 /// With this bug, a membership change counts as done while a shard is still in joint consensus. The shard can

@@ -1,9 +1,12 @@
 //! A simulated operator that adds, removes and replaces nodes and changes the replica count. Most changes are
-//! undone by the following change, so shards move away from a node and back to it.
+//! undone by the following change, so shards move away from a node and back to it. It also takes nodes' disks away.
+
+mod lost_directories;
 
 use std::cell::RefMut;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use engine::{MAX_STATE_MACHINE_VERSION, ShardId};
 use node::{ClusterChange, NodeReplacement};
@@ -24,6 +27,9 @@ enum ChangeScenario {
     ChangeReplicaCount,
     ReplaceNode,
     AddAndRemoveGateway,
+    LoseDirectory,
+    /// Keeps a node down until a cluster that heals itself has moved its replicas.
+    LongOutage,
 }
 
 #[derive(Clone, Debug)]
@@ -35,21 +41,26 @@ enum MembershipRequest {
 struct ClusterOperator {
     client: SimClient,
     may_reduce_redundancy: bool,
+    auto_heal_after: Option<Duration>,
 }
 
 /// Keeps changing the cluster until the simulation stops its clients, then finishes the change in progress.
 /// If `may_reduce_redundancy` is false, the operator never makes a node fail permanently and never reduces
 /// the shards to one replica.
-pub(super) async fn run(client: SimClient, may_reduce_redundancy: bool) {
+pub(super) async fn run(client: SimClient, may_reduce_redundancy: bool, auto_heal_after: Option<Duration>) {
     use ChangeScenario::{
-        AddAndRemove, AddAndRemoveGateway, CancelAddition, ChangeReplicaCount, ReplaceNode,
+        AddAndRemove, AddAndRemoveGateway, CancelAddition, ChangeReplicaCount, LongOutage, LoseDirectory,
+        ReplaceNode,
     };
-    let operator = ClusterOperator { client, may_reduce_redundancy };
+    let operator = ClusterOperator { client, may_reduce_redundancy, auto_heal_after };
     let client = &operator.client;
     while client.may_start_work() && !client.env.catalog.is_created.get() {
         client.sleep_random_ms(100, 1_000).await;
     }
-    let mut scenarios = [AddAndRemove, CancelAddition, ChangeReplicaCount, ReplaceNode, AddAndRemoveGateway];
+    let mut scenarios =
+        vec![AddAndRemove, CancelAddition, ChangeReplicaCount, ReplaceNode, AddAndRemoveGateway];
+    scenarios.extend([LoseDirectory; 3]);
+    scenarios.extend(auto_heal_after.map(|_| LongOutage));
     client.rng.shuffle(&mut scenarios);
     for scenario in scenarios.into_iter().cycle() {
         if !operator.pause_and_check_may_continue().await {
@@ -63,6 +74,8 @@ pub(super) async fn run(client: SimClient, may_reduce_redundancy: bool) {
             CancelAddition => operator.cancel_addition().await,
             ChangeReplicaCount => operator.change_replica_count().await,
             ReplaceNode => operator.replace_random_node().await,
+            LoseDirectory => operator.lose_directory().await,
+            LongOutage => operator.cause_long_outage().await,
         }
         operator.layout().is_changing = false;
     }
@@ -227,19 +240,21 @@ impl ClusterOperator {
         layout.leaving_nodes.insert(node);
         // No node may fail permanently until all shards run the newest state machine version. Before that, a
         // shard still has to be bootstrapped or upgraded, and both need every node.
-        let are_all_shards_upgraded = env
-            .checker
-            .borrow()
-            .reference_shards()
-            .all(|(_, shard)| shard.state().state_machine_version() == MAX_STATE_MACHINE_VERSION);
         if self.may_reduce_redundancy
-            && are_all_shards_upgraded
+            && self.are_all_shards_upgraded()
             && layout.replica_count >= 3
             && self.client.rng.percent_chance(NODE_LOSS_PERCENT)
         {
             layout.machine_requests.push(MachineRequest::FailPermanently(node));
             env.timeline.increment("nodes lost");
         }
+    }
+
+    fn are_all_shards_upgraded(&self) -> bool {
+        let checker = self.client.env.checker.borrow();
+        checker
+            .reference_shards()
+            .all(|(_, shard)| shard.state().state_machine_version() == MAX_STATE_MACHINE_VERSION)
     }
 
     async fn finish_node_departure(&self, node: u64) {
@@ -252,6 +267,11 @@ impl ClusterOperator {
     }
 
     fn check_placement(&self) {
+        // A cluster that heals itself may have begun its next change already.
+        if self.auto_heal_after.is_some() {
+            return;
+        }
+
         let mut checker = self.client.env.checker.borrow_mut();
         let violations = checker.membership_check.placement_violations(&self.layout());
         checker.report_violations(violations);
