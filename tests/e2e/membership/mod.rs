@@ -18,4 +18,5 @@ mod replacement_steps;
 mod rolling_restart;
 mod scheduled_backups;
 mod scheduled_backups_s3;
+mod self_healing;
 mod stuck_changes;
