@@ -292,6 +292,22 @@ groups:
           summary: "{{ $labels.job }}: log time differs from the nodes' clocks by {{ $value | humanizeDuration }}, so sales open at the wrong time"
           runbook: docs/operate/alerts.md#wrong-log-time
 
+      - alert: FlashsaleCannotHeal
+        expr: max by (job) (flashsale_healing_blocked_nodes) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the cluster cannot restore the replicas of a node"
+          runbook: docs/operate/alerts.md#cannot-heal
+
+      - alert: FlashsaleHealingStuck
+        expr: max by (job) (flashsale_healing) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: a rejoin or a move of replicas has not finished within an hour"
+          runbook: docs/operate/alerts.md#cannot-heal
+
       - alert: FlashsaleCommitmentOverdue
         expr: max by (job, group) (flashsale_draw_wait_seconds{step="commitment"}) > 30
         labels: { severity: warning }

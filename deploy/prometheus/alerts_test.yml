@@ -379,6 +379,19 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsaleFilesShort", alertstate="firing", job="flashsale", instance="a", severity="info"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleFaults", alertstate="firing", job="flashsale", instance="a", severity="warning"}', value: 1 }
 
+  - name: healing that is blocked or stuck; a short one does not fire
+    interval: 1m
+    input_series:
+      - { series: 'flashsale_healing_blocked_nodes{job="blocked", instance="a"}', values: '0x60 1x10' }
+      - { series: 'flashsale_healing{job="stuck", instance="a"}', values: '1x70' }
+      - { series: 'flashsale_healing{job="short", instance="a"}', values: '0x50 1x20' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 65m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleCannotHeal", alertstate="firing", job="blocked", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleHealingStuck", alertstate="firing", job="stuck", severity="warning"}', value: 1 }
+
   - name: a degraded node and a damaged file; a short stall does not fire
     interval: 15s
     input_series:
