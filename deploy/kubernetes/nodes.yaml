@@ -1,5 +1,5 @@
 # Generated from deploy/helm/flashsale by deploy/helm/generate.
-# Maps pod ordinals to node ids. A node that lost its data cannot rejoin under its id, so its pod needs a new one
+# Maps pod ordinals to node ids. A removed or replaced node's id cannot be used again, so its pod needs a new one
 # (deploy/README.md).
 apiVersion: v1
 kind: ConfigMap
@@ -25,8 +25,8 @@ spec:
     start: 1
   # No pod is ready without a quorum, so ordered startup would deadlock.
   podManagementPolicy: Parallel
-  # The operator deletes pods one at a time (deploy/README.md). A rolling update could delete a healthy pod while
-  # another is down, and lose the quorum.
+  # deploy/helm/roll deletes the pods one at a time. A rolling update could delete a healthy pod while another is
+  # down or behind, and lose the quorum.
   updateStrategy:
     type: OnDelete
   selector:

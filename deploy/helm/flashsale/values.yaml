@@ -1,5 +1,5 @@
 # deploy/README.md has the procedures. NAME below is the release's name, with the prefix `flashsale-` unless it starts
-# with `flashsale`. A running pod keeps its image and settings until you delete it.
+# with `flashsale`. A running pod keeps its image and settings until deploy/helm/roll recreates it.
 
 image:
   # No image is published. Build deploy/Dockerfile and push it to your registry.

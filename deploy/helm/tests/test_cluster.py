@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from control_plane import ControlPlane
+from kubelet import Kubelet
 from pods import BINARY, OLD_BINARY, OLD_IMAGES, Pods
 from processes import CommandError, run
 
@@ -81,6 +82,48 @@ class ClusterTest(unittest.TestCase):
         self.pods.servers.pop("flashsale-4").stop()
         self.assertCountEqual(self.identities("pods"), [*STORAGE, GATEWAY])
         self.sell(GATEWAY, "http")
+
+    def test_deleted_claim_heals(self) -> None:
+        self.kubernetes.enter_namespace("healing")
+        self.follow(self.helm("install", "--set=config.cluster.auto_heal=true"))
+        self.open_shop(*STORAGE)
+        self.sell("flashsale-2", "https")
+        self.change("config.cluster.bootstrap=false")
+
+        claim = self.identities("pvc")["data-flashsale-2"]
+        self.kubernetes.kubectl("delete", "pvc", "data-flashsale-2", "--wait=false")
+        self.pods.recreate("flashsale-2")
+        self.assertNotEqual(self.identities("pvc")["data-flashsale-2"], claim)
+
+        self.pods.servers["flashsale-2"].wait_until(lambda: "finish_healing" in self.cli("activity", "--json"))
+        self.cli("cluster", "can-stop", "1", "--strict", "--within=1m")
+        self.sell("flashsale-2", "https")
+
+    def test_roll(self) -> None:
+        self.kubernetes.enter_namespace("rolling")
+        self.follow(self.helm("install", "--set=gateways.count=1"))
+        self.open_shop(*STORAGE, GATEWAY)
+        self.sell("flashsale-1", "https")
+        kubelet = Kubelet(self.pods)
+
+        def roll(timeout: int, status: int, recreated: list[str]) -> str:
+            kubelet.recreated.clear()
+            env = {"FLASHSALE_TOKEN": self.token("admin"), "FLASHSALE_CA": str(self.pods.ca)}
+            result = kubelet.run(DEPLOY / "helm/roll", f"--timeout={timeout}", env=env)
+            self.assertEqual([result.returncode, kubelet.recreated], [status, recreated], result.stdout)
+            return result.stdout
+
+        self.change("config.cluster.misspelled=true")
+        self.assertIn("flashsale-1 is not ready", roll(10, 1, ["flashsale-1"]))
+        self.assertIn("node 1 is not reachable", roll(5, 1, []))
+        self.kubernetes.helm("rollback", "flashsale")
+        roll(120, 0, ["flashsale-1"])
+
+        self.change("image.tag=next")
+        roll(120, 0, [*STORAGE, GATEWAY])
+        roll(120, 0, [])
+        self.assertEqual({spec["containers"][0]["image"] for spec in self.pods.specs.values()}, {"flashsale:next"})
+        self.sell(GATEWAY, "https")
 
     def test_name_and_shards_cannot_change(self) -> None:
         self.kubernetes.enter_namespace("immutable")
