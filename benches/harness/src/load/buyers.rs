@@ -1,14 +1,16 @@
 //! Sends requests for numbered buyers, and retries them until the response is definite.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cluster::{RawConnection, raw_request};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use serde_json::json;
+
+use super::RESERVATION_GRANTED_STATUS;
 
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 const SENDS_PER_REQUEST_MAX: u32 = 10_000;
@@ -107,10 +109,7 @@ impl Connection {
 }
 
 /// Runs `client` on all connections concurrently.
-pub(crate) async fn run_on_each_connection(
-    connections: &mut [Connection],
-    client: impl AsyncFn(&mut Connection),
-) {
+async fn run_on_each_connection(connections: &mut [Connection], client: impl AsyncFn(&mut Connection)) {
     let clients: FuturesUnordered<_> = connections.iter_mut().map(|connection| client(connection)).collect();
     clients.collect::<()>().await;
 }
@@ -128,4 +127,56 @@ pub(crate) async fn distribute_requests(
         }
     })
     .await;
+}
+
+/// The latencies of a run of holds, in ascending order.
+pub(crate) struct Latencies(Vec<Duration>);
+
+impl Latencies {
+    pub(crate) fn count(&self) -> u64 {
+        self.0.len() as u64
+    }
+
+    pub(crate) fn percentile_ms(&self, percent: usize) -> f64 {
+        self.0[(self.0.len() - 1) * percent / 100].as_secs_f64() * 1e3
+    }
+}
+
+/// Reserves with each of `requests` in turn, each time for a new buyer, until `step` has completed. Latency counts from a
+/// request's scheduled time, and includes retries.
+pub(crate) async fn send_at_fixed_rate<T>(
+    connections: &mut [Connection],
+    requests: &[BuyerRequest],
+    interval: Duration,
+    next_buyer: &Cell<u64>,
+    step: impl Future<Output = T>,
+) -> (Latencies, T) {
+    let next_due = Cell::new(Instant::now());
+    let ends_at = Cell::new(None);
+    let latencies = RefCell::new(Vec::new());
+
+    let holds = run_on_each_connection(connections, async |connection| {
+        loop {
+            let due = next_due.replace(next_due.get() + interval);
+            tokio::time::sleep_until(due.into()).await;
+            if ends_at.get().is_some_and(|end: Instant| due > end) {
+                return;
+            }
+
+            let buyer = next_buyer.replace(next_buyer.get() + 1);
+            let request = &requests[usize::try_from(buyer).unwrap() % requests.len()];
+            connection.call_expecting(request, buyer, RESERVATION_GRANTED_STATUS).await;
+            latencies.borrow_mut().push(due.elapsed());
+        }
+    });
+    let timed_step = async {
+        let output = step.await;
+        ends_at.set(Some(Instant::now()));
+        output
+    };
+    let ((), output) = tokio::join!(holds, timed_step);
+
+    let mut latencies = latencies.into_inner();
+    latencies.sort_unstable();
+    (Latencies(latencies), output)
 }

@@ -9,7 +9,7 @@ mod tls;
 mod workload;
 
 pub(crate) use buyers::{
-    BuyerRequest, Connection, SHIPPING_METADATA, distribute_requests, run_on_each_connection,
+    BuyerRequest, Connection, SHIPPING_METADATA, distribute_requests, send_at_fixed_rate,
 };
 pub(crate) use closed_loop::{HttpClients, sample_response};
 pub(crate) use http2::Http2Clients;

@@ -43,6 +43,8 @@ pub(crate) enum Scenario {
     Overload(overload::Options),
     /// Compares how long two binaries take to restart a cluster with many unarchived orders.
     Restart(restart::Options),
+    /// Measures the latency of holds while a node rejoins a cluster with many unarchived orders.
+    Rejoin(restart::rejoin::Options),
     /// Compares the CPU time of two binaries per refusal and per hold, among a million buyers.
     Builds(builds::Options),
     /// Counts one node's instructions per refusal and per hold, singly and in batches. Needs valgrind.
@@ -82,6 +84,7 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Connections(options) => overload::connections::run(options, binary).print(&options.run),
         Scenario::Overload(options) => overload::run(options, binary).print(&options.run),
         Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
+        Scenario::Rejoin(options) => restart::rejoin::run(options, binary).print(&options.run),
         Scenario::Builds(options) => builds::run(options, binary).print(&options.common.http.run),
         Scenario::Instructions(options) => return instructions::run(options, binary),
         Scenario::Wakeups(options) => return wakeups::run(options, binary),

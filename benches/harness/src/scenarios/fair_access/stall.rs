@@ -5,7 +5,7 @@
 //! counts from each request's scheduled time, and includes retries. The restocked units go to the draw's
 //! losers, who are on a waitlist.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -14,7 +14,7 @@ use engine::limits::{ALL_IMAGES_BYTES_MAX, IMAGE_BYTES_MAX};
 use serde_json::{Value, json};
 
 use super::fixture::{ClusterFixture, DISTANT_OPENING_DELAY, json_f64, sleep_until};
-use crate::load::{BuyerRequest, RESERVATION_GRANTED_STATUS, distribute_requests, run_on_each_connection};
+use crate::load::{BuyerRequest, distribute_requests, send_at_fixed_rate};
 
 const FILL_CONNECTION_COUNT: usize = 512;
 const HOLD_CONNECTION_COUNT: usize = 128;
@@ -162,40 +162,29 @@ impl LatencyProbe<'_> {
         let (mut connections, term_sum_before) =
             (self.fixture.connect(HOLD_CONNECTION_COUNT).await, self.fixture.raft_term_sum().await);
         sleep_until(starts_at - LEAD_TIME).await;
-        let (next_due, ends_at) = (Cell::new(Instant::now()), Cell::new(None));
-        let latencies = RefCell::new(Vec::new());
-        let holds = run_on_each_connection(&mut connections, async |connection| {
-            loop {
-                let due = next_due.replace(next_due.get() + self.request_interval);
-                tokio::time::sleep_until(due.into()).await;
-                if ends_at.get().is_some_and(|end: Instant| due > end) {
-                    return;
-                }
-                connection
-                    .call_expecting(
-                        &self.hold_request,
-                        self.next_buyer.replace(self.next_buyer.get() + 1),
-                        RESERVATION_GRANTED_STATUS,
-                    )
-                    .await;
-                latencies.borrow_mut().push(due.elapsed());
-            }
-        });
-        let timed_step = async {
+
+        let timed_step = Box::pin(async {
             sleep_until(starts_at).await;
             step.await;
-            ends_at.set(Some(Instant::now() + TAIL_TIME));
-            starts_at.elapsed().unwrap_or_default()
-        };
-        let ((), duration) = tokio::join!(holds, timed_step);
-        let mut latencies = latencies.into_inner();
-        latencies.sort_unstable();
-        let percentile_ms =
-            |percent: usize| latencies[(latencies.len() - 1) * percent / 100].as_secs_f64() * 1e3;
+            let duration = starts_at.elapsed().unwrap_or_default();
+            let_time_pass(TAIL_TIME).await;
+            duration
+        });
+        let requests = std::slice::from_ref(&self.hold_request);
+        let (latencies, duration) = send_at_fixed_rate(
+            &mut connections,
+            requests,
+            self.request_interval,
+            &self.next_buyer,
+            timed_step,
+        )
+        .await;
+
+        let percentile_ms = |percent| latencies.percentile_ms(percent);
         let send_count: u64 = connections.iter().map(|connection| connection.requests_sent).sum();
         json!({
             "step": name, "seconds": duration.as_secs_f64(), "elections": self.fixture.raft_term_sum().await - term_sum_before,
-            "holds": latencies.len(), "retries": send_count - latencies.len() as u64,
+            "holds": latencies.count(), "retries": send_count - latencies.count(),
             "p50_ms": percentile_ms(50), "p99_ms": percentile_ms(99), "max_ms": percentile_ms(100),
         })
     }

@@ -6,6 +6,7 @@
 //! cache.
 
 mod orders;
+pub(super) mod rejoin;
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
