@@ -78,6 +78,16 @@ function assess({ nodes, shards, change }: ClusterStatus): { tone: Tone; name: s
         const advice = `${unreachable}Shards without a leader: ${leaderless} of ${shards.length}. Their products cannot be bought, but no data is lost. An election takes a few seconds. If this lasts longer, start the stopped nodes and check the network between them.`;
         return { tone: "danger", name: "Unavailable", advice };
     }
+    const unhealed = nodes.find(({ cannot_heal }) => cannot_heal);
+    if (unhealed) {
+        const advice = `The cluster cannot heal node ${unhealed.id}: ${unhealed.cannot_heal}.`;
+        return { tone: "warning", name: "Degraded", advice };
+    }
+    const evacuated = nodes.filter((node) => node.evacuated && !node.reachable);
+    if (down.length && evacuated.length === down.length && !change) {
+        const advice = `${unreachable}The replicas have moved to other nodes. A node that returns gets a share again. If its machine is lost, remove the node.`;
+        return { tone: "warning", name: "Node evacuated", advice };
+    }
     if (down.length) {
         const advice = `${unreachable}Sales continue, but the cluster tolerates fewer failures. Start a stopped node, and it catches up. If its machine is lost, replace the node with a spare.`;
         return { tone: "warning", name: "Degraded", advice };
@@ -118,6 +128,9 @@ const STAGES: Record<ShardMove["stage"], string> = {
 
 function describeChange({ type, nodes, node, replicas }: ClusterChangeStatus): string {
     if (type === "abort") return "Aborting a change";
+    if (type === "rejoin") return `Rejoining node ${node}`;
+    if (type === "evacuate") return `Moving the replicas of node ${node}`;
+    if (type === "readmit") return `Returning replicas to node ${node}`;
     const suffix = replicas ? `, with ${replicas} ${replicas === 1 ? "replica" : "replicas"} per shard` : "";
     if (nodes.length) return `Adding ${nodeNames(nodes.map(({ id }) => id))}${suffix}`;
     return node ? `Removing node ${node}` : `Rebalancing${suffix}`;
