@@ -197,16 +197,23 @@ impl Situation {
         let peer = self.peers.get(&node).filter(|peer| !peer.is_stopping)?;
         if self.own.disk.problem.is_some() {
             let is_better = peer.disk.is_better_than(&self.own.disk) && self.has_working_quorum(peer);
-            return is_better.then_some(Reason::Disk);
+            if is_better {
+                return Some(Reason::Disk);
+            }
         }
 
-        // This leader's disk works. No other reason justifies a degraded leader, or an election during a change of
-        // the voters.
-        if peer.disk.problem.is_some() || peer.extension.is_short_of_memory || self.members.is_joint() {
+        // No other reason justifies an election during a change of the voters.
+        if peer.extension.is_short_of_memory || self.members.is_joint() {
             return None;
         }
         if self.own.extension.is_short_of_memory {
-            return Some(Reason::Memory);
+            // A target with a much worse disk would hand the leadership back.
+            let is_worse = peer.disk.problem.is_some()
+                && (self.own.disk.problem.is_none() || self.own.disk.is_better_than(&peer.disk));
+            return (!is_worse).then_some(Reason::Memory);
+        }
+        if self.own.disk.problem.is_some() || peer.disk.problem.is_some() {
+            return None;
         }
 
         match self.compare_links(peer) {
@@ -317,6 +324,11 @@ mod tests {
         assert_eq!(choice(2, [1; 3], &[[2, 3]], &[1]), None);
         assert_eq!(choice(1, [400, 1, 1], &[], &[2]), Some((3, Reason::Disk)));
         assert_eq!(choice(1, [400, 1, 1], &[], &[2, 3]), Some((2, Reason::Disk)));
+        assert_eq!(choice(2, [400, 1, 1], &[], &[2, 3]), None);
+
+        assert_eq!(choice(1, [400; 3], &[], &[1]), Some((2, Reason::Memory)));
+        assert_eq!(choice(2, [400; 3], &[], &[1]), None);
+        assert_eq!(choice(1, [400, 9_000, 9_000], &[], &[1]), None);
     }
 
     #[test]
