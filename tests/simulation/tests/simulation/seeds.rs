@@ -64,7 +64,8 @@ fn three_node_runs_keep_invariants_and_cover_every_fault() {
         |kind: &str| kind.starts_with("faults effective: ") && !kind.ends_with("joint consensus");
     // Few runs have a lasting fault, so its kinds count together.
     let is_lasting = |kind: &str| {
-        kind.starts_with("faults effective: lasting ") || kind == "faults effective: rotten files"
+        let Some(fault) = kind.strip_prefix("faults effective: ") else { return false };
+        fault.starts_with("lasting ") || fault.ends_with(" clocks") || fault == "rotten files"
     };
     let lasting_counts = summary.counts.iter().filter(|(kind, _)| is_lasting(kind)).map(|(_, count)| count);
     assert!(lasting_counts.sum::<u64>() >= total_seeds / 40, "{:#?}", summary.counts);
