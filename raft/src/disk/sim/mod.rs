@@ -104,6 +104,10 @@ impl Disk for SimDisk {
 
     fn list_dirs(&self, dir: &Path) -> io::Result<Vec<String>> {
         let state = self.state()?;
+        if !state.dirs.contains(dir) {
+            return Err(io::ErrorKind::NotFound.into());
+        }
+
         let children = state.dirs.iter().filter(|path| path.parent() == Some(dir));
         Ok(children.filter_map(|path| Some(path.file_name()?.to_str()?.to_owned())).collect())
     }

@@ -132,6 +132,8 @@ impl SimMachine {
     /// Gives the machine another disk, and returns the former one. The node must not be running.
     pub(crate) fn swap_disk(&mut self, disk: SimDisk) -> SimDisk {
         assert!(self.process.is_none(), "node {} is running", self.node_id);
+        // Ending a process cuts the power of the disk that it ran with.
+        disk.kill();
         disk.set_capacity(None);
         std::mem::replace(&mut self.disk, disk)
     }
