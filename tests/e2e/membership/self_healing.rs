@@ -133,14 +133,14 @@ async fn damaged_and_returning_directories_are_set_aside_and_a_diverged_one_is_l
     fs::rename(&unmounted, &data_dir).expect("the directory is back");
     cluster.start_node(2);
     await_cures(&cluster, 2, 2).await;
-    let listing = format!("backup --from-data {} --out old-orders", data_dir.join("retired/2").display());
+    let listing = format!("backup --from-data {} --out old-orders", data_dir.join("retired/1").display());
     cluster.run_cli(&[], &listing).await.assert_success();
 
     cluster.kill(&[2]);
     corrupt_log(&data_dir);
     cluster.start_node(2);
     await_cures(&cluster, 2, 3).await;
-    assert!(data_dir.join("retired/2/identity").exists() && data_dir.join("retired/3/identity").exists());
+    assert!(data_dir.join("retired/1/identity").exists() && data_dir.join("retired/2/identity").exists());
 
     cluster.kill(&[2]);
     fs::write(data_dir.join("diverged"), "the state of shard 0 differs").expect("the marker is written");
@@ -149,7 +149,7 @@ async fn damaged_and_returning_directories_are_set_aside_and_a_diverged_one_is_l
     assert_eq!(cluster.voters_by_shard().await, vec![NODE_IDS; cluster.shard_count().into()]);
 
     cluster.run_cli(&[1], "cluster rejoin 2").await.assert_success();
-    assert!(data_dir.join("retired/4/diverged").exists());
+    assert!(data_dir.join("retired/3/diverged").exists());
     cluster.wait_for_cluster_change().await;
     load.wait_for_reserved_units(20).await;
     load.stop_and_check(&cluster).await;

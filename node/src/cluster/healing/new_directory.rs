@@ -9,10 +9,10 @@ use std::sync::Arc;
 
 use bincode::{Decode, Encode};
 use engine::ShardId;
+use raft::data_dir;
 use raft::disk::Disk;
 use raft::disk::atomic_file::AtomicFile;
 use raft::tombstone::{Tombstone, TombstoneStore};
-use raft::{data_dir, instance_id};
 use tracing::warn;
 
 use super::messages::{Admission, Application, DataLoss};
@@ -30,7 +30,8 @@ const OLD_DIRS: [&str; 5] = ["log", "snapshots", "tombstones", "journal", "archi
 #[derive(Encode, Decode)]
 pub(crate) struct StoredAdmission {
     admission: Admission,
-    has_old_files: bool,
+    /// The name of the directory in `retired` that the old files go to, until they are there.
+    retired_as: Option<String>,
 }
 
 /// Says why the volume cannot take a new copy of the node's data beside the old one, if so.
@@ -65,8 +66,22 @@ pub(super) fn store_admission(
     // A volume may have been mounted over the empty directory while the node waited.
     let is_still_empty = application.loss == DataLoss::Empty
         && data_dir::read_instance_id(disk, dir) == application.instance_id;
-    let stored = StoredAdmission { admission, has_old_files: !is_still_empty };
+    let retired_as =
+        (!is_still_empty).then(|| unused_name(disk, dir)).transpose().map_err(Error::NewDirectory)?;
+
+    let stored = StoredAdmission { admission, retired_as };
     Ok(admission_file(dir).write(disk, &stored).map_err(data_dir::Error::from)?)
+}
+
+/// Returns the next number in `retired`. The generation would not do, because it starts again in another cluster.
+fn unused_name(disk: &dyn Disk, dir: &Path) -> io::Result<String> {
+    let names = match disk.list_dirs(&dir.join(RETIRED_DIR)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        names => names?,
+    };
+
+    let last = names.iter().filter_map(|name| name.parse::<u32>().ok()).max().unwrap_or(0);
+    Ok((u64::from(last) + 1).to_string())
 }
 
 /// Creates the new directory if an admission is stored.
@@ -86,16 +101,14 @@ fn install(disk: &Arc<dyn Disk>, config: &Config, mut stored: StoredAdmission) -
     // The previous process may have exited before its last rename was durable.
     disk.sync_dir(dir)?;
 
-    if stored.has_old_files {
-        let generation = instance_id::generation(stored.admission.instance_id);
-        let target = dir.join(RETIRED_DIR).join(generation.to_string());
+    if let Some(name) = stored.retired_as.take() {
+        let target = dir.join(RETIRED_DIR).join(name);
         set_aside(&**disk, dir, &target)?;
         warn!(
             "moved this node's old files to {}; delete that directory once it is no longer needed",
             target.display()
         );
 
-        stored.has_old_files = false;
         file.write(&**disk, &stored).map_err(io::Error::other)?;
     }
 
@@ -170,6 +183,7 @@ fn admission_file(dir: &Path) -> AtomicFile {
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod tests {
     use raft::disk::SimDisk;
+    use raft::instance_id;
 
     use super::*;
     use crate::cluster::log_doubt::LogPosition;
@@ -212,7 +226,7 @@ mod tests {
     fn assert_old_files_are_set_aside(disk: &SimDisk) {
         let dir = config().data_dir;
         for name in FILES {
-            assert_eq!(disk.contents(&dir.join("retired/3").join(name)), name.as_bytes());
+            assert_eq!(disk.contents(&dir.join("retired/1").join(name)), name.as_bytes());
         }
         assert_eq!(disk.list(&dir.join("log")).unwrap(), [""; 0]);
         assert_eq!(disk.contents(&dir.join("revocations")), b"revocations");
@@ -248,6 +262,18 @@ mod tests {
 
         install_if_admitted(&disk.process_handle(), &config()).unwrap();
         assert_old_files_are_set_aside(&disk);
+    }
+
+    #[test]
+    fn second_admission_with_the_same_generation_keeps_the_files_of_the_first() {
+        let disk = disk_with_old_files();
+        for _ in 0..2 {
+            admit(&disk, DataLoss::Rejected);
+            install_if_admitted(&disk.process_handle(), &config()).unwrap();
+        }
+
+        assert_old_files_are_set_aside(&disk);
+        assert!(data_dir::read_instance_id(&disk, &config().data_dir.join("retired/2")).is_some());
     }
 
     #[test]
