@@ -171,7 +171,7 @@ impl Node {
             peers.clone(),
             peer_registry.clone(),
         )
-        .map_err(Error::InvalidShardState)?;
+        .map_err(Error::ClusterView)?;
 
         let replica_deps = ReplicaDeps {
             config: config.clone(),

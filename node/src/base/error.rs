@@ -24,6 +24,9 @@ pub enum Error {
     /// A snapshot does not contain a valid shard state.
     #[error("{0}")]
     InvalidShardState(#[source] io::Error),
+    /// The file that caches the layout cannot be read.
+    #[error("{0}")]
+    ClusterView(#[source] io::Error),
     /// The directory of the journal cannot be read or changed.
     #[error("{0}")]
     EventJournal(#[source] io::Error),

@@ -55,7 +55,9 @@ impl DataLoss {
                     Some(snapshot::Error::Corrupt { .. })
                 )
             }
-            Error::ReplicaDeletion(error) => error.kind() == io::ErrorKind::InvalidData,
+            Error::ReplicaDeletion(error) | Error::ClusterView(error) => {
+                error.kind() == io::ErrorKind::InvalidData
+            }
             Error::MissingSnapshot { .. } => true,
             _ => false,
         };

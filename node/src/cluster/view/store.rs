@@ -11,7 +11,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use raft::blocking;
 use raft::disk::Disk;
-use raft::disk::atomic_file::AtomicFile;
+use raft::disk::atomic_file::{self, AtomicFile};
 use raft::types::NodeId;
 use tokio::time::sleep;
 use tracing::warn;
@@ -47,10 +47,12 @@ impl ClusterViewStore {
 
     pub(super) fn read(&self) -> io::Result<StoredClusterView> {
         self.file.read(&*self.disk).map(Option::unwrap_or_default).map_err(|error| {
-            io::Error::other(format!(
+            let is_corrupt = matches!(error, atomic_file::Error::Corrupt { .. });
+            let message = format!(
                 "{error}; this file caches the cluster's layout: list the current nodes in the configuration, \
                  then delete the file"
-            ))
+            );
+            io::Error::new(if is_corrupt { io::ErrorKind::InvalidData } else { io::ErrorKind::Other }, message)
         })
     }
 
