@@ -12,6 +12,7 @@
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
@@ -287,9 +288,10 @@ impl PeerRegistry {
     /// directories. As a leader, it passes the conflict on to its followers.
     pub(crate) async fn register_voters(
         &self,
-        leader: NodeId,
+        leader: impl Into<Option<NodeId>>,
         voters: InstanceIds,
     ) -> Result<(), RegisterError> {
+        let leader = leader.into();
         if voters.iter().all(|(node, instance)| self.0.data.borrow().instances.get(node) == Some(instance)) {
             return Ok(());
         }
@@ -298,7 +300,19 @@ impl PeerRegistry {
         result.expect("the registration task does not panic and is not cancelled")
     }
 
-    fn register_voters_blocking(&self, leader: NodeId, voters: InstanceIds) -> Result<(), RegisterError> {
+    /// Durably registers the instance ids that rejoins have allotted, unless later generations are known.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be written.
+    pub async fn register_admitted(&self, admitted: BTreeMap<NodeId, u128>) -> io::Result<()> {
+        self.register_voters(None, admitted).await.map_err(io::Error::other)
+    }
+
+    fn register_voters_blocking(
+        &self,
+        leader: Option<NodeId>,
+        voters: InstanceIds,
+    ) -> Result<(), RegisterError> {
         let _guard = lock(&self.0.write_lock);
         let mut data = self.0.data.borrow().clone();
         let mut changed_nodes = Vec::new();

@@ -101,7 +101,7 @@ fn healing_samples(point: LogPosition) -> Vec<FrameSample> {
 
     let mut update = cluster_view_update(ClusterChange::Heal { cure: Cure::Evacuate, node: 2 });
     let record = RejoinRecord {
-        generation: 300,
+        instance_id: Some(raft::instance_id::with_generation(7, 300)),
         is_retiring: true,
         is_requested: false,
         streak: 2,

@@ -14,6 +14,7 @@ use tracing::warn;
 
 use super::messages::{Admission, Application, DataLoss, Verdict};
 use super::policy;
+use super::presence::{Presence, observe, restart_counts};
 use super::records::Cure;
 use super::steps::HealingStep;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
@@ -48,13 +49,6 @@ pub struct HealingState {
     pub obstacles: Obstacles,
     /// The steps that this process has recorded.
     pub step_counts: BTreeMap<HealingStep, u64>,
-}
-
-/// Since when a node has been connected, or not.
-#[derive(Clone, Copy)]
-struct Presence {
-    is_connected: bool,
-    since: Instant,
 }
 
 /// The leader's reaction to an application.
@@ -106,12 +100,18 @@ impl MembershipCoordinator {
             let is_blocked = !self.lock_healing().obstacles.is_empty();
             sleep(if is_blocked { BLOCKED_CHECK_INTERVAL } else { CHECK_INTERVAL }).await;
 
-            if self.config.auto_heal_after.is_some() {
-                presences = self.observe_presences(&presences);
+            if let Some(auto_heal_after) = self.config.auto_heal_after {
+                let mut connected = BTreeSet::from_iter(self.peers.connected_nodes());
+                connected.insert(self.config.node);
+                presences = observe(&presences, self.cluster_view.nodes(), &connected, auto_heal_after);
             }
             let obstacles = match self.leads_layout_shard() {
-                true => Box::pin(self.heal_once(&presences)).await,
-                false => Obstacles::new(),
+                true => Box::pin(self.heal_once(&mut presences)).await,
+                false => {
+                    // Only the leader knows whether an applicant may be evacuated.
+                    restart_counts(&mut presences, &self.applicants());
+                    Obstacles::new()
+                }
             };
 
             let known = std::mem::replace(&mut self.lock_healing().obstacles, obstacles.clone());
@@ -121,22 +121,16 @@ impl MembershipCoordinator {
         }
     }
 
-    fn observe_presences(&self, before: &BTreeMap<NodeId, Presence>) -> BTreeMap<NodeId, Presence> {
-        let connected = self.peers.connected_nodes();
-        let observe = |node| {
-            let is_connected = node == self.config.node || connected.contains(&node);
-            let unchanged = before.get(&node).filter(|presence| presence.is_connected == is_connected);
-            (node, unchanged.copied().unwrap_or(Presence { is_connected, since: Instant::now() }))
-        };
-        self.cluster_view.nodes().into_iter().map(observe).collect()
+    fn applicants(&self) -> BTreeSet<NodeId> {
+        let disputes = self.peer_registry.disputes().into_iter();
+        disputes.filter(|(_, dispute)| *dispute == Dispute::PeerApplies).map(|(node, _)| node).collect()
     }
 
-    async fn heal_once(&self, presences: &BTreeMap<NodeId, Presence>) -> Obstacles {
+    async fn heal_once(&self, presences: &mut BTreeMap<NodeId, Presence>) -> Obstacles {
         let mut obstacles = Obstacles::new();
         let mut settled_nodes = BTreeSet::new();
 
-        let disputes = self.peer_registry.disputes();
-        for node in disputes.into_iter().filter(|(_, it)| *it == Dispute::PeerApplies).map(|(node, _)| node) {
+        for node in self.applicants() {
             let Some(applicant) = self.peers.meet_applicant(node).await else { continue };
             let Ok(application) = codec::decode(&applicant.application) else { continue };
 
@@ -154,7 +148,8 @@ impl MembershipCoordinator {
             applicant.answer(codec::encode(&verdict)).await;
         }
 
-        for (&node, &presence) in presences.iter().filter(|(node, _)| !settled_nodes.contains(node)) {
+        restart_counts(presences, &settled_nodes);
+        for (&node, &presence) in presences.iter() {
             if let Some(cure) = self.due_cure(node, presence)
                 && let Err(error) = self.change_cluster(&ClusterChange::Heal { cure, node }, false).await
             {
@@ -267,11 +262,9 @@ impl MembershipCoordinator {
 
     /// Returns the id of the latest directory that `node` was given, although it may never have connected with it.
     fn latest_instance_id(&self, node: NodeId) -> Option<u128> {
-        let registered = self.peer_registry.instance_id(node)?;
-        let allotted = self.cluster_view.layout().map_or(0, |layout| layout.healing.rejoin(node).generation);
-
-        let is_outdated = allotted > instance_id::generation(registered);
-        Some(if is_outdated { instance_id::with_generation(registered, allotted) } else { registered })
+        let admitted = self.cluster_view.layout().and_then(|layout| layout.healing.rejoin(node).instance_id);
+        let known = admitted.into_iter().chain(self.peer_registry.instance_id(node));
+        known.max_by_key(|&id| instance_id::generation(id))
     }
 
     /// Gives `node` its next generation, if every shard has removed it. `layout` is the register's content at `version`.
@@ -296,17 +289,22 @@ impl MembershipCoordinator {
             retirement_points.push(point);
         }
 
-        let previous = self.peer_registry.instance_id(node).or(application.instance_id);
+        let previous = self.latest_instance_id(node).or(application.instance_id);
         let previous = previous.unwrap_or_else(|| uuid::Uuid::new_v4().as_u128());
         let record = layout.healing.rejoins.entry(node).or_default();
-        record.generation = record.generation.max(instance_id::generation(previous)) + 1;
+        let generation = record.generation().max(instance_id::generation(previous)) + 1;
+        let instance_id = instance_id::with_generation(previous, generation);
+        record.instance_id = Some(instance_id);
         record.is_retiring = false;
-        let instance_id = instance_id::with_generation(previous, record.generation);
 
         // If the result of the write is unknown, nobody gets this generation.
         if !self.write_healing_step(version, &mut layout, HealingStep::Admit, node).await? {
             return Ok(Verdict::Wait("the layout changed concurrently".to_owned()));
         }
+        if !waits_for_removal() {
+            retirement_points.clear();
+        }
+
         let peers = layout.nodes.into_iter().filter(|(id, _)| *id != node);
         Ok(Verdict::Admit(Admission {
             instance_id,
@@ -353,6 +351,30 @@ impl MembershipCoordinator {
         point.await.ok()?
     }
 
+    /// Registers each admitted directory that this node could not recognize by itself. A node that first met a peer
+    /// while that peer's volume was empty knows it by an id that has no successor. Never returns.
+    pub(crate) async fn register_admitted_directories(&self) {
+        let mut changes = self.cluster_view.watch_changes();
+        loop {
+            let layout = self.cluster_view.layout().unwrap_or_default();
+            let is_unrecognized = |&(node, admitted): &(NodeId, u128)| {
+                let registered = self.peer_registry.instance_id(node);
+                node != self.config.node && !registered.is_some_and(|id| instance_id::succeeds(admitted, id))
+            };
+            let admitted =
+                layout.healing.rejoins.iter().filter_map(|(&node, it)| Some((node, it.instance_id?)));
+
+            if let Err(error) =
+                self.peer_registry.register_admitted(admitted.filter(is_unrecognized).collect()).await
+            {
+                warn!(%error, "cannot record a node's new data directory; retrying");
+                sleep(BLOCKED_CHECK_INTERVAL).await;
+                continue;
+            }
+            changes.changed().await.expect("the cluster view owns the sender");
+        }
+    }
+
     /// Returns the generation of the directory with which `node` can connect to this node.
     pub(crate) fn known_generation(&self, node: NodeId) -> u32 {
         let own = (node == self.config.node).then(|| self.peer_registry.own_instance_id());
@@ -363,13 +385,14 @@ impl MembershipCoordinator {
     pub(crate) fn awaited_rejoin(&self, layout: &ClusterLayout) -> Option<NodeId> {
         let is_awaited = |&node: &NodeId| {
             let record = layout.healing.rejoin(node);
-            record.is_retiring || self.known_generation(node) < record.generation
+            record.is_retiring || self.known_generation(node) < record.generation()
         };
         layout.rejoining_nodes().into_iter().find(is_awaited)
     }
 }
 
-/// Returns `true`, unless a test has enabled the deliberate bug that keeps a rejoining node a voter.
+/// Returns `true`, unless a test has enabled the deliberate bug that keeps a rejoining node a voter, without
+/// tombstones.
 fn waits_for_removal() -> bool {
     #[cfg(feature = "injected-bugs")]
     if engine::injected_bugs::is_active(engine::injected_bugs::Bug::VoteBeforeCatchingUp) {

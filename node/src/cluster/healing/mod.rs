@@ -8,5 +8,6 @@ pub(crate) mod healer;
 pub(crate) mod messages;
 pub(crate) mod new_directory;
 pub(crate) mod policy;
+mod presence;
 pub(crate) mod records;
 pub(crate) mod steps;

@@ -28,13 +28,10 @@ pub(crate) fn check_cure(
     report: &ClusterReport,
 ) -> Result<(), ChangeRefusal> {
     check_no_replacement(report)?;
-    match layout.active_change.as_ref().map(ActiveChange::requested_change) {
-        None => {}
-        // A readmission restores no redundancy, and would wait for a node that is lost.
-        Some(ClusterChange::Heal { cure: Cure::Readmit, .. }) if cure != Cure::Readmit => {}
-        Some(ClusterChange::Heal { cure: Cure::Rejoin, node: subject })
-            if subject == node && cure != Cure::Readmit => {}
-        Some(change) => return Err(ChangeRefusal::CureMustWait { change: change.to_string() }),
+    if let Some(change) = &layout.active_change
+        && (cure == Cure::Readmit || !yields_to_loss_of(node, change))
+    {
+        return Err(ChangeRefusal::CureMustWait { change: change.requested_change().to_string() });
     }
 
     let is_lost = |other: &NodeId| !report.is_reachable(*other) && is_needed(layout, *other, report);
@@ -43,11 +40,20 @@ pub(crate) fn check_cure(
     }
 
     // The links of the node that asks may be at fault.
-    let is_connected = report.reports.values().flatten().any(|other| other.connected_nodes.contains(&node));
-    if cure == Cure::Evacuate && (is_connected || report.is_reachable(node)) {
-        return Err(ChangeRefusal::ReachedByOthers);
+    if cure == Cure::Evacuate && (report.is_connected(node) || report.is_reachable(node)) {
+        return Err(ChangeRefusal::ReachedByOthers { node });
     }
     check_quorum_without(node, report)
+}
+
+/// Returns whether `change` is a cure that would wait for the lost `node`, or one that restores no redundancy.
+fn yields_to_loss_of(node: NodeId, change: &ActiveChange) -> bool {
+    match change.request {
+        ClusterChange::Heal { cure: Cure::Readmit, .. } => true,
+        ClusterChange::Heal { cure: Cure::Rejoin, node: subject } if subject == node => true,
+        ClusterChange::Heal { .. } => change.has_target(node),
+        _ => false,
+    }
 }
 
 /// Returns whether a shard has a replica on `node`, or is about to get one.
@@ -100,12 +106,19 @@ pub(crate) fn plan_rejoin(
     }
 
     let mut record = layout.healing.rejoin(node);
-    if report.is_reachable(node) && !record.is_retiring && !layout.rejoining_nodes().contains(&node) {
+    let is_under_way = record.is_retiring || layout.rejoining_nodes().contains(&node);
+    if report.is_reachable(node) && !is_under_way {
         layout.active_change = None;
         return Ok(layout);
     }
 
-    record.is_requested |= matches!(request, ClusterChange::Rejoin { .. });
+    // An application proves that the directory is lost. An operator's request does not, and a retirement is final.
+    let has_applied = matches!(request, ClusterChange::Heal { .. });
+    if !has_applied && !is_under_way && report.is_connected(node) {
+        return Err(ChangeRefusal::ReachedByOthers { node });
+    }
+
+    record.is_requested |= !has_applied;
     if record.is_requested {
         check_no_replacement(report)?;
         check_quorum_without(node, report)?;
@@ -113,7 +126,7 @@ pub(crate) fn plan_rejoin(
         check_cure(current_layout, Cure::Rejoin, node, report)?;
     }
 
-    if !record.is_retiring && !report.is_reachable(node) {
+    if !record.is_retiring && !report.is_reachable(node) && (has_applied || !is_under_way) {
         let is_recent = now_ms.abs_diff(record.started_at_ms) < STREAK_AGE_MAX_MS;
         record.streak = if is_recent { record.streak.saturating_add(1) } else { 1 };
         record.started_at_ms = now_ms;
@@ -152,4 +165,20 @@ fn keep_placement(layout: &mut ClusterLayout, request: &ClusterChange, report: &
         leaving_nodes: BTreeSet::new(),
         previous_replica_count: layout.replica_count,
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn backoff_doubles_up_to_a_limit() {
+        let seconds_left = |streak, now_ms| {
+            let record = RejoinRecord { streak, ..RejoinRecord::default() };
+            backoff_left(record, Duration::from_secs(600), now_ms).as_secs()
+        };
+
+        assert_eq!([0, 1, 2, 10, u8::MAX].map(|streak| seconds_left(streak, 0)), [0, 10, 20, 5120, 5120]);
+        assert_eq!([15_000, 25_000].map(|now_ms| seconds_left(2, now_ms)), [5, 0]);
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
 use engine::extension;
+use raft::instance_id;
 use raft::types::NodeId;
 
 use crate::cluster::membership::layout::{ActiveChange, ClusterChange, ClusterLayout};
@@ -29,8 +30,8 @@ extension! {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct RejoinRecord {
-    /// The generation of the node's latest data directory.
-    pub generation: u32,
+    /// The id of the data directory that the node was last admitted with.
+    pub instance_id: Option<u128>,
     /// Whether that directory is being retired, or has no successor yet. No shard adds the node meanwhile.
     pub is_retiring: bool,
     /// Whether an operator has asked for the rejoin in progress.
@@ -41,6 +42,13 @@ pub struct RejoinRecord {
     pub started_at_ms: u64,
 }
 
+impl RejoinRecord {
+    /// Returns the generation of the node's latest data directory.
+    pub(crate) fn generation(self) -> u32 {
+        self.instance_id.map_or(0, instance_id::generation)
+    }
+}
+
 impl HealingRecords {
     pub(crate) fn rejoin(&self, node: NodeId) -> RejoinRecord {
         self.rejoins.get(&node).copied().unwrap_or_default()
@@ -49,7 +57,7 @@ impl HealingRecords {
     /// Returns whether the directory of `node` that has this `generation` is retired, or is being retired.
     pub(crate) fn is_retired(&self, node: NodeId, generation: u32) -> bool {
         let record = self.rejoin(node);
-        record.generation > generation || (record.is_retiring && record.generation == generation)
+        record.generation() > generation || (record.is_retiring && record.generation() == generation)
     }
 }
 

@@ -54,7 +54,7 @@ impl HealingStep {
             HealingStep::Admit => "Admit a node with a new data directory",
             HealingStep::Evacuate => "Move the replicas of an unreachable node",
             HealingStep::Readmit => "Give replicas to a node that has returned",
-            HealingStep::Finish => "Finish moving replicas",
+            HealingStep::Finish => "Finish healing a node",
         }
     }
 

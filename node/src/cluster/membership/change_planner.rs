@@ -73,6 +73,13 @@ pub(crate) fn plan_change(
             add_nodes(&mut layout, nodes, cluster_report)?;
             joining_nodes.extend(nodes.keys());
             layout.replica_count = replica_count.unwrap_or(layout.replica_count);
+
+            // The shards of a node that died during its rejoin lack a voter, which the new node must become.
+            let mut stranded = current_layout.rejoining_nodes();
+            stranded.retain(|&node| {
+                layout.nodes[&node].role == Role::Storage && !cluster_report.is_reachable(node)
+            });
+            layout.healing.evacuated_nodes.extend(stranded);
         }
         ClusterChange::Remove { node } | ClusterChange::Substitute { old: node, .. }
             if !layout.nodes.contains_key(node) =>
@@ -286,9 +293,7 @@ fn check_same_cluster(
     if their_shard_count != our_shard_count {
         // A member that has connected to the node remembers which data directory belongs to its node id. The
         // node therefore needs a new id if it restarts with an empty directory.
-        let is_id_used =
-            cluster_report.reports.values().flatten().any(|other| other.connected_nodes.contains(&id));
-        let suffix = if is_id_used { " and an unused id" } else { "" };
+        let suffix = if cluster_report.is_connected(id) { " and an unused id" } else { "" };
         return Err(ChangeRefusal::OtherShardCount {
             node: id,
             theirs: their_shard_count,

@@ -86,7 +86,7 @@ pub(crate) enum ChangeRefusal {
     ConflictingReplacement(ReplacementConflict),
 
     #[error(
-        "a rejoin or a cure cannot be aborted: let it finish or, if node {node} is permanently lost, remove or replace \
+        "a rejoin, an evacuation or a readmission cannot be aborted: let it finish or, if node {node} is permanently lost, remove or replace \
          that node"
     )]
     HealingNotAbortable { node: NodeId },
@@ -99,8 +99,8 @@ pub(crate) enum ChangeRefusal {
          `flashsale cluster rejoin`, `replace` or `remove-node`"
     )]
     SeveralLost { other: NodeId },
-    #[error("other nodes still reach it; check the network between it and shard 0's leader")]
-    ReachedByOthers,
+    #[error("node {node} does not respond, but other nodes still reach it; check its network, or stop it")]
+    ReachedByOthers { node: NodeId },
     #[error(
         "no other storage node can take its replicas; start it, add a storage node with `flashsale cluster add-node`, \
          or use `flashsale cluster replace`"

@@ -174,6 +174,12 @@ impl MembershipCoordinator {
                 let nodes = change_warnings::name_ids("node", &change.leaving_nodes);
                 plan.warnings.push(format!("{nodes} will be retired; a retired id can never be used again"));
             }
+            if let ClusterChange::Rejoin { node } = *request {
+                plan.warnings.push(format!(
+                    "node {node} first leaves its shards, and returns to them with a new data directory; this cannot be \
+                     aborted"
+                ));
+            }
             if is_dry_run {
                 let is_done = needs_no_moves && change.joining_nodes.is_empty();
                 return Ok(ChangeProgress { is_done, is_started: false, ..plan });
@@ -185,7 +191,14 @@ impl MembershipCoordinator {
             if stored.layout.as_ref() == Some(&layout) {
                 return Ok(completed_progress());
             }
+            let is_retiring = |layout: &ClusterLayout, node| layout.healing.rejoin(node).is_retiring;
             let is_stored = match *request {
+                ClusterChange::Rejoin { node }
+                    if is_retiring(&layout, node)
+                        && !stored.layout.is_some_and(|old| is_retiring(&old, node)) =>
+                {
+                    self.write_healing_step(stored.version, &mut layout, Cure::Rejoin.into(), node).await?
+                }
                 ClusterChange::Heal { cure, node } => {
                     self.write_healing_step(stored.version, &mut layout, cure.into(), node).await?
                 }
@@ -237,7 +250,7 @@ impl MembershipCoordinator {
             .merge(&cluster_report.replacements);
 
         for (&node, record) in &current_layout.healing.rejoins {
-            if self.known_generation(node) < record.generation && cluster_report.is_reachable(node) {
+            if self.known_generation(node) < record.generation() && cluster_report.is_reachable(node) {
                 cluster_report.reports.insert(node, Err(ReportError::RetiredDirectory));
             }
         }
@@ -278,7 +291,8 @@ impl MembershipCoordinator {
         }
     }
 
-    /// Checks that rules `version` is active in every shard, and that the gateways can read its layout.
+    /// Checks that rules `version` is active in every shard, and that the running gateways can read its layout. A stopped
+    /// one must not keep the cluster from healing.
     async fn check_upgrade_finished(&self, report: &ClusterReport, version: u16) -> Result<(), ChangeError> {
         if self.replicas.slots().iter().any(|slot| slot.stats.active_state_machine_version() < version) {
             return Err(ChangeError::Refused(format!(
@@ -394,7 +408,8 @@ impl MembershipCoordinator {
         let is_retiring = |&node: &NodeId| layout.healing.rejoin(node).is_retiring;
         let are_moves_done = progress.moves.iter().all(|moved| moved.stage == ReplicaChangeStage::Done);
         if let Some(node) = self.awaited_rejoin(layout).filter(|node| are_moves_done || !is_retiring(node)) {
-            progress.wait_reason = Some(format!("node {node} has not started with a new data directory yet"));
+            progress.wait_reason =
+                Some(format!("node {node} has not connected with a new data directory yet"));
         }
         ChangeProgress { warnings: change_warnings::warnings(layout, &BTreeSet::new()), ..progress }
     }

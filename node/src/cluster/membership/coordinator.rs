@@ -95,7 +95,12 @@ pub(crate) struct StoredLayout {
 
 impl MembershipCoordinator {
     pub(crate) async fn run(self) {
-        tokio::join!(self.watch_layout(), self.drive_changes(), self.heal());
+        tokio::join!(
+            self.watch_layout(),
+            self.drive_changes(),
+            self.heal(),
+            self.register_admitted_directories()
+        );
     }
 
     /// Reads the layout linearizably.

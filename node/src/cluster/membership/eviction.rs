@@ -82,7 +82,7 @@ fn find_retirement(node: &MembershipCoordinator) -> Option<Eviction> {
     }
 
     let has_successor =
-        node.cluster_view.layout()?.healing.rejoin(own_id).generation > node.known_generation(own_id);
+        node.cluster_view.layout()?.healing.rejoin(own_id).generation() > node.known_generation(own_id);
     let is_needed = node.known_shard_memberships().iter().any(|members| members.contains(own_id));
     (has_successor || !is_needed).then(|| Eviction {
         reason: format!(

@@ -74,6 +74,11 @@ impl ClusterReport {
         self.report(node).is_ok()
     }
 
+    /// Returns whether any node that responded has a connection with `node`.
+    pub(crate) fn is_connected(&self, node: NodeId) -> bool {
+        self.reports.values().flatten().any(|other| other.connected_nodes.contains(&node))
+    }
+
     pub(crate) fn responding_nodes(&self) -> BTreeSet<NodeId> {
         self.reports.keys().copied().filter(|&node| self.is_reachable(node)).collect()
     }

@@ -59,7 +59,7 @@ impl MembershipCoordinator {
         if matches!(next_step, ChangeStep::Change(ChangeMembers::SetNodes(_), ..)) {
             for &node in planned_move.target_voters.iter().filter(|&&node| !view.members.contains(node)) {
                 // Until this leader has registered the new directory, it would accept the retired one.
-                if self.known_generation(node) < layout.healing.rejoin(node).generation {
+                if self.known_generation(node) < layout.healing.rejoin(node).generation() {
                     return Err(ReplicaChangeStage::Waiting(format!(
                         "node {node} has not connected with its new data directory"
                     )));

@@ -322,3 +322,106 @@ fn only_a_removal_that_empties_a_zone_warns() {
         assert_eq!((warnings.contains("loss of a zone"), warnings.is_empty()), (is_warned, !is_warned));
     }
 }
+
+fn heal(cure: Cure, node: NodeId) -> ClusterChange {
+    ClusterChange::Heal { cure, node }
+}
+
+impl Cluster {
+    /// Returns a cluster with three replicas, in which only the members are queried.
+    fn of_members(node_count: NodeId) -> Cluster {
+        let mut cluster = Cluster::new(node_count, 3);
+        cluster.cluster_report.reports.retain(|&id, _| id <= node_count);
+        cluster
+    }
+
+    fn start_node(&mut self, id: NodeId) {
+        let shard_memberships = vec![Members::default(); SHARD_COUNT.into()];
+        let report = NodeReport { node: layout_node(id), shard_memberships, ..NodeReport::default() };
+        self.cluster_report.reports.insert(id, Ok(report));
+    }
+
+    fn start_rejoin(&mut self, node: NodeId, request: &ClusterChange) -> Result<(), ChangeRefusal> {
+        self.layout = policy::plan_rejoin(&self.layout, node, request, &self.cluster_report, 0)?;
+        Ok(())
+    }
+}
+
+#[test]
+fn evacuation_needs_a_spare_one_lost_node_and_agreement_of_the_others() {
+    let mut cluster = Cluster::of_members(3);
+    cluster.stop_node(2);
+    cluster.assert_refuses(&heal(Cure::Evacuate, 2), "no other storage node");
+
+    let mut cluster = Cluster::of_members(5);
+    cluster.stop_node(2);
+    cluster.stop_node(4);
+    cluster.assert_refuses(&heal(Cure::Evacuate, 2), "node 4 is lost too");
+
+    cluster.start_node(4);
+    cluster.node_report_mut(4).connected_nodes.insert(2);
+    cluster.assert_refuses(&heal(Cure::Evacuate, 2), "other nodes still reach it");
+
+    cluster.node_report_mut(4).connected_nodes.clear();
+    assert_eq!(cluster.start_change(&heal(Cure::Evacuate, 2)), [1, 3, 4, 5]);
+}
+
+#[test]
+fn evacuation_gives_no_zone_a_majority() {
+    let mut cluster = Cluster::of_members(4);
+    for (id, zone) in [(1, "a"), (2, "b"), (3, "c"), (4, "c")] {
+        cluster.node_report_mut(id).node.zone = Some(zone.to_owned());
+    }
+    cluster.start_change(&ClusterChange::Rebalance { replica_count: None });
+    cluster.complete_change();
+
+    cluster.stop_node(1);
+    cluster.assert_refuses(&heal(Cure::Evacuate, 1), "in one zone");
+
+    cluster.start_node(1);
+    cluster.stop_node(3);
+    assert_eq!(cluster.start_change(&heal(Cure::Evacuate, 3)), [1, 2, 4]);
+}
+
+#[test]
+fn cure_waits_for_an_operator_but_not_for_a_cure_that_needs_the_lost_node() {
+    let mut cluster = Cluster::of_members(5);
+    cluster.start_change(&remove_node_request(5));
+    cluster.stop_node(2);
+    cluster.assert_refuses(&heal(Cure::Evacuate, 2), "another change must finish first");
+
+    let mut cluster = Cluster::of_members(5);
+    cluster.stop_node(2);
+    cluster.start_change(&heal(Cure::Evacuate, 2));
+    cluster.start_node(2);
+    cluster.stop_node(4);
+    assert_eq!(cluster.start_change(&heal(Cure::Evacuate, 4)), [1, 2, 3, 5]);
+}
+
+#[test]
+fn added_node_takes_the_place_of_one_that_died_during_its_rejoin() {
+    let mut cluster = Cluster::of_members(3);
+    cluster.stop_node(2);
+    cluster.start_rejoin(2, &heal(Cure::Rejoin, 2)).expect("the others have a quorum");
+    cluster.cluster_report.shard_memberships.fill(members_with_voters(&[1, 3].into()));
+
+    cluster.start_node(4);
+    assert_eq!(cluster.start_change(&add_nodes_request(&[4], None)), [1, 3, 4]);
+}
+
+#[test]
+fn operator_retires_no_directory_that_is_connected_or_was_just_admitted() {
+    let request = ClusterChange::Rejoin { node: 2 };
+    let mut cluster = Cluster::of_members(3);
+    cluster.stop_node(2);
+    cluster.node_report_mut(3).connected_nodes.insert(2);
+    assert!(matches!(cluster.start_rejoin(2, &request), Err(ChangeRefusal::ReachedByOthers { node: 2 })));
+
+    cluster.start_rejoin(2, &heal(Cure::Rejoin, 2)).expect("an application proves the loss");
+    cluster.layout.healing.rejoins.get_mut(&2).expect("recorded").is_retiring = false;
+    cluster.start_rejoin(2, &request).expect("it follows the rejoin");
+    assert!(!cluster.layout.healing.rejoin(2).is_retiring);
+
+    cluster.start_rejoin(2, &heal(Cure::Rejoin, 2)).expect("the admission was lost");
+    assert!(cluster.layout.healing.rejoin(2).is_retiring);
+}
