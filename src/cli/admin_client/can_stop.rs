@@ -22,8 +22,8 @@ pub struct Args {
     /// The id of the node. It may be down already.
     #[arg(value_name = "ID", value_parser = clap::value_parser!(u32).range(1..))]
     node: u32,
-    /// Also require that every other node runs, that all their replicas have caught up, and that no change is in
-    /// progress.
+    /// Unless the node is down, also require that every other node runs or is evacuated, that all their replicas have caught up, and
+    /// that no change is in progress.
     #[arg(long)]
     strict: bool,
     /// How long to wait until the node can be stopped: seconds, or a duration such as 10m.
@@ -79,8 +79,12 @@ async fn read_twice(connection: &ConnectionArgs) -> Result<(ClusterStatus, Clust
 
 /// Returns why `node` must keep running, if so.
 fn find_obstacle(node: u64, is_strict: bool, earlier: &ClusterStatus, now: &ClusterStatus) -> Option<String> {
+    // Restarting a node that is down may be what the others are waiting for.
+    let is_strict = is_strict && now.nodes.iter().any(|listed| listed.id == node && listed.reachable);
     if is_strict {
-        if let Some(other) = now.nodes.iter().find(|other| other.id != node && !other.reachable) {
+        if let Some(other) =
+            now.nodes.iter().find(|other| other.id != node && !other.reachable && !other.evacuated)
+        {
             return Some(format!("node {} is not reachable", other.id));
         }
         if let Some(change) = &now.change {
@@ -206,6 +210,22 @@ mod tests {
             let status = voters(&[Some(9), Some(9), Some(9), Some(9), last]);
             assert_eq!([obstacle(1, false, &status), obstacle(1, true, &status)], ["", expected]);
         }
+    }
+
+    #[test]
+    fn nodes_that_are_down_do_not_block_each_other() {
+        let status = voters(&[Some(9), Some(9), Some(9), None, None]);
+        assert_eq!([obstacle(4, true, &status), obstacle(5, true, &status)], ["", ""]);
+    }
+
+    #[test]
+    fn evacuated_node_blocks_nobody() {
+        let mut status = voters(&[Some(9), Some(9), Some(9), None]);
+        status.shards[0].members.pop();
+        assert_eq!(obstacle(1, true, &status), "node 4 is not reachable");
+
+        status.nodes[3].evacuated = true;
+        assert_eq!(obstacle(1, true, &status), "");
     }
 
     #[test]

@@ -338,6 +338,7 @@ pub(super) fn cluster_warnings(cluster: &ClusterStatus) -> Vec<String> {
                 cluster.answered_by, node.id, node.peer, other.id
             ),
             None => healing_warning(node, cluster)
+                .filter(|_| has_quorum || node.evacuated)
                 .unwrap_or_else(|| unreachable_warning(cluster.answered_by, node, has_quorum)),
         }
     };
@@ -367,7 +368,8 @@ fn healing_warning(node: &NodeStatus, cluster: &ClusterStatus) -> Option<String>
     let text = match &node.cannot_heal {
         Some(reason) => format!("the cluster cannot heal node {id}: {reason}"),
         None if node.evacuated && !node.reachable => format!(
-            "node {id} is evacuated, because it has been unreachable for long; it gets replicas again when it returns; \
+            "node {id} is evacuated, because it was unreachable for `cluster.auto_heal_after`; \
+             it gets replicas again when it returns; \
              if it is permanently lost, run `flashsale cluster remove-node {id}`"
         ),
         None if node.evacuated && !cluster.auto_heal => {
