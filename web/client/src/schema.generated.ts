@@ -1289,7 +1289,7 @@ export interface components {
             dry_run?: boolean | null;
             /**
              * Format: int32
-             * @description The ID of the node to remove. Required for `remove_node`.
+             * @description The ID of the node. Required for `remove_node` and `rejoin`.
              */
             node?: number | null;
             /** @description The nodes to add for `add_nodes`, or the one node and its new address for `set_address`. */
@@ -1310,7 +1310,7 @@ export interface components {
             moves: components["schemas"]["ShardMove"][];
             /**
              * Format: int64
-             * @description The ID of the node being removed. Null unless `type` is `remove_node`.
+             * @description The ID of the node of `remove_node`, `rejoin`, `evacuate` or `readmit`. Null otherwise.
              */
             node?: number | null;
             /** @description The nodes of `add_nodes` or `set_address`. Empty otherwise. */
@@ -1330,10 +1330,18 @@ export interface components {
             warnings: string[];
         };
         /**
-         * @description The kind of a cluster change.
+         * @description The kind of a cluster change. Only the cluster itself starts `evacuate` and `readmit`.
          * @enum {string}
          */
-        ClusterChangeType: "add_nodes" | "remove_node" | "rebalance" | "abort" | "set_address";
+        ClusterChangeType:
+            | "add_nodes"
+            | "remove_node"
+            | "rebalance"
+            | "abort"
+            | "set_address"
+            | "rejoin"
+            | "evacuate"
+            | "readmit";
         /** @description The status of the cluster as seen by the responding node. */
         ClusterStatus: {
             /**
@@ -1341,6 +1349,8 @@ export interface components {
              * @description The ID of the responding node.
              */
             answered_by: number;
+            /** @description Whether the responding node's configuration has `cluster.auto_heal`. */
+            auto_heal: boolean;
             change?: components["schemas"]["ClusterChangeStatus"] | null;
             /** @description The name of the cluster. */
             name: string;
@@ -2654,8 +2664,12 @@ export interface components {
         };
         /** @description The status of a node. */
         NodeStatus: {
+            /** @description Why the cluster cannot let the node rejoin, or cannot move its replicas, if it needs that. */
+            cannot_heal?: string | null;
             /** @description Why the node avoids leading shards, if its disk is slow, stuck or failing, or it is short of memory. */
             degraded?: string | null;
+            /** @description Whether the cluster keeps replicas off the node, because it was unreachable for too long. */
+            evacuated: boolean;
             /** @description The address of the node's HTTP API. */
             http: string;
             /**
@@ -2663,6 +2677,8 @@ export interface components {
              * @description The ID of the node.
              */
             id: number;
+            /** @description Whether leaderships stay away from the node, because several of its links have stalled recently. */
+            links_on_probation: boolean;
             /** @description The address that other nodes connect to. */
             peer: string;
             /**
@@ -2681,6 +2697,8 @@ export interface components {
             role: components["schemas"]["NodeRole"];
             /** @description The round trip to each node that this node is connected to. Null if the node did not report them. */
             round_trips?: components["schemas"]["RoundTrip"][] | null;
+            /** @description Whether the node is short of memory. */
+            short_of_memory: boolean;
             /** @description The node's zone, if it has one. */
             zone?: string | null;
         };
