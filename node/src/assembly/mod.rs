@@ -10,7 +10,7 @@ mod sample_messages;
 pub(crate) mod start;
 #[cfg(test)]
 #[allow(clippy::unwrap_used, reason = "tests may panic")]
-pub(crate) mod tests;
+mod tests;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -13,8 +13,8 @@ use raft::snapshot::SnapshotStore;
 use raft::tombstone::Tombstone;
 use raft::types::{Entry, SnapshotMeta, Vote};
 
-use super::{SHARD, log_id, node_config};
-use crate::base::config::{Config, IndexStorage};
+use super::{SHARD, log_id};
+use crate::base::config::{Config, IndexStorage, test_config};
 use crate::replica::replicas::{ReplicaSlot, Replicas};
 use crate::replica::store::ReplicaStore;
 use crate::storage::order_archive::{self, Archive};
@@ -52,7 +52,7 @@ impl StorageFixture {
             ..log::Options::default()
         };
         let log = Log::open(process_disk.clone(), &data_dir.join("log"), options).unwrap();
-        let config = Config { shard_count: 2, ..node_config(1, [(1, String::new())].into(), 1, data_dir) };
+        let config = Config { shard_count: 2, ..test_config(1, [(1, String::new())].into(), 1, data_dir) };
         let store = ReplicaStore {
             data_dir: data_dir.to_owned(),
             snapshots: SnapshotStore::open(process_disk.clone(), &data_dir.join("snapshots")).unwrap(),

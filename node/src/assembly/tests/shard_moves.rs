@@ -20,8 +20,9 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{SHARD, node_config};
+use super::SHARD;
 use crate::assembly::Node;
+use crate::base::config::test_config;
 use crate::cluster::audit::log_loss_check;
 use crate::cluster::failover::leadership;
 use crate::cluster::membership::change_lock::NodeReplacementLock;
@@ -66,7 +67,7 @@ impl Cluster {
     }
 
     async fn start_node(&mut self, id: NodeId, listener: TcpListener) {
-        let config = node_config(
+        let config = test_config(
             id,
             self.peer_addresses.clone(),
             self.replica_count,

@@ -17,6 +17,7 @@ use super::policy;
 use super::presence::{Presence, observe, restart_counts};
 use super::records::Cure;
 use super::steps::HealingStep;
+use crate::base::config::Config;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
 use crate::cluster::log_doubt::LogPosition;
 use crate::cluster::membership::change_requests::ChangeError;
@@ -236,7 +237,7 @@ impl MembershipCoordinator {
             return Some(Decision::Blocked(obstacle.clone()));
         }
 
-        let auto_heal_after = self.config.auto_heal_after.unwrap_or(crate::Config::DEFAULT_AUTO_HEAL_AFTER);
+        let auto_heal_after = self.config.auto_heal_after.unwrap_or(Config::DEFAULT_AUTO_HEAL_AFTER);
         let wait = policy::backoff_left(record, auto_heal_after, ClockReading::now().wall_ms);
         (!wait.is_zero() && !record.is_requested && !record.is_retiring).then(|| {
             Decision::Blocked(format!(

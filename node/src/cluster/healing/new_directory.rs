@@ -192,7 +192,7 @@ mod tests {
     const FILES: [&str; 5] = ["identity", "acquaintances", "log/1.log", "tombstones/0", "journal/0/1.events"];
 
     fn config() -> Config {
-        crate::assembly::tests::node_config(2, Default::default(), 3, Path::new("/data"))
+        crate::base::config::test_config(2, Default::default(), 3, Path::new("/data"))
     }
 
     /// Returns a disk with old files, each of which holds its own name.

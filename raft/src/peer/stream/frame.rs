@@ -192,7 +192,7 @@ mod tests {
     #[test]
     fn frame_kind_round_trips_through_its_byte() {
         let kinds: Vec<FrameKind> = (0..=u8::MAX).filter_map(FrameKind::from_byte).collect();
-        assert_eq!(kinds.len(), 18);
+        assert_eq!(kinds.len(), 20);
         assert!((0..=u8::MAX).all(|byte| FrameKind::from_byte(byte).is_none_or(|kind| kind as u8 == byte)));
     }
 }
