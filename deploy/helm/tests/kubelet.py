@@ -44,7 +44,8 @@ class Kubelet:
             for pod, address in addresses.items()
         ]
         real = shlex.quote(str(shutil.which("kubectl")))
-        (directory / "kubectl").write_text("\n".join(["#!/bin/sh", 'case "$*" in', *cases, "esac", f'exec {real} "$@"']))
+        script = ["#!/bin/sh", 'case "$*" in', *cases, "esac", f'exec {real} "$@"']
+        (directory / "kubectl").write_text("\n".join(script))
         (directory / "kubectl").chmod(0o755)
         return directory
 

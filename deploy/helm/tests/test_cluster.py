@@ -113,7 +113,8 @@ class ClusterTest(unittest.TestCase):
             self.assertEqual([result.returncode, kubelet.recreated], [status, recreated], result.stdout)
             return result.stdout
 
-        self.change("config.cluster.misspelled=true")
+        # The printed commands would notice the mistake, so they are skipped.
+        self.helm("upgrade", "--reuse-values", "--set=config.cluster.misspelled=true")
         self.assertIn("flashsale-1 is not ready", roll(10, 1, ["flashsale-1"]))
         self.assertIn("node 1 is not reachable", roll(5, 1, []))
         self.kubernetes.helm("rollback", "flashsale")
