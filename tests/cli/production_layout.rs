@@ -244,6 +244,9 @@ async fn every_client_command_works_against_the_admin_listeners() {
     operator.run("draw list cap", "").await;
     operator.run("draw export cap", "buyer_id").await;
 
+    operator.run("cluster can-stop 1 --within 1m", "can be stopped").await;
+    operator.run("cluster rejoin 1", "nothing to do").await;
+
     let peer = operator.start_spare(4, &[1, 2, 3, 4]).await;
     operator.run(&format!("cluster add-node 4={peer}"), "").await;
     operator.run(&format!("cluster set-address 4={peer}"), "").await;

@@ -165,7 +165,7 @@ pub(super) fn write_healing_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     let steps = HealingStep::ALL
         .map(|step| ([("step", step.name().to_owned())], step_counts.get(&step).copied().unwrap_or(0)));
     let help = "Steps of rejoins, evacuations and readmissions that this node has recorded";
-    writer.write_labeled_counter("flashsale_healing_steps", help, steps.into_iter())?;
+    writer.write_labeled_counter("flashsale_healing_steps", help, steps)?;
 
     let help = "Nodes that need healing and cannot get it, reported by the leader of shard 0";
     writer.write_gauge("flashsale_healing_blocked_nodes", help, obstacles.len() as u64)?;

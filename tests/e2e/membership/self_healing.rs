@@ -190,6 +190,7 @@ async fn command_lets_a_node_rejoin_once_and_survives_the_loss_of_its_driver() {
 }
 
 #[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn five_nodes_survive_two_deaths_in_turn() {
     let settings =
         ClusterSettings { storage_node_count: 5, replica_count: Some(3), ..ClusterSettings::default() };
