@@ -87,10 +87,13 @@ impl SimProcess {
         let (runtime, state) = (SteppedRuntime::new(), Rc::new(RefCell::new(NodeState::Starting)));
         let (listener, task_state) = (dialer.listen(), Rc::clone(&state));
         let payment_worker = Rc::<RefCell<Option<PaymentWorker>>>::default();
-        let (liveness, worker_slot) = (Arc::clone(&host.liveness), Rc::clone(&payment_worker));
-        let (services_task, eviction) =
-            (Rc::<RefCell<Option<JoinHandle<()>>>>::default(), Rc::<OnceCell<Eviction>>::default());
-        let (services_slot, eviction_slot) = (Rc::clone(&services_task), Rc::clone(&eviction));
+        let services_task = Rc::<RefCell<Option<JoinHandle<()>>>>::default();
+        let eviction = Rc::<OnceCell<Eviction>>::default();
+
+        let liveness = Arc::clone(&host.liveness);
+        let worker_slot = Rc::clone(&payment_worker);
+        let services_slot = Rc::clone(&services_task);
+        let eviction_slot = Rc::clone(&eviction);
         let applicant = Applicant { env: env.clone(), config: config.clone(), dialer: dialer.clone() };
         let task_applicant = applicant.clone();
         let _host_guard = node::replica::simulation::enter_host(host.clone());
