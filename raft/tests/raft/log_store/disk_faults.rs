@@ -12,6 +12,11 @@ use raft::log::{Log, Options, WriteMode};
 
 use crate::log_store::support::*;
 
+/// Returns a capacity that holds the log's small files and `count` segments, but not one more.
+fn room_for_segments(count: usize) -> usize {
+    (count + 1) * SEGMENT_BYTES as usize - 1
+}
+
 #[tokio::test]
 async fn failed_sync_fails_log_and_calls_on_fatal_once() {
     for write_mode in [WriteMode::BackgroundThreads, WriteMode::CallerThread] {
@@ -76,7 +81,7 @@ async fn full_disk_fails_log_only_when_segments_run_out() {
         let (disk, log, mut shard1) =
             new_log(Options { on_fatal: fatal_errors.hook(), ..small_log_options(write_mode) });
         append_and_sync(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
-        disk.set_capacity(Some(2 * SEGMENT_BYTES as usize + HIGH_WATER_MARK_BYTES));
+        disk.set_capacity(Some(room_for_segments(2)));
         let mut written_count = 1;
         while append_and_sync(&mut shard1, entries(1, written_count..written_count + 1, 5000)).await.is_ok() {
             written_count += 1;
@@ -96,6 +101,7 @@ async fn full_disk_fails_log_only_when_segments_run_out() {
 #[tokio::test]
 async fn full_disk_is_reported_before_appends_fail_and_cleared_when_space_returns() {
     let (disk, fatal_errors) = (SimDisk::new(), FatalErrors::default());
+    disk.set_capacity(Some(room_for_segments(2)));
     let log = open_log_with_options(
         &disk,
         Options { on_fatal: fatal_errors.hook(), ..small_log_options(WriteMode::BackgroundThreads) },
@@ -103,7 +109,6 @@ async fn full_disk_is_reported_before_appends_fail_and_cleared_when_space_return
     .unwrap();
     let (mut shard1, mut allocation_error) = (shard_log(&log, 1), log.watch_allocation_error());
     append_and_sync(&mut shard1, entries(1, 0..1, 100)).await.unwrap();
-    disk.set_capacity(Some(2 * SEGMENT_BYTES as usize + HIGH_WATER_MARK_BYTES));
     let mut written_count = 1;
     while log.stats().segment_count == 1 {
         append_and_sync(&mut shard1, entries(1, written_count..written_count + 1, 5000)).await.unwrap();
@@ -133,7 +138,7 @@ async fn reusing_purged_segments_needs_no_free_disk_space() {
             if index == 50 {
                 // Leave space only for the existing segments and for one more segment, whose allocation may
                 // be in progress.
-                disk.set_capacity(Some(4 * SEGMENT_BYTES as usize + HIGH_WATER_MARK_BYTES));
+                disk.set_capacity(Some(room_for_segments(4)));
             }
         }
     }

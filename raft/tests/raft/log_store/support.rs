@@ -18,8 +18,6 @@ use raft::types::{Entry, LeaderId, LogId, Payload, RaftTypes, Vote};
 
 /// Page size, which is also the size of a segment header.
 pub(crate) const PAGE_BYTES: usize = 4096;
-/// Size of the high-water mark file, which records the number of the newest segment.
-pub(crate) const HIGH_WATER_MARK_BYTES: usize = 2 * PAGE_BYTES;
 /// The minimum segment size, so that tests rotate segments often.
 pub(crate) const SEGMENT_BYTES: u32 = 64 << 10;
 
