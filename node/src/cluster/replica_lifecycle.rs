@@ -102,8 +102,10 @@ impl ReplicaLifecycle {
             return Some(self.open(slot, stop).await);
         };
 
+        // A retired directory keeps its files, so that they are set aside with it. The replica had to stop all the same,
+        // or this node would keep routing to the last leader that the replica heard of.
         let mut result = Ok(());
-        if !slot.has_never_had_data() {
+        if !slot.has_never_had_data() && !self.cluster_view.is_directory_retired() {
             result = self.store.delete(slot, removal_index).await.map_err(Error::ReplicaDeletion);
             if result.is_ok() {
                 info!(shard = %slot.shard, "deleted the replica, because the shard has moved to other nodes");
@@ -136,12 +138,10 @@ impl ReplicaLifecycle {
     }
 
     /// Returns the log index of the shard's current membership, if the shard's leader confirms that this node
-    /// is not a member. A retired directory keeps its replicas, so that they are set aside with it.
+    /// is not a member.
     async fn confirm_removal(&self, shard: ShardId) -> Option<u64> {
         let members = self.cluster_view.fetch_confirmed_members(shard).await?;
-        members
-            .log_index
-            .filter(|_| !members.contains(self.deps.config.node) && !self.cluster_view.is_directory_retired())
+        members.log_index.filter(|_| !members.contains(self.deps.config.node))
     }
 
     async fn open(&self, slot: &ReplicaSlot, stop: &CancellationToken) -> Result<(), Error> {
