@@ -36,6 +36,7 @@ use crate::cluster::log_time::{self, LogTimeCall};
 use crate::cluster::membership::coordinator::{
     AdvanceReplicaMoveCall, MembershipCoordinator, ReplicaMoveProgressCall,
 };
+use crate::cluster::membership::eviction::{self, DirectoryRejectedCall};
 use crate::cluster::membership::node_reports::NodeReportCall;
 use crate::cluster::membership::replace::{ReplacementHistoryCall, ReplacementStepCall};
 use crate::cluster::membership::state_machine_upgrade::StateMachineVersionCall;
@@ -137,6 +138,10 @@ impl NodePeerRequestHandler {
             RetirementPointCall::KIND => {
                 let node = RetirementPointCall::request(&body)?;
                 RetirementPointCall::respond(&coordinator.retirement_point_as_leader(shard, node).await)
+            }
+            DirectoryRejectedCall::KIND => {
+                eviction::on_directory_rejected(coordinator, DirectoryRejectedCall::request(&body)?).await;
+                DirectoryRejectedCall::respond(&())
             }
             HealingObstaclesCall::KIND => {
                 HealingObstaclesCall::respond(&coordinator.lock_healing().obstacles)

@@ -175,8 +175,12 @@ impl PeerRegistry {
 
     /// Returns an in-memory copy. Registering a peer or evicting this node in the copy does not affect the
     /// original. If this node uses the copy to dial a peer, that peer does not register this node.
-    pub(crate) fn detached_copy(&self) -> PeerRegistry {
-        PeerRegistry::new(self.0.own_instance_id, self.0.data.borrow().clone(), None, true)
+    /// The copy accepts any data directory of the node `forgotten`.
+    pub(crate) fn detached_copy(&self, forgotten: Option<NodeId>) -> PeerRegistry {
+        let mut data = self.0.data.borrow().clone();
+        data.instances.retain(|&node, _| Some(node) != forgotten);
+
+        PeerRegistry::new(self.0.own_instance_id, data, None, true)
     }
 
     pub(crate) fn is_detached(&self) -> bool {

@@ -156,6 +156,23 @@ async fn damaged_and_returning_directories_are_set_aside_and_a_diverged_one_is_l
 }
 
 #[tokio::test]
+async fn empty_node_rejoins_although_its_configuration_lists_no_member() {
+    let settings = ClusterSettings { spare_nodes: &[4, 5], ..ClusterSettings::default() };
+    let (mut cluster, load) = start_with_load(prepare_with_healing(settings.clone())).await;
+    let outdated = cluster.file_path("outdated.toml");
+    fs::write(&outdated, settings.to_toml_with_nodes(cluster.ports, &[2, 4, 5]))
+        .expect("the file is written");
+
+    wipe(&mut cluster, 2);
+    cluster.start_node_with_config(2, &outdated);
+
+    await_cures(&cluster, 2, 1).await;
+    cluster.wait_for_cluster_change().await;
+    assert_eq!(cluster.voters_by_shard().await, vec![NODE_IDS; cluster.shard_count().into()]);
+    load.stop_and_check(&cluster).await;
+}
+
+#[tokio::test]
 async fn command_lets_a_node_rejoin_once_and_survives_the_loss_of_its_driver() {
     let (mut cluster, load) = start_with_load(Cluster::prepare(ClusterSettings::default())).await;
     let output = cluster.run_cli(&[1], "cluster rejoin 2").await;

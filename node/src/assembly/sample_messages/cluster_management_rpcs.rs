@@ -22,6 +22,7 @@ use crate::cluster::log_doubt::{
 };
 use crate::cluster::log_time::{LogTimeAction, LogTimeCall, LogTimeReport};
 use crate::cluster::membership::coordinator::{AdvanceReplicaMoveCall, ReplicaMoveProgressCall};
+use crate::cluster::membership::eviction::DirectoryRejectedCall;
 use crate::cluster::membership::layout::{
     ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,
 };
@@ -122,6 +123,7 @@ fn healing_samples(point: LogPosition) -> Vec<FrameSample> {
         call::<RetirementPointCall>("call: retirement point", 300),
         empty_call::<HealingObstaclesCall>("call: healing obstacles"),
         FrameSample::response("healing obstacles", Obstacles::from([(300, "no room".to_owned())])),
+        call::<DirectoryRejectedCall>("call: directory rejected", 300),
     ]
 }
 

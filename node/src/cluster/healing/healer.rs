@@ -22,6 +22,7 @@ use crate::base::peer_call::{ANY_SHARD, Call, call};
 use crate::cluster::log_doubt::LogPosition;
 use crate::cluster::membership::change_requests::ChangeError;
 use crate::cluster::membership::coordinator::{LAYOUT_SHARD, MembershipCoordinator};
+use crate::cluster::membership::eviction::DirectoryRejectedCall;
 use crate::cluster::membership::layout::{ClusterChange, ClusterLayout};
 use crate::replica::shard::clock::ClockReading;
 
@@ -29,6 +30,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Each attempt to start a cure asks every node, so one that is refused is repeated less often.
 const BLOCKED_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const RETIREMENT_POINT_TIMEOUT: Duration = Duration::from_secs(4);
+const INVITATION_TIMEOUT: Duration = Duration::from_secs(1);
 const CONCURRENT_SHARDS_MAX: usize = 16;
 /// It is short, because a cluster status request waits for the answer.
 const OBSTACLES_TIMEOUT: Duration = Duration::from_millis(500);
@@ -110,7 +112,7 @@ impl MembershipCoordinator {
                 true => Box::pin(self.heal_once(&mut presences)).await,
                 false => {
                     // Only the leader knows whether an applicant may be evacuated.
-                    restart_counts(&mut presences, &self.applicants());
+                    restart_counts(&mut presences, &self.nodes_in_dispute(&Dispute::PeerApplies));
                     Obstacles::new()
                 }
             };
@@ -122,16 +124,39 @@ impl MembershipCoordinator {
         }
     }
 
-    fn applicants(&self) -> BTreeSet<NodeId> {
+    fn nodes_in_dispute(&self, kind: &Dispute) -> BTreeSet<NodeId> {
         let disputes = self.peer_registry.disputes().into_iter();
-        disputes.filter(|(_, dispute)| *dispute == Dispute::PeerApplies).map(|(node, _)| node).collect()
+        disputes.filter(|(_, dispute)| dispute == kind).map(|(node, _)| node).collect()
+    }
+
+    /// Tells a member that runs with a rejected directory to apply. It normally learns that from the peers that it
+    /// dials, but all that it knows may have been replaced since.
+    async fn invite_to_rejoin(&self, node: NodeId) {
+        let record = self.cluster_view.layout().unwrap_or_default().healing.rejoin(node);
+        let is_wanted = self.config.auto_heal_after.is_some() || record.is_requested || record.is_retiring;
+        if !is_wanted || !self.cluster_view.nodes().contains(&node) {
+            return;
+        }
+
+        // The read proves that this cluster has a quorum. A node that is left from an earlier one must evict nobody.
+        if self.read_layout().await.is_ok()
+            && let Some(latest) = self.latest_instance_id(node)
+        {
+            let body = DirectoryRejectedCall::body(&latest);
+            let deadline = Instant::now() + INVITATION_TIMEOUT;
+            self.peers.notify_rejected(node, DirectoryRejectedCall::KIND, body, deadline).await;
+        }
     }
 
     async fn heal_once(&self, presences: &mut BTreeMap<NodeId, Presence>) -> Obstacles {
+        for node in self.nodes_in_dispute(&Dispute::PeerChanged) {
+            self.invite_to_rejoin(node).await;
+        }
+
         let mut obstacles = Obstacles::new();
         let mut settled_nodes = BTreeSet::new();
 
-        for node in self.applicants() {
+        for node in self.nodes_in_dispute(&Dispute::PeerApplies) {
             let Some(applicant) = self.peers.meet_applicant(node).await else { continue };
             let Ok(application) = codec::decode(&applicant.application) else { continue };
 

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use raft::instance_id;
 use raft::peer::{Dispute, Eviction};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep};
@@ -15,11 +16,15 @@ use tracing::warn;
 use super::coordinator::MembershipCoordinator;
 use super::{bootstrap, status};
 use crate::base::config::Role;
+use crate::base::peer_call::call;
 use crate::replica::replicas::ReplicaSlot;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Outlasts a witness's connection to a peer that has just come back with another directory.
 const LEFT_OVER_DELAY: Duration = Duration::from_secs(3);
+
+// Tells a node that shard 0's leader knows it by another data directory, which has this id.
+call!(pub(crate) DirectoryRejectedCall = 54: u128 => ());
 
 enum Finding {
     Rejected(Eviction),
@@ -57,6 +62,23 @@ pub(crate) async fn run(node: MembershipCoordinator) {
             }
         }
         sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// Handles [`DirectoryRejectedCall`]. A node that belongs to another cluster of the same name ignores it.
+pub(crate) async fn on_directory_rejected(node: &MembershipCoordinator, latest: u128) {
+    let own = node.peer_registry.own_instance_id();
+    let is_empty = !node.cluster_view.is_raft_group_known(engine::ShardId(0)) && !has_log(node).await;
+
+    // The call may have been delayed until after a rejoin, whose new directory is empty too.
+    let is_unregistered = own != latest && instance_id::generation(own) == 0;
+    if instance_id::succeeds(latest, own) || (is_empty && is_unregistered) {
+        let own_id = node.config.node;
+        let reason = format!(
+            "node {own_id} is registered with a different data directory; run `flashsale cluster rejoin {own_id}` and \
+             start it again"
+        );
+        node.peer_registry.evict_with(Eviction { reason, may_rejoin: true });
     }
 }
 

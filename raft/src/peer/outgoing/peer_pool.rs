@@ -19,7 +19,7 @@ use super::peer::{Peer, RefusedDialTimes};
 use crate::blocking::lock;
 use crate::fatal_exit::abort_on_panic;
 use crate::peer::stream::FrameBody;
-use crate::peer::{CallKind, Error, FrameKind, Options, TrafficCounters, wire};
+use crate::peer::{CallKind, Error, FrameKind, Options, PeerRegistry, TrafficCounters, wire};
 use crate::types::{LogId, NodeId, Vote};
 
 /// Shared pool with one connection per peer, opened on first use and maintained from then on.
@@ -149,8 +149,29 @@ impl PeerPool {
         body: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, Error> {
-        let options =
-            Options { peer_registry: self.options().peer_registry.detached_copy(), ..self.options().clone() };
+        let registry = self.options().peer_registry.detached_copy(None);
+        self.call_detached(registry, node, address, kind, body, deadline).await
+    }
+
+    /// Like [`PeerPool::call_via_temporary_connection`], but also reaches a data directory that this node rejects. The
+    /// response is dropped, because it must not count as that of the registered directory.
+    pub async fn notify_rejected(&self, node: NodeId, kind: CallKind, body: Bytes, deadline: Instant) {
+        let Some(address) = self.address(node) else { return };
+
+        let registry = self.options().peer_registry.detached_copy(Some(node));
+        drop(self.call_detached(registry, node, &address, kind, body, deadline).await);
+    }
+
+    async fn call_detached(
+        &self,
+        peer_registry: PeerRegistry,
+        node: NodeId,
+        address: &str,
+        kind: CallKind,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, Error> {
+        let options = Options { peer_registry, ..self.options().clone() };
         let temporary_pool = PeerPool::new(options, [(node, address.to_owned())]);
         let _disconnect = temporary_pool.inner.stop.clone().drop_guard();
         let response = temporary_pool.call(node, 0, kind, body, deadline).await;
