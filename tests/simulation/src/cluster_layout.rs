@@ -16,6 +16,8 @@ pub(crate) struct ClusterLayout {
     pub(crate) rejoined_nodes: BTreeSet<u64>,
     /// The nodes that may be waiting for a rejoin now.
     pub(crate) rejoining_nodes: BTreeSet<u64>,
+    /// The nodes that were wiped, and have neither been admitted nor got their disk back.
+    pub(crate) empty_nodes: BTreeSet<u64>,
     /// The only node that gets a wrong clock or damaged files, in a run in which it may also lose its directory.
     pub(crate) faulty_node: Option<u64>,
     /// Whether the simulation is injecting faults, so that the operator may cause some too.

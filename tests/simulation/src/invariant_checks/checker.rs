@@ -8,7 +8,9 @@ use std::fmt;
 use std::rc::Rc;
 
 use draw::LocalRandomnessBeacon;
-use engine::{ApplyOutcome, CommandSuccess, Refusal, ReservationId, Shard, ShardId};
+use engine::{
+    ApplyOutcome, CommandSuccess, MAX_STATE_MACHINE_VERSION, Refusal, ReservationId, Shard, ShardId,
+};
 use node::replica::shard::message::CommittedEntry;
 use node::replica::shard::request::LeaderRequest;
 use raft::members::Members;
@@ -102,6 +104,11 @@ impl InvariantChecker {
 
     pub(crate) fn reference_shards(&self) -> impl Iterator<Item = (ShardId, &ReferenceShard)> {
         self.reference_shards.iter().map(|(shard, reference)| (*shard, reference))
+    }
+
+    pub(crate) fn are_all_shards_upgraded(&self) -> bool {
+        self.reference_shards()
+            .all(|(_, shard)| shard.state().state_machine_version() == MAX_STATE_MACHINE_VERSION)
     }
 
     /// Returns the reservations that are not in a final status.

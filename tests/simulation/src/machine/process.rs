@@ -91,6 +91,7 @@ impl SimProcess {
         let eviction = Rc::<OnceCell<Eviction>>::default();
 
         let liveness = Arc::clone(&host.liveness);
+        let checker = Rc::clone(&host.checker);
         let worker_slot = Rc::clone(&payment_worker);
         let services_slot = Rc::clone(&services_task);
         let eviction_slot = Rc::clone(&eviction);
@@ -114,9 +115,10 @@ impl SimProcess {
                     *task_state.borrow_mut() = NodeState::Up(node);
                 }
                 Err(error) => {
-                    // No operator asks for the rejoin of a damaged node, so it would only fail a little later.
-                    let loss =
-                        DataLoss::behind(&error).filter(|_| task_applicant.config.auto_heal_after.is_some());
+                    // No operator asks for the rejoin of a damaged node, and none is possible during an upgrade.
+                    let can_rejoin = task_applicant.config.auto_heal_after.is_some()
+                        && checker.borrow().are_all_shards_upgraded();
+                    let loss = DataLoss::behind(&error).filter(|_| can_rejoin);
                     let end = task_applicant.apply(loss, NodeState::Failed(error.to_string())).await;
                     task_state.replace(end);
                 }

@@ -37,6 +37,10 @@ impl DamagedFrame {
     /// Puts the page back.
     pub(super) fn repair(&self, disk: &SimDisk) {
         self.write(disk, &self.original);
+
+        // A start that failed after opening the log has closed it, and recorded that it ends before this frame.
+        let directory = self.path.parent().expect("a segment is in the log's directory");
+        drop(disk.remove(&directory.join("closed")).and_then(|()| disk.sync_dir(directory)));
     }
 
     fn write(&self, disk: &SimDisk, page: &[u8]) -> bool {

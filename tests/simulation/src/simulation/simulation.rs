@@ -345,6 +345,7 @@ impl Simulation {
                 self.timeline.log(format_args!("node {node} is admitted with a new directory"));
                 self.timeline.increment("directories admitted");
                 self.layout.borrow_mut().rejoined_nodes.insert(node);
+                self.layout.borrow_mut().empty_nodes.remove(&node);
                 slot.machine.crash(CrashKind::Kill);
                 slot.damaged_frame = None;
                 slot.start_at = Some(now);

@@ -56,16 +56,25 @@ impl ClusterOperator {
         let mut layout = self.layout();
         layout.rejoined_nodes.insert(node);
         layout.rejoining_nodes.insert(node);
+        layout.empty_nodes.insert(node);
         layout.machine_requests.push(MachineRequest::Wipe(node));
         self.client.env.timeline.increment("directories wiped");
     }
 
     fn return_disk(&self, node: u64) {
+        self.layout().empty_nodes.remove(&node);
         self.layout().machine_requests.push(MachineRequest::ReturnDisk(node));
         self.client.env.timeline.increment("directories returned");
     }
 
     async fn disturb_rejoin(&self, node: u64) {
+        // The second node's directory may have been retired with this node's vote. To take this one away for good as well
+        // would destroy a quorum.
+        let has_second_victim = self.layout().rejoining_nodes.len() > 1;
+        if has_second_victim && !self.layout().empty_nodes.contains(&node) {
+            return;
+        }
+
         let other = *self.client.rng.choose(&self.layout().nodes);
 
         match self.client.rng.below(4) {

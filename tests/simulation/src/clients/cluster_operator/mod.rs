@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use engine::{MAX_STATE_MACHINE_VERSION, ShardId};
+use engine::ShardId;
 use node::{ClusterChange, NodeReplacement};
 
 use super::client::SimClient;
@@ -251,10 +251,7 @@ impl ClusterOperator {
     }
 
     fn are_all_shards_upgraded(&self) -> bool {
-        let checker = self.client.env.checker.borrow();
-        checker
-            .reference_shards()
-            .all(|(_, shard)| shard.state().state_machine_version() == MAX_STATE_MACHINE_VERSION)
+        self.client.env.checker.borrow().are_all_shards_upgraded()
     }
 
     async fn finish_node_departure(&self, node: u64) {
