@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::replace_node::parse_duration;
 use super::table::Table;
-use super::{ApiClient, ApiRequest, ConnectionArgs, Error, cluster};
+use super::{ApiClient, ApiRequest, ConnectionArgs, Error, status_text};
 use crate::output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -234,7 +234,7 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
 pub(super) async fn print_warnings(api: &ApiClient) {
     let reply = tokio::time::timeout(STATUS_TIMEOUT, api.call(ApiRequest::get("/v1/cluster"))).await;
     if let Ok(Ok(status)) = reply.map(|reply| reply?.json::<ClusterStatus>()) {
-        for warning in cluster::cluster_warnings(&status) {
+        for warning in status_text::cluster_warnings(&status) {
             output::print_note(warning);
         }
     }

@@ -27,6 +27,7 @@ mod reconcile;
 mod replace_node;
 mod sale;
 mod sink;
+pub(crate) mod status_text;
 mod storefront;
 mod table;
 mod time_flags;

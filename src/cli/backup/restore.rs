@@ -13,7 +13,7 @@ use serde_json::json;
 use super::stored::{self, VerifiedBackup};
 use super::{Error, Manifest};
 use crate::admin_client::advance_time::format_gap;
-use crate::admin_client::cluster::steps_to_resume;
+use crate::admin_client::status_text::steps_to_resume;
 use crate::output;
 
 /// Connect timeout for probing a node of the old cluster.
