@@ -12,8 +12,9 @@ use crate::containers::{StorageSlot, hashing};
 use crate::types::command::Command;
 use crate::types::{ApplyOutcome, CommandSuccess, OrderId, ReservationId};
 
-/// Minimum number of buyers for prefetching. Smaller states fit in the CPU caches and gain nothing.
-const PREFETCH_BUYERS_MIN: usize = 16_384;
+/// Minimum number of buyers for prefetching. Smaller states stay in the CPU caches and gain nothing. The number is low,
+/// because all of a node's shards share those caches.
+const PREFETCH_BUYERS_MIN: usize = 512;
 
 type StorageSlots = SmallVec<[StorageSlot; PREFETCH_LOOKUP_COUNT]>;
 /// The hash of the buyer id in each prefetched command, or `None` if the command is not a reservation
