@@ -1,5 +1,6 @@
 //! Sends operations once to their shard's leader, which may be local or remote.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -168,7 +169,7 @@ impl ShardRoute {
         } else {
             self.forwarder.send(requests, deadline);
         }
-        replies.await
+        handover::receive(pin!(replies)).await
     }
 }
 

@@ -98,6 +98,8 @@ impl WriteQueue {
         // again after its sync.
         if inner.is_writer_waiting {
             inner.is_writer_waiting = false;
+            // Unlock first, or the writer would wake up only to wait for the lock.
+            drop(inner);
             self.not_empty.notify_one();
         }
     }
