@@ -1,4 +1,6 @@
-//! Access to headers that must not be repeated.
+//! Access to headers that must not be repeated, and cheap header values.
+
+use std::sync::LazyLock;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
@@ -124,6 +126,15 @@ pub(crate) fn single_header_value<'a>(
 ) -> Result<Option<&'a HeaderValue>, Problem> {
     let found = Occurrences::find(headers, name);
     if found.is_repeated { Err(sent_twice(name, expected)) } else { Ok(found.first) }
+}
+
+/// Like `HeaderValue::from`, which allocates twice. This allocates nothing for a small number.
+pub(crate) fn number_value(number: u64) -> HeaderValue {
+    static SMALL: LazyLock<Vec<String>> =
+        LazyLock::new(|| (0..1_024).map(|it: u64| it.to_string()).collect());
+
+    let text = usize::try_from(number).ok().and_then(|index| SMALL.get(index));
+    text.map_or_else(|| number.into(), |text| HeaderValue::from_static(text))
 }
 
 #[cold]

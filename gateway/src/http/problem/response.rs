@@ -14,6 +14,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::code::ErrorCode;
 use crate::http::captcha_verifier::CaptchaVerifier;
+use crate::http::header::number_value;
 use crate::http::json::{SerializeAsString, Timestamp, to_json_bytes};
 use crate::http::limits::RateLimitPolicy;
 
@@ -343,7 +344,7 @@ impl IntoResponse for Problem {
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/problem+json"));
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
         if let Some(seconds) = self.retry_after_secs {
-            headers.insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+            headers.insert(header::RETRY_AFTER, number_value(seconds));
         }
         if let (ProblemExtension::RateLimit(policy), Some(seconds)) = (&self.extension, self.retry_after_secs)
         {
