@@ -12,20 +12,21 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use axum::http::header::CONNECTION;
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::{HeaderMap, HeaderValue, Uri};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, select};
+use h2::RecvStream;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use hyper_util::server::graceful::GracefulConnection;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 
 use super::App;
+use super::fast_path::has_fast_route;
 use crate::access::polls::is_polled_path;
 use crate::handler::download::is_export_path;
 use crate::http::identity::unverified_bearer_token;
@@ -36,7 +37,7 @@ use crate::http::server::arrival::{DatedStream, REQUEST_DATE_US, RequestDates, W
 use crate::http::server::connection_slots::AcceptedClient;
 use crate::http::server::disconnect::{DisconnectDetector, StreamingFlag};
 use crate::http::server::eviction::ConnectionActivity;
-use crate::http::server::http2::{self, Http2ConnectionState};
+use crate::http::server::http2::{self, Http2Body, Http2ConnectionState, RequestFuture, Responder};
 use crate::http::server::poll_budget::{PollBudget, within_budget};
 use crate::http::server::request_head_timer::RequestHeadTimer;
 use crate::http::server::split_body::SplitBody;
@@ -158,7 +159,7 @@ impl Connection {
                 matches!(request.uri().path(), IMPORT_PREVIEW_PATH | IMAGES_PATH)
                     || is_export_path(request.uri().path()),
             );
-            let is_last_request = self.should_close_after(&request);
+            let is_last_request = self.should_close_after(request.uri());
             let date_us = self.dates.date_request();
             let (head, body) = request.into_parts();
 
@@ -185,10 +186,16 @@ impl Connection {
         let timer = RequestHeadTimer::start(config, Arc::clone(&self.activity), Arc::clone(&self.dates));
         let io = TokioIo::new(timer.wrap_stream(io, socket_of));
         let mut connection = Box::pin(http1::connection_builder(config, timer).serve_connection(io, service));
-        let error =
-            self_wake_filter::wrap_connection(self.drive(connection.as_mut(), pending())).await.err()?;
+        let driving = self_wake_filter::wrap_connection(
+            self.drive(connection.as_mut(), pending(), |it| it.graceful_shutdown()),
+        );
+        let error = driving.await.err()?;
+        if !error.is_parse_version_h2() {
+            self.record_error(&error, timeout_phase(&error));
+            return None;
+        }
 
-        (error.is_parse_version_h2() && !self.has_received_request.load(Ordering::Relaxed)).then(|| {
+        (!self.has_received_request.load(Ordering::Relaxed)).then(|| {
             let parts = Pin::into_inner(connection).into_parts();
             (parts.io.into_inner().into_inner(), parts.read_buf)
         })
@@ -200,42 +207,24 @@ impl Connection {
     /// header read timeout, no request arrives during a whole idle timeout period, or it is evicted to make
     /// room for a new client. It closes immediately if the client stops reading responses.
     async fn serve_http2(&self, stream: Box<dyn http2::Stream>) {
-        let has_recent_request = AtomicBool::new(false);
-        let connection_state = Http2ConnectionState::new(Arc::clone(&self.activity));
-        let service = service_fn(|request: Request<Incoming>| {
+        let config = self.app.connection_config();
+        let is_trusted = self.app.context().limiter.is_trusted_proxy(self.peer);
+        let streams_max = if is_trusted { http2::TRUSTED_STREAMS_MAX } else { http2::STREAMS_MAX };
+
+        let connection_state = Http2ConnectionState::new(Arc::clone(&self.activity), Arc::clone(&self.dates));
+        let start = |request: Request<RecvStream>, date_us, responder| {
             self.has_received_request.store(true, Ordering::Relaxed);
-            has_recent_request.store(true, Ordering::Relaxed);
-            if self.should_close_after(&request) {
+            if self.should_close_after(request.uri()) {
                 connection_state.close();
             }
-            let app = self.app.clone();
-            let peer = self.peer;
-            let request_connection_state = connection_state.start_request();
-            let date_us = self.dates.date_request();
-            let dates = Arc::clone(&self.dates);
-
-            let (head, body) = request.into_parts();
-
-            // Boxed, because hyper and tokio move the future several times before it runs.
-            Box::into_pin(Box::write(Box::new_uninit(), async move {
-                if let Some(fetch) = fetch_missing_jwt_key(&app, &head.headers) {
-                    fetch.await;
-                }
-                let responding = pin!(app.respond(Some(peer), false, head, body));
-                let response = REQUEST_DATE_US.scope(date_us, responding).await;
-                dates.record_response();
-                Ok::<_, Infallible>(request_connection_state.finish_request(response))
-            }))
-        });
-
-        let config = self.app.connection_config();
-        let mut connection =
-            Box::pin(http2::connection_builder(config).serve_connection(TokioIo::new(stream), service));
+            self.start_http2_request(request, date_us, responder)
+        };
+        let mut connection = Box::pin(http2::serve(stream, config, streams_max, &connection_state, start));
 
         let idle_timeout = async {
             tokio::time::sleep(config.header_read_timeout.min(config.idle_timeout)).await;
-            while has_recent_request.swap(false, Ordering::Relaxed) {
-                tokio::time::sleep(config.idle_timeout).await;
+            if self.has_received_request.load(Ordering::Relaxed) {
+                connection_state.wait_for_period_without_requests(config.idle_timeout).await;
             }
             self.record_request_timeout();
         };
@@ -254,15 +243,57 @@ impl Connection {
                 self.app.metrics().record_slow_client("answer");
                 tracing::debug!("client did not read its responses in time");
             }
-            _ = self.drive(connection.as_mut(), should_close) => {}
+            result = self.drive(connection.as_mut(), should_close, |_| connection_state.go_away()) => {
+                if let Err(error) = result {
+                    self.record_error(&error, error.is_timeout().then_some(TimeoutPhase::Response));
+                }
+            }
         }
     }
 
-    /// Returns whether to close the connection after responding to `request`. That is the case if a waiting
+    /// Returns the request's future, if the connection's task should run it. Any other request gets a task of its own, so
+    /// that a long one delays nobody. That task ends when its stream is reset, or its connection is dropped.
+    fn start_http2_request(
+        &self,
+        request: Request<RecvStream>,
+        date_us: u64,
+        mut responder: Responder,
+    ) -> Option<RequestFuture> {
+        let app = self.app.clone();
+        let peer = self.peer;
+        let (head, body) = request.into_parts();
+        let body = Http2Body::new(body, &head.headers);
+        let is_short = has_fast_route(&head);
+
+        // Allocating first saves a copy of the whole future.
+        let future = Box::into_pin(Box::write(Box::new_uninit(), async move {
+            if let Some(fetch) = fetch_missing_jwt_key(&app, &head.headers)
+                && responder.unless_reset(pin!(fetch)).await.is_none()
+            {
+                return;
+            }
+
+            let response = {
+                let responding = pin!(app.respond(Some(peer), false, head, body));
+                REQUEST_DATE_US.scope(date_us, responder.unless_reset(responding)).await
+            };
+            if let Some(response) = response {
+                responder.send(response).await;
+            }
+        }));
+
+        if is_short {
+            return Some(future);
+        }
+        tokio::spawn(future);
+        None
+    }
+
+    /// Returns whether to close the connection after a request for `uri`. That is the case if a waiting
     /// buyer polls their status from an IP address near its connection limit. Many buyers can share an
     /// address, and they would use up that limit if their connections stayed open between polls.
-    fn should_close_after(&self, request: &Request<Incoming>) -> bool {
-        self.connection_limit_permit.is_over_half_limit && is_polled_path(request.uri().path())
+    fn should_close_after(&self, uri: &Uri) -> bool {
+        self.connection_limit_permit.is_over_half_limit && is_polled_path(uri.path())
     }
 
     /// Counts a timeout while waiting for a request. A connection's first request is counted separately,
@@ -275,43 +306,35 @@ impl Connection {
 
     /// Drives the connection until it closes. Starts a graceful shutdown on `stop` or when `should_close`
     /// completes.
-    async fn drive<C>(
+    async fn drive<C: Future<Output = Result<(), E>>, E>(
         &self,
         mut connection: Pin<&mut C>,
         should_close: impl Future<Output = ()>,
-    ) -> hyper::Result<()>
-    where
-        C: GracefulConnection<Error = hyper::Error>,
-    {
+        start_shutdown: impl FnOnce(Pin<&mut C>),
+    ) -> Result<(), E> {
         let stopped = pin!(self.stop.cancelled());
-        let result = tokio::select! {
+        tokio::select! {
             biased;
-            result = connection.as_mut() => Some(result),
-            () = when_woken(stopped) => None,
-            () = should_close => None,
-        };
-        let result = match result {
-            Some(result) => result,
-            None => {
-                connection.as_mut().graceful_shutdown();
-                match tokio::time::timeout(FIRST_REQUEST_GRACE, connection.as_mut()).await {
-                    Ok(result) => result,
-                    Err(_) if self.has_received_request.load(Ordering::Relaxed) => connection.await,
-                    Err(_) => Ok(()),
-                }
-            }
-        };
-        if let Err(error) = &result
-            && !error.is_parse_version_h2()
-        {
-            match timeout_phase(error) {
-                Some(TimeoutPhase::Request) => self.record_request_timeout(),
-                Some(TimeoutPhase::Response) => self.app.metrics().record_slow_client("answer"),
-                None => {}
-            }
-            tracing::debug!(%error, "connection closed with an error");
+            result = connection.as_mut() => return result,
+            () = when_woken(stopped) => {}
+            () = should_close => {}
         }
-        result
+
+        start_shutdown(connection.as_mut());
+        match tokio::time::timeout(FIRST_REQUEST_GRACE, connection.as_mut()).await {
+            Ok(result) => result,
+            Err(_) if self.has_received_request.load(Ordering::Relaxed) => connection.await,
+            Err(_) => Ok(()),
+        }
+    }
+
+    fn record_error(&self, error: &dyn Error, timeout: Option<TimeoutPhase>) {
+        match timeout {
+            Some(TimeoutPhase::Request) => self.record_request_timeout(),
+            Some(TimeoutPhase::Response) => self.app.metrics().record_slow_client("answer"),
+            None => {}
+        }
+        tracing::debug!(%error, "connection closed with an error");
     }
 }
 
@@ -333,8 +356,7 @@ enum TimeoutPhase {
 fn timeout_phase(error: &hyper::Error) -> Option<TimeoutPhase> {
     // A timeout without a source error comes from `RequestHeadTimer`: the request did not arrive in time.
     let Some(source) = error.source() else { return error.is_timeout().then_some(TimeoutPhase::Request) };
-    // An HTTP/2 ping went unanswered, or the socket's `TCP_USER_TIMEOUT` expired because the client accepted
-    // no data.
+    // The socket's `TCP_USER_TIMEOUT` expired because the client accepted no data.
     let is_send_timeout =
         source.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut);
     (error.is_timeout() || is_send_timeout).then_some(TimeoutPhase::Response)

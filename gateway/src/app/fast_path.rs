@@ -119,6 +119,13 @@ fn with_latency_metrics(
     }))
 }
 
+/// Returns whether the path is that of a route in this module.
+pub(crate) fn has_fast_route(head: &Parts) -> bool {
+    [RESERVE_PATH_PARTS, QUEUE_PATH_PARTS, CHECK_PATH_PARTS]
+        .into_iter()
+        .any(|parts| parameter(head, parts).is_some())
+}
+
 /// A request with a malformed id does not match, so the router reports the error.
 pub(crate) fn product_to_reserve(head: &Parts) -> Option<ProductId> {
     parameter(head, RESERVE_PATH_PARTS).filter(|_| head.method == Method::POST)?.parse().ok()

@@ -108,6 +108,49 @@ pub(crate) fn when_woken<F: Future + Unpin>(mut future: F) -> impl Future<Output
     })
 }
 
+/// The waker for one future of a task. The task can mute it when it is about to poll that future anyway.
+pub(crate) struct MutingWaker {
+    switch: Arc<MuteSwitch>,
+    waker: Waker,
+}
+
+struct MuteSwitch {
+    is_muted: AtomicBool,
+    task: Waker,
+}
+
+impl Wake for MuteSwitch {
+    fn wake(self: Arc<MuteSwitch>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<MuteSwitch>) {
+        // Unlike a load, this publishes the cause of the wakeup to the thread that unmutes.
+        if !self.is_muted.fetch_or(false, Ordering::AcqRel) {
+            self.task.wake_by_ref();
+        }
+    }
+}
+
+impl MutingWaker {
+    pub(crate) fn new(task: Waker) -> MutingWaker {
+        let switch = Arc::new(MuteSwitch { is_muted: AtomicBool::new(false), task });
+        MutingWaker { waker: Arc::clone(&switch).into(), switch }
+    }
+
+    pub(crate) fn context(&self) -> Context<'_> {
+        Context::from_waker(&self.waker)
+    }
+
+    /// Drops all wakeups during `work`, so the caller must poll the future afterwards.
+    pub(crate) fn while_muted<T>(&self, work: impl FnOnce() -> T) -> T {
+        self.switch.is_muted.store(true, Ordering::Relaxed);
+        let output = work();
+        self.switch.is_muted.swap(false, Ordering::AcqRel);
+        output
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -20,7 +20,7 @@ const DRAIN_BYTES_MAX: usize = 16 * 1024;
 /// Maximum time to wait for the rest of the body.
 const DRAIN_WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// A request body from hyper or from a test.
+/// A request body from a connection or from a test.
 pub(crate) trait RequestBody:
     HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static
 {

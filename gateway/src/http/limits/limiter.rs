@@ -173,6 +173,10 @@ impl Limiter {
             .with_retry_after(1)
     }
 
+    pub(crate) fn is_trusted_proxy(&self, peer: IpAddr) -> bool {
+        self.config.proxies.is_trusted(peer)
+    }
+
     /// Returns whether `peer` is a trusted proxy or is in one of the exempt networks.
     fn is_exempt_peer(&self, peer: IpAddr) -> bool {
         self.is_exempt_address(peer) || self.config.proxies.is_trusted(peer)

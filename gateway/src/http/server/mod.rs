@@ -12,7 +12,6 @@ pub(crate) mod request_head_timer;
 pub(crate) mod socket;
 pub(crate) mod split_body;
 pub(crate) mod tls;
-mod unread_responses;
 
 pub(crate) use arrival::request_date_us;
 pub use config::ConnectionConfig;

@@ -1,0 +1,116 @@
+//! The state that an HTTP/2 connection shares with its requests.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::task::Poll;
+use std::time::Duration;
+
+use axum::response::Response;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+
+use super::unread_responses::UnreadResponses;
+use crate::http::server::arrival::RequestDates;
+use crate::http::server::eviction::ConnectionActivity;
+use crate::http::server::is_sse_response;
+
+/// Each request holds a reference until the end of its response.
+pub(crate) struct Http2ConnectionState {
+    /// Lets the server evict (close) this connection while it is idle, to make room for a waiting client.
+    /// Idle time counts from the start of the last request.
+    activity: Arc<ConnectionActivity>,
+    dates: Arc<RequestDates>,
+    /// The number of turns that have started a request.
+    busy_turn_count: AtomicU64,
+    pub(super) response_count: AtomicU64,
+    close_signal: Notify,
+    is_going_away: AtomicBool,
+    /// Each open server-sent event stream holds a reference.
+    sse_stream_refs: Arc<()>,
+    pub(crate) unread_responses: UnreadResponses,
+}
+
+impl Http2ConnectionState {
+    pub(crate) fn new(
+        activity: Arc<ConnectionActivity>,
+        dates: Arc<RequestDates>,
+    ) -> Arc<Http2ConnectionState> {
+        activity.set_idle(Instant::now());
+        Arc::new(Http2ConnectionState {
+            activity,
+            dates,
+            busy_turn_count: AtomicU64::new(0),
+            response_count: AtomicU64::new(0),
+            close_signal: Notify::new(),
+            is_going_away: AtomicBool::new(false),
+            sse_stream_refs: Arc::default(),
+            unread_responses: UnreadResponses::default(),
+        })
+    }
+
+    /// Records that a turn has read requests, and returns their date.
+    pub(super) fn start_requests(&self) -> u64 {
+        self.busy_turn_count.fetch_add(1, Relaxed);
+        self.activity.set_idle(Instant::now());
+        self.dates.date_request()
+    }
+
+    /// For an event stream, returns a reference that must be held while the stream is open.
+    pub(super) fn record_response(&self, response: &Response) -> Option<Arc<()>> {
+        self.dates.record_response();
+        self.activity.record_response(response);
+
+        // The server may ask to close this connection to make room for a waiting client. Do so only if no
+        // event stream is open, because such a stream would keep the connection alive after `GOAWAY`.
+        if Arc::strong_count(&self.sse_stream_refs) == 1 && self.activity.try_claim_close_request(response) {
+            self.close();
+        }
+        is_sse_response(response).then(|| Arc::clone(&self.sse_stream_refs))
+    }
+
+    /// Returns between one and two `period`s after the last request.
+    pub(crate) async fn wait_for_period_without_requests(&self, period: Duration) {
+        loop {
+            let count = self.busy_turn_count.load(Relaxed);
+            sleep(period).await;
+            if self.busy_turn_count.load(Relaxed) == count {
+                return;
+            }
+        }
+    }
+
+    /// Makes the connection's next turn send `GOAWAY`.
+    pub(crate) fn go_away(&self) {
+        self.is_going_away.store(true, Relaxed);
+    }
+
+    pub(super) fn is_going_away(&self) -> bool {
+        self.is_going_away.load(Relaxed)
+    }
+
+    /// Asks the connection's task for a graceful shutdown.
+    pub(crate) fn close(&self) {
+        self.close_signal.notify_one();
+    }
+
+    pub(crate) async fn wait_for_close(&self) {
+        self.close_signal.notified().await;
+    }
+
+    /// Waits until the connection is evicted while it has no request or event stream in progress.
+    pub(crate) fn wait_for_eviction(self: &Arc<Self>) -> impl Future<Output = ()> + Unpin {
+        // This poll needs no waker: the code that marks a connection for eviction wakes the connection's
+        // task.
+        poll_fn(|_| {
+            if self.activity.is_marked_for_eviction() {
+                if Arc::strong_count(self) == 1 {
+                    return Poll::Ready(());
+                }
+                self.activity.set_idle(Instant::now());
+            }
+            Poll::Pending
+        })
+    }
+}
