@@ -25,8 +25,8 @@ struct Buyer {
 }
 
 impl Buyer {
-    fn new(address: SocketAddr) -> Buyer {
-        Buyer { connection: RawConnection::new(address), backoff: Duration::ZERO }
+    fn new(connection: RawConnection) -> Buyer {
+        Buyer { connection, backoff: Duration::ZERO }
     }
 
     /// Sends requests until `deadline`, then waits for the last response.
@@ -77,8 +77,13 @@ pub(crate) struct BuyerPool(Vec<Buyer>);
 
 impl BuyerPool {
     /// Creates `buyer_count` buyers, spread evenly over `addresses`.
-    pub(crate) fn new(addresses: &[SocketAddr], buyer_count: usize) -> BuyerPool {
-        BuyerPool(addresses.iter().copied().cycle().take(buyer_count).map(Buyer::new).collect())
+    pub(crate) async fn new(
+        addresses: &[SocketAddr],
+        buyer_count: usize,
+        http2_streams: Option<usize>,
+    ) -> BuyerPool {
+        let connections = RawConnection::spread(addresses, buyer_count, http2_streams).await;
+        BuyerPool(connections.into_iter().map(Buyer::new).collect())
     }
 
     /// Runs all buyers for `duration`, then waits for the outstanding responses.

@@ -42,6 +42,8 @@ pub(crate) struct OverloadPlan {
     /// The `[limits]` section of the nodes' configuration. It should limit each node to
     /// `baseline_buyer_count` requests in flight.
     pub(crate) limits_toml: &'static str,
+    /// How many buyers share an HTTP/2 connection, or `None` for HTTP/1.1.
+    pub(crate) http2_streams: Option<usize>,
     /// Length of the baseline phase.
     pub(crate) baseline_duration: Duration,
     /// Length of the sustained overload phase.
@@ -66,25 +68,28 @@ pub(crate) struct OverloadRun {
 
 impl OverloadRun {
     pub(crate) async fn execute(plan: OverloadPlan) -> OverloadRun {
-        let OverloadPlan { baseline_buyer_count, limits_toml, .. } = plan;
+        let OverloadPlan { baseline_buyer_count, limits_toml, http2_streams, .. } = plan;
         let mut cluster =
             Cluster::start(ClusterSettings { limits_toml, ..ClusterSettings::with_exclusive_machine_use() })
                 .await;
         cluster.api.put_product(&Product::new(PRODUCT_ID, 100_000_000)).await;
         let addresses = NODE_IDS.map(|node| cluster.ports.http_address(node));
-        let baseline_stats =
-            BuyerPool::new(&addresses, baseline_buyer_count).run_for(plan.baseline_duration).await;
+        let baseline_stats = BuyerPool::new(&addresses, baseline_buyer_count, http2_streams)
+            .await
+            .run_for(plan.baseline_duration)
+            .await;
         let raft_terms_before = shard_terms(&cluster).await;
         let memory_before = NODE_IDS.map(|node| cluster.node(node).memory_bytes());
         let poller = BackgroundTask::spawn(|stop| poll_status(cluster.api.clone(), stop));
-        let mut overload_pool = BuyerPool::new(&addresses, OVERLOAD_FACTOR * baseline_buyer_count);
+        let mut overload_pool =
+            BuyerPool::new(&addresses, OVERLOAD_FACTOR * baseline_buyer_count, http2_streams).await;
         let mut overload_stats = overload_pool.run_for(plan.overload_duration).await;
         if !is_full_test_run() && overload_stats.shed_count <= shed_count_min(baseline_buyer_count) {
             // Extend the phase, because in a short test run some buyers may not have had a response yet.
             overload_stats += overload_pool.run_for(plan.overload_duration).await;
         }
         let round_totals = run_alternating_rounds(
-            BuyerPool::new(&addresses, baseline_buyer_count),
+            BuyerPool::new(&addresses, baseline_buyer_count, http2_streams).await,
             overload_pool,
             plan.round_count,
         )

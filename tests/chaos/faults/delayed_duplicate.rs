@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use cluster::{
-    Cluster, ClusterSettings, Product, ReservationRequest, SERVICE_TOKEN, THREADS_VARIABLE, let_time_pass,
-    raw_request,
+    Cluster, ClusterSettings, Product, ReservationRequest, SERVICE_TOKEN, THREADS_VARIABLE,
+    http2_request_bytes, let_time_pass, raw_request,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -39,15 +39,20 @@ impl SoldOut {
 
     async fn refuse_retry_and_restock(&self) {
         let_time_pass(CLIENT_TIMEOUT).await;
-        let retry = read_response(send(self.cluster.ports.http_address(LEADER), &reservation()).await).await;
+        let retry =
+            read_response(send(self.cluster.ports.http_address(LEADER), reservation().as_bytes()).await)
+                .await;
         assert!(retry.starts_with("HTTP/1.1 409") && retry.contains("sold_out"), "{retry}");
         let cancel = cluster::cancel_reservation_request(&self.hold, "first");
         assert_eq!(self.cluster.api.call(LEADER, &cancel).await.status, 200);
     }
 
-    async fn assert_rejected(&self, delayed: TcpStream) {
-        let response = read_response(delayed).await;
-        assert!(response.contains(r#""code":"unavailable""#), "{response}");
+    async fn assert_rejected(&self, delayed: impl IntoIterator<Item = TcpStream>) {
+        for stream in delayed {
+            let response = read_response(stream).await;
+            assert!(response.contains(r#""code":"unavailable""#), "{response}");
+        }
+
         let stock = self.cluster.api.fetch_stock(LEADER, "shoe").await.expect("node responds");
         assert_eq!(stock["held"], 0, "no unacknowledged hold may exist: {stock}");
     }
@@ -57,7 +62,7 @@ impl SoldOut {
 async fn paused_node_rejects_request_whose_retry_was_refused() {
     let mut sale = SoldOut::start().await;
     sale.cluster.pause(GATEWAY);
-    let delayed = send(sale.cluster.ports.http_address(GATEWAY), &reservation()).await;
+    let delayed = send_in_both_protocols(sale.cluster.ports.http_address(GATEWAY)).await;
     sale.refuse_retry_and_restock().await;
     sale.cluster.resume(GATEWAY);
     sale.assert_rejected(delayed).await;
@@ -79,7 +84,7 @@ async fn starting_node_rejects_request_whose_retry_was_refused() {
     };
     tokio::time::timeout(Duration::from_secs(30), port_accepts).await.expect("the node binds its port");
     sale.cluster.pause(GATEWAY);
-    let delayed = send(address, &reservation()).await;
+    let delayed = send_in_both_protocols(address).await;
     sale.refuse_retry_and_restock().await;
     sale.cluster.resume(GATEWAY);
     sale.assert_rejected(delayed).await;
@@ -95,13 +100,13 @@ async fn slow_body_is_rejected_if_its_retry_was_refused() {
         r#"{"attempts":[{"product_id":"shoe","buyer_id":"second","idempotency_key":"second","quantity":1}]}"#,
     );
     let mut unfinished = Vec::new();
-    for request in [batch, reservation()] {
+    for request in [batch, reservation()].into_iter().flat_map(in_both_protocols) {
         unfinished.push(send(sale.cluster.ports.http_address(GATEWAY), &request[..request.len() - 1]).await);
     }
     sale.refuse_retry_and_restock().await;
     for mut delayed in unfinished {
         delayed.write_all(b"}").await.expect("the connection is open");
-        sale.assert_rejected(delayed).await;
+        sale.assert_rejected([delayed]).await;
     }
 }
 
@@ -110,15 +115,24 @@ fn reservation() -> String {
     raw_request("POST", "/v1/products/shoe/reservations", headers, r#"{"quantity":1}"#)
 }
 
+fn in_both_protocols(request: String) -> [Vec<u8>; 2] {
+    [http2_request_bytes(&request), request.into_bytes()]
+}
+
+async fn send_in_both_protocols(node: SocketAddr) -> [TcpStream; 2] {
+    let [http2, http1] = in_both_protocols(reservation());
+    [send(node, &http2).await, send(node, &http1).await]
+}
+
 /// Returns once the kernel has accepted the bytes, even if the node is paused.
-async fn send(node: SocketAddr, request: &str) -> TcpStream {
+async fn send(node: SocketAddr, request: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(node).await.expect("kernel accepts the connection");
-    stream.write_all(request.as_bytes()).await.expect("kernel buffers the request");
+    stream.write_all(request).await.expect("kernel buffers the request");
     stream
 }
 
 async fn read_response(mut stream: TcpStream) -> String {
-    let mut response = String::new();
-    stream.read_to_string(&mut response).await.expect("response is readable");
-    response
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await.expect("response is readable");
+    String::from_utf8_lossy(&response).into_owned()
 }

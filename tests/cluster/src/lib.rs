@@ -10,6 +10,7 @@ mod environment;
 mod failure_report;
 mod faults;
 mod gate_visitor;
+mod http2_connection;
 pub mod invariants;
 mod joining_nodes;
 mod kill_cycle;
@@ -47,6 +48,7 @@ pub use environment::{env_number, flashsale_binary, if_short_run_else, is_full_t
 pub use failure_report::{Timeline, assert_no_violations};
 pub use faults::NodeClock;
 pub use gate_visitor::{GATE_PATH, GateVisitor};
+pub use http2_connection::http2_request_bytes;
 pub use kill_cycle::{KillCycle, KillTarget};
 pub use ledger_intent::LedgerIntent;
 pub use load::{BuyerLoad, LoadProfile, run_one_buyer};

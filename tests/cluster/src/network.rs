@@ -166,6 +166,16 @@ impl TrafficShaper {
             .is_ok()
     }
 
+    async fn wait_for_delivery(&self, deliver_at: Instant) {
+        // tokio's timers count whole milliseconds.
+        let is_fine = matches!(*self.state.borrow(), LinkState::Delayed(delay) if delay.as_millis() == 0);
+        if !is_fine {
+            tokio::time::sleep_until(deliver_at).await;
+        } else if deliver_at > Instant::now() {
+            drop(tokio::task::spawn_blocking(move || std::thread::sleep(deliver_at - Instant::now())).await);
+        }
+    }
+
     /// Waits for as long as a chunk occupies the link.
     async fn transmit(&mut self, bytes: usize) {
         if bytes > SMALL_PACKET_BYTES_MAX {
@@ -248,7 +258,7 @@ async fn relay(
     };
     let write = async {
         while let Some((deliver_at, bytes)) = chunks.recv().await {
-            tokio::time::sleep_until(deliver_at).await;
+            write_shaper.wait_for_delivery(deliver_at).await;
             write_shaper.transmit(bytes.len()).await;
             if !write_shaper.wait_until_allowed(direction).await || to.write_all(&bytes).await.is_err() {
                 return;

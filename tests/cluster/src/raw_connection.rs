@@ -1,4 +1,4 @@
-//! An HTTP/1.1 client for heavy loads. It does minimal work, because it shares the machine with the nodes.
+//! An HTTP client for heavy loads. It does minimal work, because it shares the machine with the nodes.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -8,11 +8,15 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use crate::http2_connection::Http2Connection;
+
 /// Connects on first use, and again after a failure or after the server has closed the connection.
 pub struct RawConnection {
     pub source_ip: Option<Ipv4Addr>,
     pub tls: Option<TlsConnector>,
     address: SocketAddr,
+    /// If set, it carries the requests in place of `stream`.
+    http2: Option<Http2Connection>,
     stream: Option<Stream>,
     is_closing: bool,
     response: Vec<u8>,
@@ -40,6 +44,7 @@ impl RawConnection {
             source_ip: None,
             tls: None,
             address,
+            http2: None,
             stream: None,
             is_closing: false,
             response,
@@ -47,8 +52,31 @@ impl RawConnection {
         }
     }
 
+    /// Returns `count` clients, spread evenly over `addresses`. Up to `http2_streams` of them share an HTTP/2 connection.
+    /// If that is `None`, they use HTTP/1.1.
+    pub async fn spread(
+        addresses: &[SocketAddr],
+        count: usize,
+        http2_streams: Option<usize>,
+    ) -> Vec<RawConnection> {
+        let mut clients =
+            Vec::from_iter(addresses.iter().copied().cycle().take(count).map(RawConnection::new));
+        let Some(streams) = http2_streams else { return clients };
+
+        let mut shared = Vec::new();
+        for &address in
+            addresses.iter().cycle().take(count.div_ceil(streams).next_multiple_of(addresses.len()))
+        {
+            shared.push(Http2Connection::connect(address).await);
+        }
+        for (client, connection) in clients.iter_mut().zip(shared.into_iter().cycle()) {
+            client.http2 = Some(connection);
+        }
+        clients
+    }
+
     pub fn is_connected(&self) -> bool {
-        self.stream.is_some() && !self.is_closing
+        self.http2.is_some() || (self.stream.is_some() && !self.is_closing)
     }
 
     /// Connects unless already connected, so that a caller can leave that out of a request's latency.
@@ -74,6 +102,15 @@ impl RawConnection {
 
     /// Sends `request`, reads the whole response and returns its status.
     pub async fn send(&mut self, request: &[u8]) -> io::Result<u16> {
+        self.response.clear();
+        self.body_start = 0;
+        if let Some(http2) = &mut self.http2 {
+            let (status, body_start) =
+                http2.exchange(request, &mut self.response).await.map_err(io::Error::other)?;
+            self.body_start = body_start;
+            return Ok(status);
+        }
+
         self.connect().await?;
         // Taken, so that a failure or a cancellation drops the connection.
         let mut stream = self.stream.take().expect("just connected");
@@ -90,8 +127,6 @@ impl RawConnection {
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
         request: &[u8],
     ) -> io::Result<u16> {
-        self.response.clear();
-        self.body_start = 0;
         stream.write_all(request).await?;
         stream.flush().await?;
         while stream.read_buf(&mut self.response).await? > 0 {
