@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::time::Duration;
 
-use cluster::{ApiRequest, Cluster, ClusterSettings, PaymentProviderSimulator};
+use cluster::{ApiRequest, Cluster, ClusterSettings, LinkState, NODE_IDS, PaymentProviderSimulator};
 use reqwest::Method;
 use rustix::process::Signal;
 use serde_json::json;
@@ -30,6 +31,7 @@ impl Server {
         settings: ClusterSettings,
         environment: &[(&str, &str)],
         uses_default_scheduler: bool,
+        link_delay: Option<Duration>,
     ) -> Server {
         let topology = Topology::default();
         let mut nodes =
@@ -40,6 +42,16 @@ impl Server {
                 node.set_wrapper_command(["chrt", "--batch", "0"].map(String::from).into());
             }
         }
+
+        if let Some(delay) = link_delay {
+            RUNTIME.block_on(nodes.launcher.install_proxies());
+            for from in NODE_IDS {
+                for to in NODE_IDS.into_iter().filter(|&to| to != from) {
+                    nodes.launcher.set_link(from, to, LinkState::Delayed(delay));
+                }
+            }
+        }
+
         let provider = RUNTIME.block_on(PaymentProviderSimulator::start(&nodes.launcher, ""));
         RUNTIME.block_on(nodes.launcher.start_all());
         Server {

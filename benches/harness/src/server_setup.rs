@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::rc::Rc;
+use std::time::Duration;
 
 use clap::Args;
 use cluster::ClusterSettings;
@@ -47,6 +48,8 @@ pub(crate) struct LoadSetup {
     pub(crate) load: Load,
     pub(crate) has_rate_limits: bool,
     pub(crate) uses_default_scheduler: bool,
+    /// The one-way delay between nodes.
+    pub(crate) link_delay: Option<Duration>,
 }
 
 impl LoadSetup {
@@ -64,7 +67,17 @@ impl LoadSetup {
             expected_status,
             round_duration: options.run.round_duration(),
         };
-        LoadSetup { load, has_rate_limits: false, uses_default_scheduler: options.default_scheduler }
+        LoadSetup {
+            load,
+            has_rate_limits: false,
+            uses_default_scheduler: options.default_scheduler,
+            link_delay: None,
+        }
+    }
+
+    pub(crate) fn with_http2(mut self, uses_http2: bool) -> LoadSetup {
+        self.load.workload.uses_http2 = uses_http2;
+        self
     }
 
     pub(crate) fn with_jwts(mut self) -> LoadSetup {
@@ -99,7 +112,13 @@ impl LoadSetup {
             has_client_limits: self.has_rate_limits,
             ..production_settings()
         };
-        let server = Server::start_cluster(binary, cluster_settings, &settings, self.uses_default_scheduler);
+        let server = Server::start_cluster(
+            binary,
+            cluster_settings,
+            &settings,
+            self.uses_default_scheduler,
+            self.link_delay,
+        );
         let expects_holds = self.load.expected_status == RESERVATION_GRANTED_STATUS;
         for product in self.load.workload.products.iter().map(String::as_str).chain(["sample"]) {
             server.put_product(product, if expects_holds { AMPLE_STOCK } else { 100 });

@@ -16,6 +16,8 @@ use crate::measure::LoadResult;
 /// JWTs to sign in advance for each millisecond of a run. If the server handles requests faster than this,
 /// the tokens are used up and the run ends early.
 const JWTS_PER_MILLISECOND: u128 = 25;
+/// The most clients that share an HTTP/2 connection.
+const HTTP2_STREAMS: usize = 16;
 
 /// HTTP clients whose connections stay open across runs. A run therefore includes the cost of opening and
 /// closing connections only if the workload reconnects for each request.
@@ -52,9 +54,11 @@ impl HttpClients {
     pub(crate) fn with_workload(addresses: &[SocketAddr], count: usize, workload: &Workload) -> HttpClients {
         let runtime = super::current_thread_runtime();
         let (local_set, mut tasks) = (LocalSet::new(), JoinSet::new());
-        for (index, &address) in addresses.iter().cycle().take(count).enumerate() {
+        let connections =
+            RawConnection::spread(addresses, count, workload.uses_http2.then_some(HTTP2_STREAMS));
+        for (index, connection) in runtime.block_on(connections).into_iter().enumerate() {
             let request = RequestTemplate::for_client(workload, index);
-            tasks.spawn_local_on(Client::connect(address, request, workload.clone()), &local_set);
+            tasks.spawn_local_on(Client::connect(connection, request, workload.clone()), &local_set);
         }
         let clients = local_set.block_on(&runtime, tasks.join_all());
         HttpClients { clients, workload: workload.clone(), runtime }
@@ -107,8 +111,8 @@ impl HttpClients {
 }
 
 impl Client {
-    async fn connect(address: SocketAddr, request: RequestTemplate, workload: Workload) -> Client {
-        let mut client = Client { connection: RawConnection::new(address), request };
+    async fn connect(connection: RawConnection, request: RequestTemplate, workload: Workload) -> Client {
+        let mut client = Client { connection, request };
         client.connection.tls = workload.uses_tls.then(|| TLS_CONNECTOR.clone());
         client.send(&workload).await;
         client

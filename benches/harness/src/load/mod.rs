@@ -3,7 +3,6 @@
 
 mod buyers;
 mod closed_loop;
-mod http2;
 mod jwt_issuer;
 mod tls;
 mod workload;
@@ -12,7 +11,6 @@ pub(crate) use buyers::{
     BuyerRequest, Connection, SHIPPING_METADATA, distribute_requests, send_at_fixed_rate,
 };
 pub(crate) use closed_loop::{HttpClients, sample_response};
-pub(crate) use http2::Http2Clients;
 pub(crate) use jwt_issuer::{JWT_AUDIENCE, JWT_ISSUER, TokenIssuer};
 pub(crate) use tls::tls_connector;
 use tokio::runtime::{Builder, Runtime};

@@ -42,6 +42,8 @@ pub(crate) struct Workload {
     /// Whether all attempts of a client are by the same buyer.
     pub(crate) repeats_buyer: bool,
     pub(crate) uses_tls: bool,
+    /// Whether the clients share a few cleartext HTTP/2 connections, as they do behind a load balancer.
+    pub(crate) uses_http2: bool,
     /// Whether each request opens a new connection.
     pub(crate) reconnects: bool,
 }

@@ -22,10 +22,13 @@ pub(crate) struct Options {
     /// Skip the PostgreSQL baseline.
     #[arg(long)]
     no_postgres: bool,
+    /// Send the requests over shared HTTP/2 connections.
+    #[arg(long)]
+    http2: bool,
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
-    let setup = LoadSetup::new(&options.common.http, RESERVATION_GRANTED_STATUS);
+    let setup = LoadSetup::new(&options.common.http, RESERVATION_GRANTED_STATUS).with_http2(options.http2);
     let mut baselines = vec![Baseline::Redis];
     baselines.extend((!options.no_postgres).then_some(Baseline::Postgres));
     let cluster = setup.start_cluster_target("flashsale", binary);

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::batch_reservations::DEFAULT_BATCH_SIZE;
 use super::gate;
 use crate::load::{
-    Credentials, Http2Clients, HttpClients, RESERVATION_GRANTED_STATUS, RESERVATION_REFUSED_STATUS, Workload,
+    Credentials, HttpClients, RESERVATION_GRANTED_STATUS, RESERVATION_REFUSED_STATUS, Workload,
 };
 use crate::measure::{LoadResult, min_median_max, ratio_min_median_max};
 use crate::nodes::{AMPLE_STOCK, Nodes, RUNTIME, Topology, production_settings, put_ample_quota};
@@ -91,8 +91,7 @@ impl Case {
                 (workload, RESERVATION_GRANTED_STATUS)
             }
             Case::Http2Refusal => {
-                let mut clients = Http2Clients::connect(address, SINGLE_CLIENT_COUNT, SOLD_OUT_PRODUCT);
-                return Box::new(move || clients.run_attempts(count, RESERVATION_REFUSED_STATUS));
+                (Workload { uses_http2: true, ..single(SOLD_OUT_PRODUCT) }, RESERVATION_REFUSED_STATUS)
             }
             Case::Pass => {
                 let visitors = RUNTIME.block_on(gate::admit_visitors(nodes, 3_600));

@@ -2,6 +2,7 @@
 
 mod batch_reservations;
 mod builds;
+mod cloud;
 mod fair_access;
 mod gate;
 mod granted_reservations;
@@ -45,6 +46,8 @@ pub(crate) enum Scenario {
     Restart(restart::Options),
     /// Measures the latency of holds while a node rejoins a cluster with many unarchived orders.
     Rejoin(restart::rejoin::Options),
+    /// Compares single holds with Redis, with syncs of 2 ms and a round trip of 1 ms between nodes.
+    Cloud(cloud::Options),
     /// Compares the CPU time of two binaries per refusal and per hold, among a million buyers.
     Builds(builds::Options),
     /// Counts one node's instructions per refusal and per hold, singly and in batches. Needs valgrind.
@@ -85,6 +88,7 @@ pub(crate) fn run(scenario: &Scenario, binary: &Path) -> ExitCode {
         Scenario::Overload(options) => overload::run(options, binary).print(&options.run),
         Scenario::Restart(options) => restart::run(options, binary).print(&options.run),
         Scenario::Rejoin(options) => restart::rejoin::run(options, binary).print(&options.run),
+        Scenario::Cloud(options) => return cloud::run(options, binary),
         Scenario::Builds(options) => builds::run(options, binary).print(&options.common.http.run),
         Scenario::Instructions(options) => return instructions::run(options, binary),
         Scenario::Wakeups(options) => return wakeups::run(options, binary),

@@ -22,10 +22,13 @@ pub(crate) struct Options {
     /// Also measure a cluster with all rate and connection limits enabled.
     #[arg(long)]
     limited: bool,
+    /// Send the requests over shared HTTP/2 connections.
+    #[arg(long)]
+    http2: bool,
 }
 
 pub(crate) fn run(options: &Options, binary: &Path) -> ScenarioReport {
-    let setup = LoadSetup::new(&options.common.http, RESERVATION_REFUSED_STATUS);
+    let setup = LoadSetup::new(&options.common.http, RESERVATION_REFUSED_STATUS).with_http2(options.http2);
     let cluster = setup.start_cluster_target("flashsale", binary);
     let limited_cluster = options.limited.then(|| {
         LoadSetup { has_rate_limits: true, ..setup.clone() }.start_cluster_target("with limits", binary)

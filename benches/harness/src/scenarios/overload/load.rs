@@ -72,7 +72,7 @@ impl ClusterFixture {
             limits.iter().filter_map(|&(name, value)| Some((name, value?.to_string()))).collect();
         let settings: Vec<_> = limits.iter().map(|(name, value)| (*name, value.as_str())).collect();
         let cluster_settings = ClusterSettings { has_client_limits: true, ..production_settings() };
-        let cluster = Server::start_cluster(binary, cluster_settings, &settings, false);
+        let cluster = Server::start_cluster(binary, cluster_settings, &settings, false, None);
         cluster.put_product("gone", 0);
         cluster.put_product("plenty", 1_000_000);
         ClusterFixture {
