@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::http::{Request, Version};
 use bytes::Bytes;
-use gateway::{BuyerAuth, Config, ConnectionConfig, HttpsAcceptor};
+use gateway::{BuyerAuth, Config, ConnectionConfig, HttpsAcceptor, LimiterConfig};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -433,6 +433,27 @@ async fn cleartext_http2_is_served_and_dated_beside_http1() {
     http1.send("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await;
     assert!(http1.is_closed().await);
     assert_eq!(server.stop().await.aborted_connections, 0);
+}
+
+#[tokio::test]
+async fn http2_head_request_gets_no_body_even_if_it_is_rate_limited() {
+    let per_ip = Some("1/h burst 1".parse().expect("a rate"));
+    let limiter_config = LimiterConfig { per_ip, ..LimiterConfig::default() };
+    let fixture = GatewayFixture::new(Config { limiter_config, ..test_config(BuyerAuth::Open) });
+    let server = TestServer::start(&fixture).await;
+    let stream = TcpStream::connect(server.address).await.expect("connection succeeds");
+    let (mut client, connection) = h2::client::handshake(stream).await.expect("HTTP/2 handshake succeeds");
+    tokio::spawn(connection);
+
+    for status in [200, 429] {
+        let request = Request::head("http://shop/v1/products").body(()).expect("valid request");
+        let response = client.send_request(request, true).expect("a stream").0.await.expect("a response");
+
+        assert_eq!(response.status(), status);
+        assert_ne!(response.headers()["content-length"], "0");
+        assert!(response.body().is_end_stream());
+    }
+    server.stop().await;
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 
 use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, DATE};
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::{HeaderMap, HeaderValue, Method};
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -80,12 +80,18 @@ impl HttpBody for Http2Body {
 
 pub(crate) struct Responder {
     stream: SendResponse<Chunk>,
+    /// The router removes the body of a response to `HEAD`, but some responses come from before it.
+    is_head: bool,
     connection: Arc<Http2ConnectionState>,
 }
 
 impl Responder {
-    pub(super) fn new(stream: SendResponse<Chunk>, connection: Arc<Http2ConnectionState>) -> Responder {
-        Responder { stream, connection }
+    pub(super) fn new(
+        stream: SendResponse<Chunk>,
+        method: &Method,
+        connection: Arc<Http2ConnectionState>,
+    ) -> Responder {
+        Responder { stream, is_head: method == Method::HEAD, connection }
     }
 
     /// Returns `None` if the stream is reset or its connection closes before `work` is done.
@@ -104,8 +110,9 @@ impl Responder {
         let connection = &*self.connection;
         let sse_stream_ref = connection.record_response(&response);
         let (mut head, body) = response.into_parts();
-        let is_empty = body.is_end_stream();
-        let length = body.size_hint().exact().filter(|_| !is_empty);
+        let has_body = !body.is_end_stream();
+        let length = body.size_hint().exact().filter(|_| has_body);
+        let is_empty = self.is_head || !has_body;
 
         head.headers.entry(DATE).or_insert_with(current_date);
         if connection.response_count.fetch_add(1, Relaxed) != INDEXED_RESPONSE_NUMBER {

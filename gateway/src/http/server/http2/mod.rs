@@ -162,7 +162,10 @@ impl Driver {
 
             if response.poll_reset(&mut Context::from_waker(Waker::noop())).is_ready() {
                 self.cancellation_debt += 1;
-                if self.cancellation_debt > self.cancellation_debt_max {
+                if self.cancellation_debt == self.cancellation_debt_max + 1 {
+                    tracing::warn!(
+                        "closing an HTTP/2 connection that cancels too many requests; see docs/operate/edge.md#http2"
+                    );
                     self.h2.abrupt_shutdown(Reason::ENHANCE_YOUR_CALM);
                 }
                 continue;
@@ -170,7 +173,8 @@ impl Driver {
             self.cancellation_debt = self.cancellation_debt.saturating_sub(1);
 
             let date_us = *date_us.get_or_insert_with(|| state.start_requests());
-            if let Some(future) = start(request, date_us, Responder::new(response, Arc::clone(state))) {
+            let responder = Responder::new(response, request.method(), Arc::clone(state));
+            if let Some(future) = start(request, date_us, responder) {
                 self.requests.push(future);
                 accepted_count += 1;
                 if accepted_count.is_multiple_of(UNSTARTED_REQUESTS_MAX) {
