@@ -10,7 +10,7 @@ mod audit;
 mod backup;
 mod buyer;
 mod can_stop;
-pub(crate) mod cluster;
+mod cluster;
 mod cluster_change;
 mod code;
 mod compact;

@@ -469,7 +469,8 @@ mod tests {
                 cannot_heal: None,
                 round_trips: None,
             };
-            let (nodes, shards) = ((1..).zip(zones).map(node).collect(), vec![shard(Some(1), &[0, 0, 0])]);
+            let nodes = (1..).zip(zones).map(node).collect();
+            let shards = vec![shard(Some(1), &[0, 0, 0])];
             cluster_warnings(&ClusterStatus {
                 replicas: 3,
                 round_trip_limit_micros: None,
