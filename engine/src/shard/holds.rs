@@ -7,7 +7,7 @@ use crate::state::products::stock::StockCounter;
 use crate::state::timers::TimerKey;
 use crate::types::limits::RECORD_RETENTION;
 use crate::types::view::ReservationStatus;
-use crate::types::{CommandSuccess, ConflictingStatus, Refusal};
+use crate::types::{CommandSuccess, ConflictingStatus, Feature, Refusal};
 
 impl ApplyContext<'_> {
     /// Refuses a command if the reservation's status is not in `allowed`, or if its product is frozen.
@@ -121,7 +121,14 @@ impl ApplyContext<'_> {
             shard.disarm_timer(deadline, slot);
         }
 
-        shard.change_reservation(slot, |reservation| reservation.status = status);
+        // Only a hold whose payment fails needs the mark, so the others allocate nothing for it.
+        let needs_mark = status == ReservationStatus::Held && shard.has(Feature::RepeatedCheckouts);
+        shard.change_reservation(slot, |reservation| {
+            reservation.status = status;
+            if needs_mark {
+                reservation.optional.change_sale(|sale| sale.extension.was_paying = true);
+            }
+        });
         shard.count_status_change(slot);
 
         if let Some(deadline) = shard.reservation_deadline(slot) {

@@ -40,8 +40,14 @@ impl Shard {
             ReservationStatus::Expired => |funnel| &mut funnel.expired,
             ReservationStatus::Cancelled => |funnel| &mut funnel.cancelled,
         };
-        if self.reports.covers(hold.created_at) {
-            *count(self.reports.pending_mut(hold.product_slot, self.now)) += 1;
+        if !self.reports.covers(hold.created_at) {
+            return;
+        }
+
+        let funnel = self.reports.pending_mut(hold.product_slot, self.now);
+        *count(funnel) += 1;
+        if hold.status == ReservationStatus::Paying && hold.optional.sale().extension.was_paying {
+            funnel.extension.repeated_checkouts += 1;
         }
     }
 

@@ -78,6 +78,8 @@ crate::extension! {
         1 => pub(crate) replaced_hold_expired_at: Option<UnixMillis>,
         /// For such an order, when that hold had been made. Recorded from rules 6.
         2 => pub(crate) replaced_hold_created_at: Option<UnixMillis>,
+        /// Whether the reservation has returned from `Paying` to `Held`. Recorded from rules 6, and not in an order.
+        3 => pub(crate) was_paying: bool,
     }
 }
 
@@ -193,14 +195,19 @@ impl OptionalFields {
     /// Returns the part of a reservation's optional fields that its order keeps.
     pub(crate) fn for_order(&self) -> OptionalFields {
         let is_kept_whole = |details: &PurchaseDetails| {
-            details.original.is_none() && details.history.is_none() && details.buyer_edit_count == 0
+            details.original.is_none()
+                && details.history.is_none()
+                && details.buyer_edit_count == 0
+                && !details.sale.extension.was_paying
         };
         if self.details().is_none_or(is_kept_whole) {
             return self.clone();
         }
 
+        let mut sale = self.sale();
+        sale.extension.was_paying = false;
         let details = PurchaseDetails {
-            sale: OmittedIfDefault(self.sale()),
+            sale: OmittedIfDefault(sale),
             charges: self.charges().map(<[_]>::to_vec),
             more_lines: OmittedIfDefault(self.more_lines().to_vec()),
             original: None,

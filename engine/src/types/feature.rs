@@ -158,6 +158,8 @@ features! {
         ExactRestocks,
         /// A refund and a new gate can ask for the results that they had under rules 4.
         PinnedResults,
+        /// A report tells a reservation's further payment attempts from its first.
+        RepeatedCheckouts,
         /// The layout records rejoins and evacuated nodes.
         SelfHealing,
         /// A payment reference is refused only for a hold that was made in place of another that it has bought.

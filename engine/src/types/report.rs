@@ -17,10 +17,25 @@ pub struct Funnel {
     pub checkouts: u64,
     pub ordered: u64,
     pub expired: u64,
+    pub extension: FunnelExtension,
     pub cancelled: u64,
 }
 
+crate::extension! {
+    #[derive(Copy)]
+    pub struct FunnelExtension {
+        /// The `checkouts` that were not their reservation's first. Counted from rules 6.
+        1 => pub repeated_checkouts: u64,
+    }
+}
+
 impl Funnel {
+    /// Returns the number of reservations with at least one payment attempt.
+    pub fn started_paying(&self) -> u64 {
+        self.checkouts.saturating_sub(self.extension.repeated_checkouts)
+    }
+
+    /// Leaves out the extension, because released state hashes and the thinning of timelines depend on this list.
     pub(crate) fn counts(&self) -> [u64; 6] {
         [self.refused, self.held, self.checkouts, self.ordered, self.expired, self.cancelled]
     }
@@ -32,7 +47,9 @@ impl Funnel {
         let others = other.counts();
         let [refused, held, checkouts, ordered, expired, cancelled] =
             std::array::from_fn(|index| op(these[index], others[index]));
-        Funnel { refused, held, checkouts, ordered, expired, cancelled }
+        let repeated_checkouts = op(self.extension.repeated_checkouts, other.extension.repeated_checkouts);
+        let extension = FunnelExtension { repeated_checkouts };
+        Funnel { refused, held, checkouts, ordered, expired, extension, cancelled }
     }
 }
 

@@ -44,6 +44,9 @@ pub struct FunnelJson {
     pub held: u64,
     /// Payment attempts.
     pub checkouts: u64,
+    /// Reservations with at least one payment attempt.
+    #[schema(value_type = u64)]
+    pub started_paying: Option<u64>,
     pub ordered: u64,
     pub expired: u64,
     pub cancelled: u64,
@@ -103,8 +106,9 @@ impl ReportJson {
             stats.add(&lane.stats);
         }
         let timeline = merge_timelines(lanes);
-        let Funnel { refused, held, checkouts, ordered, expired, cancelled } =
-            timeline.last().map(|&(_, totals)| totals).unwrap_or_default();
+        let totals = timeline.last().map(|&(_, totals)| totals).unwrap_or_default();
+        let Funnel { refused, held, checkouts, ordered, expired, extension: _, cancelled } = totals;
+        let started_paying = Some(totals.started_paying());
         let order_count: u64 = OrderStatus::ALL.iter().map(|&status| stats.order_count(status)).sum();
         let is_complete = order_count <= ordered;
 
@@ -150,7 +154,16 @@ impl ReportJson {
             seconds_to_sell_out: sold_out_at
                 .zip(opened_at)
                 .map(|(end, start)| end.since(start).0 as f64 / 1e3),
-            funnel: FunnelJson { refused, held, checkouts, ordered, expired, cancelled, open },
+            funnel: FunnelJson {
+                refused,
+                held,
+                checkouts,
+                started_paying,
+                ordered,
+                expired,
+                cancelled,
+                open,
+            },
             units_sold: products.iter().map(|product| product.sold_units).sum(),
             revenue: revenue.collect(),
             products: products.into_iter().map(ProductReportJson::from).collect(),

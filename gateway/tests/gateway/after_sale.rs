@@ -120,7 +120,10 @@ async fn report_keeps_its_funnel_after_the_reservations_are_purged() {
     fixture.backend.advance_secs(2 * 86_400);
 
     let report = read(&fixture, "/v1/groups/gig/report").await;
-    let funnel = json!({ "refused": 0, "held": 3, "checkouts": 0, "ordered": 2, "expired": 1, "cancelled": 0, "open": 0 });
+    let funnel = json!({
+        "refused": 0, "held": 3, "checkouts": 0, "started_paying": 0, "ordered": 2, "expired": 1, "cancelled": 0,
+        "open": 0,
+    });
     assert_eq!((&report["funnel"], &report["seconds_to_sell_out"]), (&funnel, &json!(90.0)));
     assert_eq!((&report["units_sold"], &report["revenue"][0]["amount"]), (&json!(2), &json!(199_800)));
     let timeline = report["timeline"].as_array().expect("a list");

@@ -66,6 +66,17 @@ pub(super) async fn pinned_results(case: &Case<'_>) {
     case.expect(&case.ok(&format!("GET {order}"), EMPTY).await["returned_quantity"], json!([1, 2]));
 }
 
+pub(super) async fn repeated_checkouts(case: &Case<'_>) {
+    let hold = case.hold("ann", json!({})).await;
+    for step in ["checkout", "release", "checkout"] {
+        case.ok(&format!("POST {hold}/{step} ann"), EMPTY).await;
+    }
+
+    let report = case.ok("GET groups/~/report", EMPTY).await;
+    assert_eq!(report["funnel"]["checkouts"], 2);
+    case.expect(&report["funnel"]["started_paying"], json!([2, 1]));
+}
+
 pub(super) async fn self_healing(case: &Case<'_>) {
     let response =
         case.call("PUT cluster/change", json!({"type": "rejoin", "node": 2, "dry_run": true})).await;

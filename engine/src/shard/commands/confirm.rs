@@ -121,6 +121,7 @@ fn replace_expired(
     let extension = SaleExtension {
         replaced_hold_expired_at: shard.has(Feature::LatePayments).then_some(expired_at),
         replaced_hold_created_at: shard.has(Feature::SharedPayments).then_some(hold.created_at),
+        was_paying: false,
     };
 
     let slot = ctx.with_repeated_turn(expired, |ctx| {

@@ -49,6 +49,10 @@ impl Report {
             .into_iter()
             .flat_map(|last| [last.at.0].into_iter().chain(last.totals.counts()));
         let mixer = last.fold(DigestMixer::new(DigestKind::Report), DigestMixer::mix_u64);
+        let mixer = match self.timeline.last().map_or(0, |last| last.totals.extension.repeated_checkouts) {
+            0 => mixer,
+            count => mixer.mix_u64(count),
+        };
         let mixer = mixer.mix_text(Some(&self.product));
         if self.taxes.is_empty() { mixer.finish() } else { mixer.mix_encoded(&self.taxes).finish() }
     }

@@ -121,12 +121,13 @@ pub(crate) fn format_report(report: &ReportView) -> Vec<String> {
     let since =
         report.since.map_or("nothing counted".into(), |at| format!("since {}", clock::format_time(at)));
     let points = report.timeline.iter().map(|point| {
-        let Funnel { refused, held, checkouts, ordered, expired, cancelled } = point.totals;
+        let Funnel { refused, held, checkouts, ordered, expired, extension, cancelled } = point.totals;
+        let repeated = Some(extension.repeated_checkouts).filter(|&count| count > 0);
         format!(
             "{}: {refused} refused, {held} held, {checkouts} checkouts, {ordered} ordered, {expired} expired, \
              {cancelled} cancelled",
             clock::format_time(point.at)
-        )
+        ) + &format_optional(", repeated checkouts: ", repeated)
     });
     let taxes = report.taxes.iter().map(|tax| {
         let [amount, refunded] = [tax.amount, tax.refunded_amount].map(format_amount);

@@ -11,7 +11,8 @@ use crate::admin_client::table::{Table, render_labeled_values};
 const TIMELINE_ROWS_MAX: usize = 12;
 
 pub(super) fn format_report(report: ReportJson) -> String {
-    let FunnelJson { refused, held, checkouts, ordered, expired, cancelled, open } = report.funnel;
+    let FunnelJson { refused, held, checkouts, started_paying, ordered, expired, cancelled, open } =
+        report.funnel;
     let share = |count: u64| format!("{count} ({:.1}% of holds)", 100.0 * count as f64 / held.max(1) as f64);
     let duration = report.seconds_to_sell_out.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let after = duration.map(|time| match time.as_secs() {
@@ -34,6 +35,7 @@ pub(super) fn format_report(report: ReportJson) -> String {
         ),
         ("refused", Some(format!("{refused} attempts, as sold out"))),
         ("holds", Some(held.to_string())),
+        ("started paying", started_paying.map(share)),
         ("payment attempts", Some(checkouts.to_string())),
         ("ordered", Some(share(ordered))),
         ("expired", Some(share(expired))),

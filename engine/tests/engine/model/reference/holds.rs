@@ -55,7 +55,7 @@ impl ModelShard {
     }
 
     pub(crate) fn checkout(&mut self, id: ReservationId) -> CommandSuccess {
-        self.count_in_funnel(id, |funnel| &mut funnel.checkouts);
+        self.count_checkout(id);
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         reservation.status = ReservationStatus::Paying;
         CommandSuccess::CheckedOut { reservation: id, pay_by: reservation.final_payment_deadline() }
@@ -103,8 +103,9 @@ impl ModelShard {
             self.finalize_reservation(id, ReservationStatus::Expired);
             return CommandSuccess::CheckoutAbandonedAndExpired(id);
         }
-        self.reservations.get_mut(&id).expect("existence was checked earlier").status =
-            ReservationStatus::Held;
+        let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
+        reservation.status = ReservationStatus::Held;
+        reservation.was_paying = self.is_state_machine_v6;
         CommandSuccess::CheckoutAbandoned(id)
     }
 
@@ -221,7 +222,7 @@ impl ModelShard {
     }
 
     pub(crate) fn start_payment(&mut self, id: ReservationId, payment: PaymentAttempt) -> CommandSuccess {
-        self.count_in_funnel(id, |funnel| &mut funnel.checkouts);
+        self.count_checkout(id);
         let reservation = self.reservations.get_mut(&id).expect("existence was checked earlier");
         let amount = self.is_state_machine_v2.then_some(reservation.price.amount);
         reservation.payment_attempts.push(PaymentAttempt { amount, ..payment });

@@ -65,6 +65,13 @@ impl ModelShard {
         }
     }
 
+    pub(crate) fn count_checkout(&mut self, id: ReservationId) {
+        self.count_in_funnel(id, |funnel| &mut funnel.checkouts);
+        if self.reservations[&id].was_paying {
+            self.count_in_funnel(id, |funnel| &mut funnel.extension.repeated_checkouts);
+        }
+    }
+
     pub(crate) fn held_units(&self, product: &ProductId) -> u64 {
         let all_reservations = self.reservations.values();
         let live = all_reservations

@@ -138,7 +138,9 @@ impl ModelShard {
             return;
         }
         if self.now < self.reservations[&id].expires_at {
-            self.reservations.get_mut(&id).expect("the record exists").status = ReservationStatus::Held;
+            let reservation = self.reservations.get_mut(&id).expect("the record exists");
+            reservation.status = ReservationStatus::Held;
+            reservation.was_paying = self.is_state_machine_v6;
         } else {
             self.finalize_reservation(id, ReservationStatus::Expired);
         }

@@ -51,6 +51,8 @@ pub(crate) struct Reservation {
     pub(crate) expires_at: UnixMillis,
     pub(crate) order: Option<OrderId>,
     pub(crate) payment_attempts: Vec<PaymentAttempt>,
+    /// Whether it has returned to `Held` under rules 6.
+    pub(crate) was_paying: bool,
     pub(crate) recent_webhook_event_ids: Vec<ProviderEventId>,
     /// The time at which the reservation is purged, once its status is final.
     pub(crate) retained_until: UnixMillis,

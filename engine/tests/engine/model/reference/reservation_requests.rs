@@ -153,6 +153,7 @@ impl ModelShard {
             expires_at: add_millis(self.now, hold_duration.0),
             order: None,
             payment_attempts: Vec::new(),
+            was_paying: false,
             recent_webhook_event_ids: Vec::new(),
             retained_until: self.now,
         };
