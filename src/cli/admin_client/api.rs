@@ -3,7 +3,6 @@
 use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use config::Secret;
@@ -19,11 +18,14 @@ use tokio::time::timeout;
 use super::Error;
 use super::api_response::ApiResponse;
 use super::endpoint::NodeEndpoint;
+use super::node_choice::NodeChooser;
 use super::tls_setup::{self, describe_root_cause};
 use crate::backup;
 
 /// How long a failed request is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
+/// For this long, a request that a node could not execute is retried only on the nodes that answer a probe.
+const ELECTION_WAIT: Duration = Duration::from_secs(5);
 /// Timeout for one request to one node.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a download's whole body.
@@ -41,9 +43,7 @@ const RATE_LIMIT_BACKOFF_MS: [u64; 8] = [250, 500, 1_000, 2_000, 4_000, 8_000, 1
 #[derive(Debug)]
 pub struct ApiClient {
     node_urls: Vec<Uri>,
-    /// Index of the node that responded last. Calls start there, so that a hung node delays only the first
-    /// call of a series.
-    preferred_node_index: AtomicUsize,
+    chooser: NodeChooser,
     auth_header: Option<HeaderValue>,
     tls: Arc<ClientConfig>,
     http: reqwest::Client,
@@ -162,13 +162,8 @@ impl ApiClient {
         let http = outbound_http::base_client_builder(tls.clone())
             .build()
             .expect("the TLS configuration is a rustls one");
-        Ok(ApiClient {
-            node_urls,
-            preferred_node_index: AtomicUsize::new(0),
-            auth_header,
-            tls: Arc::new(tls),
-            http,
-        })
+        let chooser = NodeChooser::new(http.clone(), node_urls.iter().map(base_url));
+        Ok(ApiClient { node_urls, chooser, auth_header, tls: Arc::new(tls), http })
     }
 
     /// Resolves the nodes' addresses, for callers that open their own connections.
@@ -189,13 +184,21 @@ impl ApiClient {
         loop {
             let mut reasons = Vec::new();
             let mut furthest_failure = FailureKind::NotConnected;
-            let first_node_index = self.preferred_node_index.load(Ordering::Relaxed);
-            for (index, node) in
-                self.node_urls.iter().enumerate().cycle().skip(first_node_index).take(self.node_urls.len())
-            {
+            let mut untried = self.chooser.all_nodes();
+            while !untried.is_empty() {
+                // During an election, asking a live node again beats waiting for one that hangs. Later every node is
+                // tried, because one may be only slow, and the error names them all.
+                let is_live = self.chooser.put_live_node_first(&mut untried).await;
+                if !is_live && furthest_failure == FailureKind::Unavailable && start.elapsed() < ELECTION_WAIT
+                {
+                    break;
+                }
+
+                let index = untried.remove(0);
+                let node = &self.node_urls[index];
                 match self.call_node(node, &call).await? {
                     Ok(reply) => {
-                        self.preferred_node_index.store(index, Ordering::Relaxed);
+                        self.chooser.record_response(index);
                         return reply.error_for_status(&call.describe_resource());
                     }
                     Err(failure) => {
@@ -235,9 +238,16 @@ impl ApiClient {
         let start = Instant::now();
         loop {
             let mut reasons = Vec::new();
-            for node in &self.node_urls {
+            let mut untried = self.chooser.all_nodes();
+            while !untried.is_empty() {
+                self.chooser.put_live_node_first(&mut untried).await;
+                let index = untried.remove(0);
+                let node = &self.node_urls[index];
                 match self.download_from(node, api_request, path).await? {
-                    Ok(()) => return Ok(()),
+                    Ok(()) => {
+                        self.chooser.record_response(index);
+                        return Ok(());
+                    }
                     Err(reason) => reasons.push(format!("{}: {reason}", base_url(node))),
                 }
             }

@@ -44,14 +44,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         return run_blocking(move || from_data::run(&sources, &out, connection.json)).await;
     }
 
-    let status_response = connection.api_client()?.call(ApiRequest::get("/v1/cluster")).await?;
-    // Each download tries the nodes in order. Put the node that just responded first, because another may
-    // hang.
-    let mut node_urls: Vec<String> =
-        connection.api_client_per_node()?.into_iter().map(|(url, _)| url).collect();
-    node_urls.sort_by_key(|url| url.trim_end_matches('/') != status_response.url.trim_end_matches('/'));
-    let api = connection.api_client_for(&node_urls)?;
-    let status = status_response.json::<ClusterStatus>()?;
+    let api = connection.api_client()?;
+    let status = api.call(ApiRequest::get("/v1/cluster")).await?.json::<ClusterStatus>()?;
 
     backup::private_files::ensure_empty_dir(&out)?;
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);

@@ -20,6 +20,7 @@ mod error;
 mod gate;
 mod group;
 mod input_file;
+mod node_choice;
 mod order;
 mod product;
 mod quota;
