@@ -27,6 +27,7 @@ pub use cluster::healing::healer::{HealingState, Obstacles};
 pub use cluster::healing::messages::DataLoss;
 pub use cluster::healing::records::{Cure, HealingRecords, RejoinRecord};
 pub use cluster::healing::steps::HealingStep;
+pub use cluster::health::history::ClusterHistory;
 pub use cluster::log_doubt::{AbsentVoters, ClusterDoubts, ReplicaInDoubt};
 pub use cluster::log_time::{LogTimeAction, LogTimeReport};
 pub use cluster::membership::change_requests::{ChangeError, ChangeProgress, ShardMove};
@@ -34,8 +35,10 @@ pub use cluster::membership::layout::{ActiveChange, ClusterChange, ClusterLayout
 pub use cluster::membership::replace::{NodeReplacement, ReplaceError, ReplaceProgress};
 pub use cluster::membership::replica_change::ReplicaChangeStage;
 pub use cluster::membership::status::ClusterTopology;
+pub use cluster::view::leader_changes::LeaderChange;
 pub use jobs::lanes::LaneClient;
 pub use reads::remote::LocalReservationsAndOrders;
+pub use replica::departure::DepartureCause;
 pub use replica::inspect::RaftGroupStatus;
 pub use replica::lane_requests::LaneStats;
 pub use storage::order_archive::PageQuery;

@@ -12,7 +12,7 @@ use api_model::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use engine::{ProductId, ShardId};
+use engine::{GroupId, ProductId, ShardId};
 use gateway::backend_api::{
     ClusterAdmin, ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError,
 };
@@ -23,6 +23,8 @@ use node::{
 };
 use tokio::sync::Semaphore;
 
+use super::console_urls::ConsoleUrls;
+use super::stats::sale_list::SaleListReader;
 use super::{audit, cluster_status};
 
 /// How long a starting node waits for all shards. A lost shard or an unfinished upgrade must not keep it unready.
@@ -33,6 +35,8 @@ pub(super) struct NodeClusterAdmin {
     pub(super) node: Arc<Node>,
     /// The advertised HTTP address of each configured node.
     pub(super) http_addresses: BTreeMap<u64, String>,
+    pub(super) console_urls: ConsoleUrls,
+    pub(super) sale_list: SaleListReader,
     pub(super) has_scheduled_backups: bool,
     pub(super) has_payment_provider: bool,
     pub(super) exposes_open_buyers: bool,
@@ -65,9 +69,18 @@ impl NodeClusterAdmin {
 
 #[async_trait]
 impl ClusterAdmin for NodeClusterAdmin {
-    async fn cluster_status(&self) -> ClusterStatus {
-        let status = cluster_status::collect(&self.node, &self.http_addresses).await;
+    async fn cluster_status(&self, group: Option<GroupId>) -> ClusterStatus {
+        let (mut status, sales) = tokio::join!(
+            cluster_status::collect(&self.node, &self.http_addresses),
+            self.sale_list.read(&self.node, group)
+        );
+
+        for node in &mut status.nodes {
+            node.console_url = self.console_urls.of(node.id, &node.http);
+        }
         ClusterStatus {
+            sales: sales.statuses(&status.shards),
+            sale_count: sales.group_count(),
             scheduled_backups: self.has_scheduled_backups,
             payment_provider: Some(self.has_payment_provider),
             open_buyers_exposed: self.exposes_open_buyers,

@@ -5,16 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api_model::{
-    ClusterChange, ClusterChangeStatus, ClusterStatus, LogTime, MemberRole, MemberStatus, MoveStage, NewNode,
-    NodeRole, NodeStatus, ReplicaStatus, RoundTrip, ShardMove, ShardStatus, ShardTime, TimeStep,
+    ClusterChange, ClusterChangeStatus, ClusterStatus, LeaderChange, LeaderChangeCause, LogTime, MemberRole,
+    MemberStatus, MoveStage, NewNode, NodeRole, NodeStatus, ReplicaStatus, RoundTrip, ShardMove, ShardStatus,
+    ShardTime, TimeStep, time_text,
 };
 use engine::{CommandResult, Query, ShardId, ShardResponse};
 use futures_util::future::join_all;
 use node::cluster::health::HealthReport;
 use node::replica::shard::request::ShardOp;
 use node::{
-    AbsentVoters, ChangeProgress, Cure, LogTimeAction, Node, ReplicaChangeStage, ReplicaInDoubt,
-    ReplicaReport, Role,
+    AbsentVoters, ChangeProgress, Cure, DepartureCause, LogTimeAction, Node, ReplicaChangeStage,
+    ReplicaInDoubt, ReplicaReport, Role,
 };
 use raft::members::Members;
 
@@ -28,15 +29,21 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
     let config = &node.config;
     let report_fetches = (0..config.shard_count)
         .map(ShardId)
-        .map(|shard| async move { (shard, node.cluster_view.replica_reports(shard, false, None).await) });
+        .map(|shard| async move { (shard, node.cluster_view.status_reports(shard).await) });
     let layout = tokio::time::timeout(LAYOUT_TIMEOUT, node.membership.cluster_layout());
-    let (reports, topology, layout, paused_shards, health, doubts, log_times, obstacles) = tokio::join!(
+    // The report of a replica in doubt can take long, so do not wait for one from a node that hangs.
+    let topology_and_doubts = async {
+        let topology = node.cluster_view.topology().await;
+        let responding_nodes = topology.http_addresses.keys().copied().collect();
+        (topology, node.cluster_view.replicas_in_doubt_on(responding_nodes, AbsentVoters::Wait).await)
+    };
+    let (reports, (topology, doubts), layout, paused_shards, health, history, log_times, obstacles) = tokio::join!(
         join_all(report_fetches),
-        node.cluster_view.topology(),
+        topology_and_doubts,
         layout,
         paused_shards(node),
         node.health.fetch_reports(),
-        node.cluster_view.replicas_in_doubt(AbsentVoters::Wait),
+        node.health.fetch_history(),
         node.cluster_view.log_times(LogTimeAction::Compare),
         node.membership.fetch_healing_obstacles()
     );
@@ -72,12 +79,16 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             .filter(|address| layout.as_ref().is_none_or(|layout| !layout.is_former_address(id, address)));
         let is_peer_address_overridden =
             !peer.is_empty() && configured_peer.is_some_and(|configured| *configured != peer);
+        let reachable = reported_http.is_some() || pids.contains_key(&id);
+        let degraded = health.get(&id).and_then(HealthReport::describe_problem);
         NodeStatus {
             id,
             http: http_address.cloned().unwrap_or_default(),
+            console_url: None,
             peer: configured_peer.unwrap_or(&peer).clone(),
             recorded_peer: is_peer_address_overridden.then_some(peer),
-            reachable: reported_http.is_some() || pids.contains_key(&id),
+            reachable,
+            unreachable_since: history.last_heard.get(&id).filter(|_| !reachable).copied().map(time_text),
             pid: pids.get(&id).copied(),
             role: match role {
                 Role::Storage => NodeRole::Storage,
@@ -85,7 +96,13 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             }
             .into(),
             zone,
-            degraded: health.get(&id).and_then(HealthReport::describe_problem),
+            degraded_since: history
+                .degraded_since
+                .get(&id)
+                .filter(|_| degraded.is_some())
+                .copied()
+                .map(time_text),
+            degraded,
             short_of_memory: health.get(&id).is_some_and(HealthReport::is_short_of_memory),
             links_on_probation: health.get(&id).is_some_and(HealthReport::has_unsteady_links),
             evacuated: layout.as_ref().is_some_and(|layout| layout.healing.evacuated_nodes.contains(&id)),
@@ -133,6 +150,31 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         change: progress
             .filter(|progress| !progress.is_done)
             .and_then(|progress| Some(change_status(progress.change.clone()?, progress))),
+        sales: Vec::new(),
+        sale_count: 0,
+        leader_changes: history.leader_changes.iter().map(leader_change).collect(),
+    }
+}
+
+fn leader_change(change: &node::LeaderChange) -> LeaderChange {
+    let cause = match change.cause {
+        Some(DepartureCause::Silent) => LeaderChangeCause::Silent,
+        Some(DepartureCause::Exited) => LeaderChangeCause::Exited,
+        Some(DepartureCause::Shutdown) => LeaderChangeCause::Shutdown,
+        Some(DepartureCause::Balance) => LeaderChangeCause::Balance,
+        Some(DepartureCause::Disk) => LeaderChangeCause::Disk,
+        Some(DepartureCause::Memory) => LeaderChangeCause::Memory,
+        Some(DepartureCause::Links) => LeaderChangeCause::Links,
+        Some(DepartureCause::Membership) => LeaderChangeCause::Membership,
+        None => LeaderChangeCause::Unknown,
+    };
+    LeaderChange {
+        at: time_text(change.at),
+        shard: change.shard.0,
+        from: change.from.node,
+        to: change.to.node,
+        term: change.to.term,
+        cause: cause.into(),
     }
 }
 

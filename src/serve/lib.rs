@@ -6,6 +6,7 @@ mod audit;
 mod captcha;
 mod cluster_admin;
 mod cluster_status;
+mod console_urls;
 mod error;
 mod events;
 mod gateway_config;
@@ -318,6 +319,8 @@ fn build_backend(
     let cluster_admin = cluster_admin::NodeClusterAdmin {
         node: Arc::clone(node),
         http_addresses,
+        console_urls: console_urls::ConsoleUrls::new(config),
+        sale_list: stats::sale_list::SaleListReader::default(),
         has_scheduled_backups: config.backup.is_some(),
         has_payment_provider: config.payment.is_some(),
         exposes_open_buyers: config.exposes_open_buyers(),

@@ -12,6 +12,7 @@ mod membership;
 mod memory_shortage;
 mod metrics;
 mod observability;
+mod on_call;
 mod os_portability;
 mod payments;
 mod reservation_batches;

@@ -1,9 +1,10 @@
 //! The status of the cluster, and the results of its maintenance.
 
+use engine::ProductStatus;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{ClusterChangeStatus, Word};
+use crate::{ClusterChangeStatus, Word, schemas};
 
 /// The status of the cluster as seen by the responding node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -51,7 +52,114 @@ pub struct ClusterStatus {
     pub round_trip_limit_micros: Option<u64>,
     /// The cluster change in progress, such as adding a node, if any.
     pub change: Option<ClusterChangeStatus>,
+    /// Up to 100 product groups and their shards, from the responding node's own copy. Groups on sale come first, then
+    /// scheduled groups.
+    #[serde(default)]
+    #[schema(required)]
+    pub sales: Vec<SaleStatus>,
+    /// The number of groups that `sales` would have without its limit.
+    #[serde(default)]
+    #[schema(required)]
+    pub sale_count: usize,
+    /// The last 100 changes of leader that the reachable nodes remember, newest first.
+    #[serde(default)]
+    #[schema(required)]
+    pub leader_changes: Vec<LeaderChange>,
 }
+
+/// Where a product group is sold.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SaleStatus {
+    #[schema(schema_with = schemas::product_group_id)]
+    pub group: String,
+    /// The title of the sale page. Null if it has none, or the responding node has no replica of the group's shard.
+    pub title: Option<String>,
+    /// The name of the group's first product.
+    pub name: String,
+    /// The highest-ranking status among the group's products, as in the live statistics.
+    #[schema(schema_with = schemas::enum_of::<ProductStatus>)]
+    pub status: Word<ProductStatus>,
+    /// The group's own shard, followed by those of further lanes. A product is on as many of them as it has lanes.
+    pub shards: Vec<SaleShard>,
+}
+
+/// A shard that holds stock of a sale.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SaleShard {
+    /// The shard number.
+    pub id: u16,
+    /// The ID of the leader's node. Null if no leader is confirmed.
+    pub leader: Option<u64>,
+}
+
+impl SaleShard {
+    /// Returns the shards of a product with `lane_count` lanes, or of its group.
+    pub fn of_lanes(product: &engine::ProductId, lane_count: u16, shards: &[ShardStatus]) -> Vec<SaleShard> {
+        let shard_count = u16::try_from(shards.len()).unwrap_or(u16::MAX);
+        let of_lane = |lane| {
+            let id = engine::lanes::lane_shard(product, lane, shard_count).0;
+            SaleShard {
+                id,
+                leader: shards.iter().find(|shard| shard.id == id).and_then(|shard| shard.leader),
+            }
+        };
+        (0..lane_count.min(shard_count)).map(of_lane).collect()
+    }
+}
+
+/// A change of a shard's leader.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct LeaderChange {
+    /// When a node first saw the new leader.
+    #[schema(schema_with = schemas::time)]
+    pub at: String,
+    /// The shard number.
+    pub shard: u16,
+    /// The ID of the old leader's node.
+    pub from: u64,
+    /// The ID of the new leader's node.
+    pub to: u64,
+    /// The new leader's Raft term.
+    pub term: u64,
+    #[schema(value_type = LeaderChangeCause)]
+    pub cause: Word<LeaderChangeCause>,
+}
+
+/// Why a leader was replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ToSchema)]
+#[schema(rename_all = "snake_case")]
+pub enum LeaderChangeCause {
+    /// It refused connections, as after the end of its process.
+    Exited,
+    /// Its followers heard nothing from it.
+    Silent,
+    /// It handed over before it stopped.
+    Shutdown,
+    /// It handed over to the shard's preferred leader.
+    Balance,
+    /// It handed over to a node with a healthier disk.
+    Disk,
+    /// It handed over to a node with free memory.
+    Memory,
+    /// It handed over to a node with better links.
+    Links,
+    /// It handed over because its replica was moving to another node.
+    Membership,
+    /// No reachable node knows.
+    Unknown,
+}
+
+crate::api_enum!(LeaderChangeCause {
+    Exited => "exited",
+    Silent => "silent",
+    Shutdown => "shutdown",
+    Balance => "balance",
+    Disk => "disk",
+    Memory => "memory",
+    Links => "links",
+    Membership => "membership",
+    Unknown => "unknown",
+});
 
 /// The status of a node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -60,6 +168,8 @@ pub struct NodeStatus {
     pub id: u64,
     /// The address of the node's HTTP API.
     pub http: String,
+    /// The URL of the node's console, from its advertised address. Null if the responding node does not know it.
+    pub console_url: Option<String>,
     /// The address that other nodes connect to.
     pub peer: String,
     /// The peer address that the cluster has recorded for this node. Set only if it differs from the address
@@ -67,6 +177,9 @@ pub struct NodeStatus {
     pub recorded_peer: Option<String>,
     /// Whether the responding node could reach this node.
     pub reachable: bool,
+    /// When the node was last heard from. Null if it is reachable, or if no reachable node has heard from it.
+    #[schema(schema_with = schemas::time_or_null)]
+    pub unreachable_since: Option<String>,
     /// The node's process ID, if known.
     pub pid: Option<u32>,
     /// Whether the node can hold replicas.
@@ -77,6 +190,9 @@ pub struct NodeStatus {
     pub zone: Option<String>,
     /// Why the node avoids leading shards, if its disk is slow, stuck or failing, or it is short of memory.
     pub degraded: Option<String>,
+    /// When the node became degraded. Null if it is not, or has not reported the time.
+    #[schema(schema_with = schemas::time_or_null)]
+    pub degraded_since: Option<String>,
     /// Whether the node is short of memory.
     #[serde(default)]
     #[schema(required)]

@@ -9,13 +9,14 @@ use api_model::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use engine::ProductId;
+use engine::{GroupId, ProductId};
 use futures_util::stream::BoxStream;
 
 /// The operations that the cluster provides to the administration routes and the readiness probe.
 #[async_trait]
 pub trait ClusterAdmin: Send + Sync + 'static {
-    async fn cluster_status(&self) -> ClusterStatus;
+    /// Works without a quorum. `group` limits the listed sales to that one.
+    async fn cluster_status(&self, group: Option<GroupId>) -> ClusterStatus;
 
     /// Advances a node replacement as far as possible without waiting. Call it repeatedly until the
     /// replacement is done. Cancel safe.

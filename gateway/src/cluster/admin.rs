@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use engine::{Command, ProductId, ShardId};
+use engine::{Command, GroupId, ProductId, ShardId};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use utoipa::openapi::Object;
@@ -62,6 +62,12 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 
     get("/v1/cluster", "get_cluster", "Retrieve the cluster status")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
+        .description("Works without a quorum.")
+        .parameters([parameters::optional_query_parameter(
+            "group",
+            schemas::product_group_id(),
+            "Limit `sales` to this group.",
+        )])
         .json_response::<ClusterStatus>(200, "Returns the nodes, shards and leaders as seen by this node.")
         .register(table, RouteCategory::Operator, get_cluster_status);
 
@@ -211,8 +217,18 @@ async fn run_audit(request: ApiRequest) -> Result<Response, Problem> {
 }
 
 async fn get_cluster_status(request: ApiRequest) -> Result<Response, Problem> {
+    let group = request.query_param("group").map(|text| text.parse::<GroupId>()).transpose();
+    let group = group.map_err(|_| Problem::invalid_field("group", GroupId::EXPECTED))?;
     let context = request.authorize()?;
-    let status = with_deadline(request.deadline, context.backend.cluster_admin.cluster_status()).await;
+    respond_with_status(&context, group, request.deadline).await
+}
+
+async fn respond_with_status(
+    context: &HandlerContext,
+    group: Option<GroupId>,
+    deadline: Instant,
+) -> Result<Response, Problem> {
+    let status = with_deadline(deadline, context.backend.cluster_admin.cluster_status(group)).await;
     Ok(json_response(StatusCode::OK, &status.ok_or(SubmitError::Unavailable)?))
 }
 
@@ -408,7 +424,7 @@ async fn resume_cluster(request: ApiRequest) -> Result<Response, Problem> {
         Some(_) if has_effect => Err(Problem::from(SubmitError::OutcomeUnknown)
             .with_detail("only some shards have resumed; check that every shard has a leader, and retry")),
         Some(problem) => Err(problem),
-        None => get_cluster_status(request).await,
+        None => respond_with_status(&context, None, request.deadline).await,
     }
 }
 

@@ -140,7 +140,7 @@ impl Node {
             () = leadership::transfer_all_leaderships(&self.replicas, &self.peers, &self.health) => {}
             () = self.wait_until_isolated() => tracing::info!("skipping leadership transfer: no peer is connected"),
         }
-        leadership::announce_stop(&self.peers).await;
+        leadership::announce_stop(&self.peers, &self.health).await;
     }
 
     async fn wait_until_isolated(&self) {

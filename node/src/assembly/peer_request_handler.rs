@@ -29,6 +29,7 @@ use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::failover::silence::SilentLeaders;
 use crate::cluster::healing::healer::{HealingObstaclesCall, RetirementPointCall};
+use crate::cluster::health::history::HistoryCall;
 use crate::cluster::health::{FullHealthCall, Health, HealthCall, HealthReport};
 use crate::cluster::journal_repair::{self, EventJournalCall};
 use crate::cluster::log_doubt::{self, CommitBlankCall, DoubtsCall, LogReportCall};
@@ -159,6 +160,9 @@ impl NodePeerRequestHandler {
                 ..self.health.own_report()
             }),
             FullHealthCall::KIND => FullHealthCall::respond(&self.health.own_report()),
+            HistoryCall::KIND => {
+                HistoryCall::respond(&self.health.answer_history(&HistoryCall::request(&body)?))
+            }
             CheckFilesCall::KIND => CheckFilesCall::respond(&self.file_repair.check().await),
             DoubtsCall::KIND => {
                 DoubtsCall::respond(&self.cluster_view.local_doubts(DoubtsCall::request(&body)?).await)

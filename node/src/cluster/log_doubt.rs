@@ -292,14 +292,26 @@ impl ClusterView {
 
     /// Returns the replicas in doubt, after each has applied `policy`.
     pub fn replicas_in_doubt(&self, policy: AbsentVoters) -> BoxFuture<'_, ClusterDoubts> {
+        let mut nodes = self.peers.connected_nodes();
+        nodes.push(self.config.node);
+        self.replicas_in_doubt_on(nodes, policy)
+    }
+
+    /// Like [`ClusterView::replicas_in_doubt`], but asks only `nodes`.
+    pub fn replicas_in_doubt_on(
+        &self,
+        nodes: Vec<NodeId>,
+        policy: AbsentVoters,
+    ) -> BoxFuture<'_, ClusterDoubts> {
         let deadline = Instant::now()
             + match policy {
                 AbsentVoters::Wait => DOUBTS_TIMEOUT,
                 AbsentVoters::AcceptLoss => ACCEPT_LOSS_TIMEOUT,
             };
-        let nodes = self.peers.connected_nodes().into_iter().chain([self.config.node]);
         let answers = join_all(
-            nodes.map(|node| async move { (node, self.fetch_doubts(node, policy, deadline).await) }),
+            nodes
+                .into_iter()
+                .map(|node| async move { (node, self.fetch_doubts(node, policy, deadline).await) }),
         );
 
         Box::pin(async move {

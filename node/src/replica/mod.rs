@@ -5,6 +5,7 @@ pub(crate) mod access_views;
 pub mod actors;
 pub(crate) mod audit_pages;
 pub mod change_notifications;
+pub(crate) mod departure;
 pub(crate) mod inspect;
 pub(crate) mod lane_requests;
 pub(crate) mod local_reads;
@@ -45,6 +46,7 @@ use crate::replica::access_views::AccessViews;
 use crate::replica::actors::expiry::ExpiryActor;
 use crate::replica::actors::inventory::{InventoryActor, InventoryDeps};
 use crate::replica::audit_pages::AuditPageCache;
+use crate::replica::departure::ExpectedDeparture;
 use crate::replica::lane_requests::LanesHandle;
 use crate::replica::local_reads::LocalReadState;
 use crate::replica::payment_tasks::PaymentTaskQueue;
@@ -80,6 +82,7 @@ pub(crate) struct Replica {
     may_elect: AtomicBool,
     pub(crate) leader_info: watch::Receiver<Option<LeaderInfo>>,
     pub(crate) leader_id_sender: watch::Sender<Option<NodeId>>,
+    pub(crate) expected_departure: ExpectedDeparture,
     pub(crate) stats: Arc<ShardStats>,
     pub(crate) event_journal: Journal,
     pub(crate) audit_pages: AuditPageCache,
@@ -288,6 +291,7 @@ impl Replica {
             may_elect: AtomicBool::new(enable_elect),
             leader_info,
             leader_id_sender: slot.leader.clone(),
+            expected_departure: ExpectedDeparture::default(),
             stats,
             event_journal,
             audit_pages: AuditPageCache::default(),

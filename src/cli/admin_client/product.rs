@@ -4,6 +4,7 @@ mod display;
 mod edit;
 pub(super) mod fields;
 mod import;
+mod show;
 
 use api_model::{AdjustmentJson, ListPageJson, ProductGroupChangeJson, ReservationSummary};
 use clap::{ArgGroup, Subcommand};
@@ -219,9 +220,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let request = request.query("after", after).query("sku", sku).query("group", group);
             connection.call_and_print(request.query("search", search), format_list).await
         }
-        Command::Show { id, connection } => {
-            connection.call_and_print(ApiRequest::get(path(&id, "")), format_product).await
-        }
+        Command::Show { id, connection } => show::run(&id, &connection).await,
         Command::Adjust {
             id,
             delta,

@@ -4,13 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_model::{
     ClusterChangeStatus, ClusterChangeType, ClusterStatus, MemberRole, MemberStatus, NodeRole, NodeStatus,
-    ReplicaStatus, RoundTrip, ShardStatus,
+    ReplicaStatus, RoundTrip, SaleShard, ShardStatus,
 };
 use config::NO_FAILOVER_WARNING;
 
 use super::table::Table;
-use super::{accept_loss, advance_time, cluster_change};
+use super::{accept_loss, advance_time, cluster_change, status_history};
 
+/// `--json` has more.
+const SALES_MAX: usize = 20;
 const SINGLE_REPLICA_WARNING: &str = "each shard has one replica, so there is no failover; with three storage nodes, \
      run `flashsale cluster rebalance --replicas 3`";
 
@@ -63,6 +65,10 @@ pub(super) fn format_status(cluster: ClusterStatus) -> String {
 
     let heading = format!("cluster {}, as seen by node {}", cluster.name, cluster.answered_by);
     let mut sections = vec![heading, node_table.render(), shard_table.render()];
+    sections.extend(format_sales(&cluster));
+    sections.extend(status_history::format_leader_changes(&cluster));
+    sections.extend(status_history::format_node_times(&cluster));
+
     if let Some(change) = &cluster.change {
         let description = cluster_change::describe_change(change);
         let progress = cluster_change::format_progress(change);
@@ -98,6 +104,27 @@ pub(super) fn format_status(cluster: ClusterStatus) -> String {
     sections.extend(cluster_warnings(&cluster));
     sections.extend(cluster.nodes.iter().flat_map(|node| health_warnings(node, &cluster)));
     sections.join("\n\n")
+}
+
+fn format_sales(cluster: &ClusterStatus) -> Option<String> {
+    let listed = &cluster.sales[..cluster.sales.len().min(SALES_MAX)];
+    let mut table = Table::new(["sale", "status", "shard", "leader", "title"]);
+    for sale in listed {
+        let join = |cell: fn(&SaleShard) -> String| Vec::from_iter(sale.shards.iter().map(cell)).join(", ");
+        table.push_row([
+            &sale.group,
+            &sale.status,
+            &join(|shard| shard.id.to_string()),
+            &join(|shard| shard.leader.map_or("none".to_owned(), |leader| leader.to_string())),
+            sale.title.as_ref().unwrap_or(&sale.name),
+        ]);
+    }
+
+    let hint = match cluster.sale_count.saturating_sub(listed.len()) {
+        0 => String::new(),
+        count => format!("\nand {count} more; `flashsale product show` names the shard of any product"),
+    };
+    (!listed.is_empty()).then(|| table.render() + &hint)
 }
 
 /// Without a payment provider, there is nothing to reconcile the orders with.
@@ -468,6 +495,9 @@ mod tests {
                 evacuated: false,
                 cannot_heal: None,
                 round_trips: None,
+                console_url: None,
+                unreachable_since: None,
+                degraded_since: None,
             };
             let nodes = (1..).zip(zones).map(node).collect();
             let shards = vec![shard(Some(1), &[0, 0, 0])];
@@ -486,6 +516,9 @@ mod tests {
                 nodes,
                 shards,
                 change: None,
+                sales: Vec::new(),
+                sale_count: 0,
+                leader_changes: Vec::new(),
             })
             .concat()
         };

@@ -3,6 +3,7 @@
 
 mod cached_value;
 mod product_scan;
+pub(crate) mod sale_list;
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};

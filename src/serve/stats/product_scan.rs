@@ -56,6 +56,30 @@ pub(super) fn sum_all_products(
     (totals, most_active_groups(groups.into_values().collect()))
 }
 
+pub(super) struct GroupScan {
+    pub(super) totals: SaleTotals,
+    pub(super) group_count: usize,
+    pub(super) listed: Vec<ProductGroupTotals>,
+    /// The most lanes of any product of a group, if that is more than one.
+    pub(super) lane_counts: HashMap<String, u16>,
+}
+
+/// Lists `group`, or the most active groups.
+pub(super) fn scan_groups(cache: &ProductCache, group: Option<GroupId>) -> GroupScan {
+    let mut groups = HashMap::new();
+    let mut lane_counts = HashMap::new();
+    let totals = sum_products(cache, group, |product| {
+        add_to_group(&mut groups, product);
+        if product.terms.lane_count > 1 {
+            let count = lane_counts.entry(product.id.group().to_owned()).or_default();
+            *count = product.terms.lane_count.max(*count);
+        }
+    });
+
+    let group_count = groups.len();
+    GroupScan { totals, group_count, listed: most_active_groups(groups.into_values().collect()), lane_counts }
+}
+
 /// Sums the products of `group`, or all products, and passes each to `visit`.
 fn sum_products(
     cache: &ProductCache,

@@ -10,8 +10,8 @@ use api_model::{
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use engine::ProductId;
 use engine::snapshot::{OpenAlarms, PaymentStats};
+use engine::{GroupId, ProductId};
 use futures_util::StreamExt;
 use gateway::backend_api::{
     ClusterAdmin, ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError,
@@ -29,7 +29,7 @@ const CUT_SNAPSHOT_NAME: &str = "1-00000000000000ab";
 
 #[async_trait]
 impl ClusterAdmin for FakeBackend {
-    async fn cluster_status(&self) -> ClusterStatus {
+    async fn cluster_status(&self, _group: Option<GroupId>) -> ClusterStatus {
         if let Some(Fault::Hang) = self.next_fault() {
             std::future::pending::<()>().await;
         }
@@ -58,11 +58,17 @@ impl ClusterAdmin for FakeBackend {
                 evacuated: false,
                 cannot_heal: None,
                 round_trips: None,
+                console_url: None,
+                unreachable_since: None,
+                degraded_since: None,
             }],
             shards: Vec::new(),
             replicas: 1,
             round_trip_limit_micros: Some(150_000),
             change: None,
+            sales: Vec::new(),
+            sale_count: 0,
+            leader_changes: Vec::new(),
         }
     }
 

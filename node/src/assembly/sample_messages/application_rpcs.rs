@@ -22,6 +22,7 @@ use crate::cluster::audit::replica_report::{
 use crate::cluster::failover::exit_poll::{Candidacy, LeaderExitCall};
 use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
+use crate::cluster::health::history::{HistoryCall, NodeHistory};
 use crate::cluster::health::{
     DiskHealth, DiskProblem, FullHealthCall, HealthCall, HealthExtension, HealthReport, LinkHealth,
 };
@@ -31,8 +32,10 @@ use crate::cluster::membership::replica_change::{MembershipChangeRequest, NewNod
 use crate::cluster::membership::state_machine_upgrade::StateMachineVersionCall;
 use crate::cluster::membership::status::{NodeStatusCall, PeerShardStatus, PeerStatus, StatusRequest};
 use crate::cluster::reservation_attempt_counts::{AttemptCounts, AttemptCountsCall};
+use crate::cluster::view::leader_changes::LeaderChange;
 use crate::jobs::file_repair::{CheckFilesCall, DamagedFile, FileCheck};
 use crate::replica::audit_pages::{AuditContinuation, AuditPageRequest};
+use crate::replica::departure::DepartureCause;
 use crate::replica::shard::clock::poller::NodeTimeCall;
 use crate::replica::shard::clock::{LogTimeEstimate, NodeClockReport};
 use crate::replica::shard::leader::info::LeaderInfoResponse;
@@ -204,7 +207,24 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("answer to an estimate: unled", NodeClockReport { estimate: None, wall: NOW }),
         empty_call::<AttemptCountsCall>("call: attempt counts"),
         FrameSample::response("answer with attempt counts", attempt_counts()),
+        call::<HistoryCall>("call: history", leader_changes()),
+        FrameSample::response(
+            "answer with a history",
+            NodeHistory {
+                degraded_since: Some(NOW),
+                last_heard: [(300, NOW)].into(),
+                leader_changes: leader_changes(),
+            },
+        ),
     ]
+}
+
+fn leader_changes() -> Vec<LeaderChange> {
+    use DepartureCause::{Balance, Disk, Exited, Links, Membership, Memory, Shutdown, Silent};
+    let to = LeaderTerm { term: 5, node: 2 };
+    let change =
+        |cause| LeaderChange { shard: ShardId(1), from: LEADER_TERM, to, at: NOW, cause: Some(cause) };
+    [Silent, Exited, Shutdown, Balance, Disk, Memory, Links, Membership].map(change).into()
 }
 
 fn attempt_counts() -> AttemptCounts {

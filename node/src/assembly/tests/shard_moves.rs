@@ -29,6 +29,7 @@ use crate::cluster::membership::change_lock::NodeReplacementLock;
 use crate::cluster::membership::layout::ClusterChange;
 use crate::cluster::membership::replace::{NodeReplacement, WriteOutcome};
 use crate::replica::Replica;
+use crate::replica::departure::DepartureCause;
 use crate::replica::replicas::ReplicaSlot;
 use crate::replica::shard::leader::payment_admission::AdmitAllPayments;
 
@@ -108,7 +109,7 @@ impl Cluster {
                 self.nodes.keys().filter(|&&id| id != node).filter_map(|&id| self.replica_slot(id).replica())
             {
                 if replica.raft.is_leader() {
-                    leadership::transfer_leadership(&replica.raft, node).await;
+                    leadership::transfer_leadership(&replica, node, DepartureCause::Balance).await;
                 }
             }
             self.replica_slot(node).leader_info.borrow().is_some()

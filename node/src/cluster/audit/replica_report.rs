@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use crate::base::peer_call::{Call, call};
-use crate::cluster::view::ClusterView;
+use crate::cluster::view::{ClusterView, STATUS_WAIT_MAX};
 use crate::replica::Replica;
 use crate::replica::audit_pages::{AuditContinuation, AuditPageRequest};
 
@@ -86,11 +86,25 @@ impl ClusterView {
         include_audit: bool,
         product: Option<ProductId>,
     ) -> Vec<ReplicaReport> {
+        let timeout = if include_audit { AUDIT_TIMEOUT } else { REPORT_TIMEOUT };
+        self.collect_reports(shard, ReportRequest { include_audit, product }, timeout).await
+    }
+
+    /// Like [`ClusterView::replica_reports`] without an audit, but gives up sooner on a peer.
+    pub async fn status_reports(&self, shard: ShardId) -> Vec<ReplicaReport> {
+        self.collect_reports(shard, ReportRequest::default(), STATUS_WAIT_MAX).await
+    }
+
+    async fn collect_reports(
+        &self,
+        shard: ShardId,
+        request: ReportRequest,
+        timeout: Duration,
+    ) -> Vec<ReplicaReport> {
         if shard.0 >= self.config.shard_count {
             return Vec::new();
         }
-        let request = ReportRequest { include_audit, product };
-        let deadline = Instant::now() + if include_audit { AUDIT_TIMEOUT } else { REPORT_TIMEOUT };
+        let deadline = Instant::now() + timeout;
         let peer_ids: Vec<NodeId> =
             self.members(shard).nodes().filter(|&node| node != self.config.node).collect();
         let peer_fetches =

@@ -15,6 +15,7 @@ use super::leadership::{can_lead, follower_lag, transfer_leadership};
 use crate::cluster::health::{DiskProblem, Health, HealthReport, LinkHealth};
 use crate::cluster::view::ClusterView;
 use crate::replica::Replica;
+use crate::replica::departure::DepartureCause;
 use crate::replica::shard::inbox::InternalWork;
 use crate::replica::shard::message::ShardMessage;
 
@@ -138,19 +139,20 @@ impl Balancer<'_> {
 
     async fn transfer(&mut self, node: NodeId, reason: Reason) {
         let Replica { shard, raft, .. } = &*self.replica;
-        let target = match reason {
-            Reason::Disk => "a node with a healthier disk",
-            Reason::Memory => "a node with free memory",
-            Reason::Links => "a node that more nodes can reach",
-            Reason::Stalls => "a node whose links have not stalled",
-            Reason::Preferred => "the preferred leader",
+        let (cause, target) = match reason {
+            Reason::Disk => (DepartureCause::Disk, "a node with a healthier disk"),
+            Reason::Memory => (DepartureCause::Memory, "a node with free memory"),
+            Reason::Links => (DepartureCause::Links, "a node that more nodes can reach"),
+            Reason::Stalls => (DepartureCause::Links, "a node whose links have not stalled"),
+            Reason::Preferred => (DepartureCause::Balance, "the preferred leader"),
         };
         info!(%shard, to = node, "transferring leadership to {target}");
 
         let term = self.term();
         let elected = async {
-            transfer_leadership(raft, node).await;
+            transfer_leadership(&self.replica, node, cause).await;
             while self.leader_after(term).is_none() {
+                self.replica.expected_departure.note(*raft.node_id(), cause);
                 sleep(CHECK_INTERVAL / 10).await;
             }
         };

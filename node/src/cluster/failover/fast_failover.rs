@@ -35,6 +35,7 @@ use super::silence::SilentLeaders;
 use crate::base::peer_call::{Call, call};
 use crate::cluster::health::Health;
 use crate::replica::Replica;
+use crate::replica::departure::DepartureCause;
 use crate::replica::replicas::Replicas;
 use crate::replica::shard::state_machine::Raft;
 
@@ -103,6 +104,9 @@ async fn monitor_exit(
             agreement = poll => agreement,
         };
 
+        if let Some((contact, _)) = agreement {
+            replica.expected_departure.note(contact.leader(), DepartureCause::Exited);
+        }
         match agreement {
             // The poll has done the work of a Pre-Vote. Campaigning as if the leader had asked for it also passes the
             // leases of voters that have not ended them yet. A node with a slow disk would hold up that election.
@@ -146,6 +150,7 @@ async fn monitor_refusals(
         };
         sleep(remaining_wait).await;
         if last_contact(raft).await? == Some(contact) {
+            replica.expected_departure.note(contact.leader(), DepartureCause::Exited);
             fail_over(replica, contact, None, "the leader's process is gone", may_elect).await?;
         }
     }

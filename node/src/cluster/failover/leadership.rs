@@ -14,6 +14,7 @@ use tracing::{debug, info};
 
 use crate::base::peer_call::{ANY_SHARD, Call, call};
 use crate::cluster::health::Health;
+use crate::replica::departure::DepartureCause;
 use crate::replica::replicas::Replicas;
 use crate::replica::shard::inbox::InternalWork;
 use crate::replica::shard::message::ShardMessage;
@@ -95,8 +96,9 @@ pub(crate) fn least_lagging_node(raft: &Raft, nodes: impl IntoIterator<Item = No
     nodes.into_iter().filter_map(|node| Some((follower_lag(raft, node)?, node))).min().map(|(_, node)| node)
 }
 
-pub(crate) async fn transfer_leadership(raft: &Raft, to: NodeId) {
-    if let Err(error) = raft.trigger().transfer_leader(to).await {
+pub(crate) async fn transfer_leadership(replica: &Replica, to: NodeId, cause: DepartureCause) {
+    replica.expected_departure.note(*replica.raft.node_id(), cause);
+    if let Err(error) = replica.raft.trigger().transfer_leader(to).await {
         debug!(%error, "leadership transfer skipped: the group is shutting down");
     }
 }
@@ -115,10 +117,13 @@ pub(crate) async fn transfer_all_leaderships(replicas: &Replicas, peers: &PeerPo
     join_all(transfers).await;
 }
 
-pub(crate) async fn announce_stop(peers: &PeerPool) {
+pub(crate) async fn announce_stop(peers: &PeerPool, health: &Health) {
     let deadline = Instant::now() + CALL_TIMEOUT;
     let announce = |node| StoppingCall::send(peers, node, ANY_SHARD, &(), deadline);
     join_all(peers.connected_nodes().into_iter().map(announce)).await;
+
+    // Only this node knows why it has handed its shards over.
+    health.exchange_history(CALL_TIMEOUT).await;
 }
 
 async fn hand_over(replica: &Replica, peers: &PeerPool, health: &Health) {
@@ -134,7 +139,7 @@ async fn hand_over(replica: &Replica, peers: &PeerPool, health: &Health) {
         let successor = least_lagging_node(raft, healthy).or_else(|| least_lagging_node(raft, sick));
 
         if let Some(node) = successor.filter(|_| raft.is_leader()) {
-            transfer_leadership(raft, node).await;
+            transfer_leadership(replica, node, DepartureCause::Shutdown).await;
         }
         let transferred = leader.wait_for(|leader| leader.is_some_and(|leader| leader != *raft.node_id()));
         if timeout(TRANSFER_RETRY_INTERVAL, transferred).await.is_ok() {

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use crate::replica::departure::DepartureCause;
 use crate::replica::replicas::Replicas;
 
 /// Silence is counted in ticks, so the time in which this node could not read counts for little.
@@ -47,6 +48,19 @@ pub(crate) async fn run(
         if !silent.is_empty() || !silent_leaders.borrow().is_empty() {
             silent_leaders.send_replace(silent);
         }
+
+        // While the detection is suspended, the silence still causes the election, only later.
+        for leader in detector.unheard_leaders() {
+            note_silence(&replicas, leader);
+        }
+    }
+}
+
+fn note_silence(replicas: &Replicas, leader: NodeId) {
+    for replica in replicas.open_replicas() {
+        if *replica.leader_id_sender.borrow() == Some(leader) {
+            replica.expected_departure.note(leader, DepartureCause::Silent);
+        }
     }
 }
 
@@ -79,9 +93,11 @@ impl Detector {
             self.leaders.insert(leader, (read_count, silent_ticks));
         }
         self.wary_ticks = if is_late { WARY_TICKS } else { self.wary_ticks.saturating_sub(1) };
-        let silent =
-            self.leaders.iter().filter(|(_, (_, ticks))| self.wary_ticks == 0 && *ticks >= SILENT_TICKS_MIN);
-        silent.map(|(&leader, _)| leader).collect()
+        self.unheard_leaders().filter(|_| self.wary_ticks == 0).collect()
+    }
+
+    fn unheard_leaders(&self) -> impl Iterator<Item = NodeId> {
+        self.leaders.iter().filter(|(_, (_, ticks))| *ticks >= SILENT_TICKS_MIN).map(|(&leader, _)| leader)
     }
 }
 

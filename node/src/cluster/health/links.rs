@@ -41,6 +41,7 @@ impl Health {
         let mut probation = Probation::default();
         loop {
             sleep(TICK).await;
+            self.observe_nodes();
 
             let before = std::mem::replace(&mut counts, self.cluster_view.peers.stall_counts());
             let mut has_new_stall = false;

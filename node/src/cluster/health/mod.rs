@@ -1,6 +1,7 @@
 //! Tracks how well each node's disk, memory and links serve it, so that leaderships can avoid a sick node (ADR 37).
 
 mod disk;
+pub(crate) mod history;
 mod links;
 mod probation;
 
@@ -83,6 +84,7 @@ struct State {
     disk: DiskHealth,
     shortage: Option<Arc<str>>,
     links: LinkHealth,
+    observations: history::Observations,
     peer_reports: BTreeMap<NodeId, HealthReport>,
 }
 

@@ -24,6 +24,7 @@ use crate::cluster::membership::replica_change::ReplicaChangeStage;
 use crate::cluster::membership::state_machine_upgrade::fetch_supported_version;
 use crate::cluster::membership::status::STATUS_TIMEOUT;
 use crate::cluster::membership::{change_planner, change_warnings};
+use crate::cluster::view::STATUS_WAIT_MAX;
 use crate::replica::shard::clock::ClockReading;
 
 /// Maximum attempts to plan a request while concurrent requests keep changing the layout.
@@ -117,10 +118,12 @@ impl MembershipCoordinator {
         if layout.nodes.is_empty() {
             return Err(ChangeError::Unavailable("this node has not reached the cluster yet".to_owned()));
         }
-        let report_fetches = Vec::from_iter(layout.nodes.keys().map(|&node| self.fetch_report(node)));
+        let report_fetches = Vec::from_iter(
+            layout.nodes.keys().map(|&node| timeout(STATUS_WAIT_MAX, self.fetch_report(node))),
+        );
         let (progress, reports) = tokio::join!(self.progress(&layout), join_all(report_fetches));
         for (node, report) in layout.nodes.values_mut().zip(reports) {
-            if let Ok(report) = report {
+            if let Ok(Ok(report)) = report {
                 node.zone = report.node.zone;
                 node.role = report.node.role;
             }

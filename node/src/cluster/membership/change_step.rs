@@ -15,6 +15,7 @@ use crate::cluster::failover::leadership;
 use crate::cluster::journal_repair;
 use crate::cluster::membership::replica_change::ReplicaChangeStage;
 use crate::replica::Replica;
+use crate::replica::departure::DepartureCause;
 use crate::storage::order_archive::Archive;
 
 /// Maximum lag, in entries, at which a learner is promoted to voter.
@@ -93,7 +94,7 @@ impl LeaderView {
             }
             ChangeStep::TransferLeadership => {
                 if let Some(node) = leadership::least_lagging_node(raft, successors) {
-                    leadership::transfer_leadership(raft, node).await;
+                    leadership::transfer_leadership(replica, node, DepartureCause::Membership).await;
                 }
                 ReplicaChangeStage::TransferringLeadership
             }

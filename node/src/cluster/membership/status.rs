@@ -12,7 +12,7 @@ use raft::types::NodeId;
 use tokio::time::Instant;
 
 use crate::base::peer_call::{ANY_SHARD, Call, call};
-use crate::cluster::view::ClusterView;
+use crate::cluster::view::{ClusterView, STATUS_WAIT_MAX};
 use crate::replica::Replica;
 use crate::replica::replicas::ReplicaSlot;
 
@@ -70,7 +70,7 @@ impl ClusterView {
         let nodes = self.nodes();
         let mut http_addresses = BTreeMap::from([(own_id, self.config.http_address.clone())]);
         let peer_ids = nodes.into_iter().filter(|&node| node != own_id).collect();
-        for status in fetch_statuses(&self.peers, peer_ids, STATUS_TIMEOUT).await {
+        for status in fetch_statuses(&self.peers, peer_ids, STATUS_WAIT_MAX).await {
             http_addresses.insert(status.node, status.http_address);
             for (newest, reported) in members.values_mut().zip(status.shards) {
                 *newest = std::mem::take(newest).newer(reported.members.unwrap_or_default());

@@ -6,6 +6,7 @@
 //! later than the shard's members do. The merged result ([`merged_view`]) is only a routing hint: the node
 //! that receives a request checks that it is the leader.
 
+pub(crate) mod leader_changes;
 mod merged_view;
 pub(crate) mod peer_polling;
 pub(crate) mod report_feed;
@@ -17,6 +18,7 @@ use std::io;
 use std::ops::Deref;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use engine::ShardId;
 use raft::disk::Disk;
@@ -27,6 +29,7 @@ use raft::types::NodeId;
 use tokio::sync::watch;
 use tracing::warn;
 
+use self::leader_changes::LeaderChanges;
 use self::merged_view::MergedView;
 use self::report_feed::ReportFeed;
 use self::store::{ClusterViewStore, StoredClusterView};
@@ -34,6 +37,10 @@ use crate::base::config::Config;
 use crate::cluster::membership::layout::ClusterLayout;
 use crate::replica::replicas::{ReplicaSlot, Replicas};
 use crate::replica::shard::request::LeaderTerm;
+
+/// How long the cluster's status waits for a peer. One that hangs stays connected for longer, and an operator needs
+/// the status most at that time.
+pub(crate) const STATUS_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// This node's knowledge of the cluster. Clones share it.
 #[derive(Clone)]
@@ -53,6 +60,7 @@ pub struct Inner {
     pub(crate) peers: PeerPool,
     pub(crate) peer_registry: PeerRegistry,
     merged_view: Mutex<MergedView>,
+    leader_changes: Mutex<LeaderChanges>,
     /// Notified when the layout or the members of any shard change.
     change_notifier: watch::Sender<()>,
     report_feed: watch::Sender<ReportFeed>,
@@ -85,6 +93,7 @@ impl ClusterView {
             peers,
             peer_registry,
             merged_view: Mutex::new(MergedView::new(config)),
+            leader_changes: Mutex::default(),
             change_notifier: watch::Sender::new(()),
             report_feed: watch::Sender::new(ReportFeed::new(uuid::Uuid::new_v4().as_u64_pair().0)),
             store,
@@ -183,6 +192,10 @@ impl ClusterView {
 
     fn merged_view(&self) -> MutexGuard<'_, MergedView> {
         self.merged_view.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lock_leader_changes(&self) -> MutexGuard<'_, LeaderChanges> {
+        self.leader_changes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Copies the shard's reported leader, members and state machine version to `slot`, which requests use

@@ -112,6 +112,7 @@ impl ClusterView {
         let slots = reports.iter().filter_map(|report| self.replicas.slot(report.shard));
         for slot in slots {
             self.update_routing_slot(slot);
+            self.observe_leader(slot.shard);
         }
     }
 

@@ -1,6 +1,6 @@
 //! Formats products as text.
 
-use api_model::{ListPageJson, ProductJson, StockJson};
+use api_model::{ListPageJson, ProductJson, SaleShard, StockJson};
 use catalog::product::format_price;
 
 use crate::admin_client::table::{self, Table};
@@ -39,6 +39,10 @@ pub(super) fn format_list(products: ListPageJson<ProductJson>) -> String {
 }
 
 pub(super) fn format_product(product: ProductJson) -> String {
+    format_product_on_shards(product, &[])
+}
+
+pub(super) fn format_product_on_shards(product: ProductJson, shards: &[SaleShard]) -> String {
     let StockJson { total, available, held, sold, shortfall, .. } = product.current_stock;
     let rows = [
         ("product", product.id),
@@ -73,5 +77,9 @@ pub(super) fn format_product(product: ProductJson) -> String {
 
     let present_optional_rows = optional_rows.into_iter().filter_map(|(name, value)| Some((name, value?)));
     let metadata = product.metadata.iter().map(|(key, value)| ("metadata", format!("{key}={value}")));
-    table::render_labeled_values(rows.into_iter().chain(present_optional_rows).chain(metadata))
+    let shards = shards.iter().map(|SaleShard { id, leader }| match leader {
+        Some(leader) => ("shard", format!("{id}, led by node {leader}")),
+        None => ("shard", format!("{id}, without a leader")),
+    });
+    table::render_labeled_values(rows.into_iter().chain(present_optional_rows).chain(metadata).chain(shards))
 }
