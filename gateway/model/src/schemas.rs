@@ -61,7 +61,7 @@ pub fn time_input(example: &str) -> Object {
 
 /// A product id. `.` and `..` are excluded because clients remove them from URL paths.
 pub fn product_id() -> Object {
-    bounded_string(r"^(?!\.{1,2}$)[A-Za-z0-9_.-]*$", 64).examples(["sneaker.42"]).build()
+    bounded_string(r"^(?!\.{1,2}$)[A-Za-z0-9_.-]*$", 64).examples(["sample"]).build()
 }
 
 pub fn buyer_id() -> Object {
@@ -87,7 +87,7 @@ pub fn currency_input() -> Object {
 }
 
 pub fn product_group_id() -> Object {
-    bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["sneaker"]).build()
+    bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["sample"]).build()
 }
 
 pub fn name_in_group() -> Object {

@@ -22,6 +22,26 @@ pub(crate) fn router(
 ) -> Router {
     let mut table = RouteTable::new(context.clone(), route_set);
     table.start_section(
+        "Reservations",
+        "A reservation holds units for a buyer for a limited time. Its status moves from `held` through \
+         `paying` to `paid`, or ends as `expired` or `cancelled`.",
+    );
+    reservations::purchases::declare_routes(&mut table);
+    reservations::holds::declare_routes(&mut table);
+    reservations::carts::declare_routes(&mut table);
+    reservations::batch::declare_routes(&mut table);
+    reservations::edits::declare_routes(&mut table);
+
+    table.start_section(
+        "Payments",
+        "If a product's `payment` is `provider`, the payment provider collects the payment. If it is \
+         `external`, you collect the payment and report the result.",
+    );
+    reservations::payments::declare_routes(&mut table);
+    reservations::webhooks::declare_routes(&mut table);
+    reservations::external_payments::declare_routes(&mut table);
+
+    table.start_section(
         "Products",
         "Products are the items that you sell. Each has a price, a stock level and an optional sale \
          window.",
@@ -38,17 +58,6 @@ pub(crate) fn router(
     products::imports::declare_routes(&mut table);
     storefront::photos::declare_routes(&mut table);
     storefront::brand::declare_routes(&mut table);
-
-    table.start_section(
-        "Reservations",
-        "A reservation holds units for a buyer for a limited time. Its status moves from `held` through \
-         `paying` to `paid`, or ends as `expired` or `cancelled`.",
-    );
-    reservations::holds::declare_routes(&mut table);
-    reservations::carts::declare_routes(&mut table);
-    reservations::batch::declare_routes(&mut table);
-    reservations::edits::declare_routes(&mut table);
-    reservations::purchases::declare_routes(&mut table);
 
     table.start_section(
         "Fair access",
@@ -79,15 +88,6 @@ pub(crate) fn router(
          `shop.enabled` is true.",
     );
     sale_page::routes::declare_routes(&mut table, sale_pages);
-
-    table.start_section(
-        "Payments",
-        "If a product's `payment` is `provider`, the payment provider collects the payment. If it is \
-         `external`, you collect the payment and report the result.",
-    );
-    reservations::payments::declare_routes(&mut table);
-    reservations::webhooks::declare_routes(&mut table);
-    reservations::external_payments::declare_routes(&mut table);
 
     table.start_section(
         "Orders",

@@ -116,10 +116,8 @@ async fn request_examples_are_accepted() {
     let (fixture, mut checked_count) = (gateway_without_buyer_auth(), 0);
     let document = fetch_document(&fixture).await;
     fixture.create_product("phone", json!({})).await;
-    fixture
-        .create_product("boot", json!({"price": {"amount": 12900, "currency": "usd"}, "stock": 100}))
-        .await;
-    fixture.create_product("sneaker.42", json!({"waitlist": true})).await;
+    fixture.create_product("boot", json!({"price": {"amount": 1999, "currency": "usd"}, "stock": 100})).await;
+    fixture.create_product("sample", json!({"waitlist": true})).await;
     let order = fixture.buy("phone", "bob").await;
     for (route, operation) in operations(&document) {
         let schema = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
@@ -133,10 +131,10 @@ async fn request_examples_are_accepted() {
         let reservation = fixture.reserve("boot", &buyer).await;
         let (method, path) = route.split_once(' ').expect("route has a method and a path");
         let path = path
-            .replace("products/{id}", "products/sneaker.42")
+            .replace("products/{id}", "products/sample")
             .replace("orders/{id}", &format!("orders/{order}"))
             .replace("{id}", &reservation)
-            .replace("{group}", "sneaker")
+            .replace("{group}", "sample")
             .replace("{name}", "hall");
         let request = TestRequest::new(&fixture.app, method.parse().expect("valid method"), &path);
         let response =

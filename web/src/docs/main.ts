@@ -2,6 +2,7 @@
 
 import "rapidoc";
 import "./docs.css";
+import { fillUnusedValues, followReservation, type Operation, type Route } from "./examples";
 
 const DOCUMENT_URL = "/openapi.json";
 
@@ -23,11 +24,26 @@ const OPTIONS = {
     "scroll-behavior": "auto",
 };
 
-type Parameter = { required?: boolean; "x-fill-example"?: "no" };
+/** What a newcomer tries first. Each of these paths leads its section. */
+const LEADING_PATHS = [
+    "/v1/products/{id}/purchases",
+    "/v1/reservations/{id}/payment",
+    "/v1/products",
+    "/v1/products/{id}",
+    "/v1/products/{id}/stock",
+    "/v1/products/{id}/reservations",
+    "/v1/reservations/{id}",
+    "/v1/orders",
+    "/v1/orders/{id}",
+];
+
 type OpenApi = {
-    paths: Record<string, Record<string, { parameters?: Parameter[] }>>;
+    paths: Record<string, Record<string, Operation>>;
     components: { securitySchemes: Record<string, unknown> };
 };
+
+/** The viewer's own copy of the document, from which it renders each operation when the reader opens it. */
+type LoadedDocument = { tags: { paths: Route[] }[] };
 
 /** The part of Lit's API that RapiDoc's elements inherit. */
 type LitElement = HTMLElement & {
@@ -42,16 +58,30 @@ function withoutPatterns(key: string, value: unknown) {
 
 /** Adapts the document to the viewer. */
 function prepare(api: OpenApi): OpenApi {
-    const paths = Object.entries(api.paths);
-    const parameters = paths.flatMap(([, item]) => Object.values(item).flatMap((op) => op.parameters ?? []));
-    // A request would otherwise be sent with the example of every filter and precondition.
-    for (const parameter of parameters) if (!parameter.required) parameter["x-fill-example"] = "no";
+    fillUnusedValues(Object.values(api.paths).flatMap((item) => Object.values(item)));
+
     // Readers enter their token in the first form.
     const { token, ...otherSchemes } = api.components.securitySchemes;
     api.components.securitySchemes = { token, ...otherSchemes };
-    // Paths are in alphabetical order, which would put the rarely used routes of groups first.
-    const rank = (path: string) => Number(path.startsWith("/v1/groups/"));
-    return { ...api, paths: Object.fromEntries(paths.sort(([a], [b]) => rank(a) - rank(b))) };
+
+    const paths = Object.entries(api.paths).sort(([a], [b]) => rank(a) - rank(b));
+    return { ...api, paths: Object.fromEntries(paths) };
+}
+
+/** The document's paths are in alphabetical order, which would put the logo and the routes of groups first. */
+function rank(path: string): number {
+    if (LEADING_PATHS.includes(path)) return LEADING_PATHS.indexOf(path);
+    return LEADING_PATHS.length + Number(/^\/v1\/(brand|groups)\b/.test(path));
+}
+
+function followResponses(viewer: HTMLElement) {
+    let routes: Route[] = [];
+    viewer.addEventListener("spec-loaded", (event) => {
+        routes = (event as CustomEvent<LoadedDocument>).detail.tags.flatMap(({ paths }) => paths);
+    });
+    viewer.addEventListener("after-try", (event) => {
+        followReservation(routes, (event as CustomEvent<{ responseBody?: unknown }>).detail.responseBody);
+    });
 }
 
 /** Names the controls that the viewer leaves unlabelled, and lets the keyboard scroll its code blocks. */
@@ -110,6 +140,7 @@ async function show(app: HTMLElement) {
         if (!response.ok) throw new Error(`status ${response.status}`);
         const api = prepare(JSON.parse(await response.text(), withoutPatterns) as OpenApi);
         const viewer = element("rapi-doc", OPTIONS);
+        followResponses(viewer);
         status.replaceWith(viewer);
         viewer.loadSpec(api);
     } catch (error) {

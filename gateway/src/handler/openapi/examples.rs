@@ -6,7 +6,8 @@ use serde_json::{Map, Value, json};
 use super::client_schemas::referenced_name;
 use super::responses::JSON_MEDIA_TYPE;
 
-const PRODUCT_ID: &str = "sneaker.42";
+/// The product that `flashsale up` creates. The examples have its price and stock, so that they work there.
+const PRODUCT_ID: &str = "sample";
 pub(super) const RESERVATION_ID: &str = "01a2b246-ee57-7001-b742-9993a652a0b3";
 pub(super) const ORDER_ID: &str = "01a2b246-ee72-7001-9893-dd1f1ec90792";
 pub(super) const REFUND_ID: &str = "01a2b246-f65e-7001-85ba-8db68b4f09af";
@@ -56,8 +57,8 @@ fn with_overrides(mut object: Value, overrides: &Value) -> Value {
 
 fn request_examples() -> Vec<(&'static str, Value)> {
     let product = json!({
-        "name": "Sneaker, size 42", "sku": "SNK-42", "price": {"amount": 12900, "currency": "usd"},
-        "stock": 500, "max_per_buyer": 2, "hold_seconds": 600, "waitlist": true,
+        "name": "A sample", "sku": "SMP-1", "price": {"amount": 1999, "currency": "usd"},
+        "stock": 100, "max_per_buyer": 2, "hold_seconds": 600, "waitlist": true,
     });
     let batch_item = |buyer: &str, key: &str| json!({"product_id": PRODUCT_ID, "buyer_id": buyer, "idempotency_key": key, "quantity": 1});
     vec![
@@ -69,8 +70,8 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ),
         ("StockAdjustment", json!({"delta": 100, "reason": "Second delivery"})),
         ("Schedule", json!({"opens_at": "2026-11-27T18:00:00Z", "closes_at": "2026-11-29T18:00:00Z"})),
-        ("GroupPatch", json!({"title": "Winter sneaker", "listed": true})),
-        ("SignInRequest", json!({"email": "alice@shop.example", "group": "sneaker"})),
+        ("GroupPatch", json!({"title": "Winter sale", "listed": true})),
+        ("SignInRequest", json!({"email": "alice@shop.example", "group": "sample"})),
         (
             "SignInVerification",
             json!({"sign_in_id": "5f0c2a91-77d3-7000-8e41-0b6c3d92a1f7", "code": "48151623"}),
@@ -80,9 +81,9 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ("Purchase", json!({"quantity": 1, "reference": "cart-77", "payment_method": "pm_card_visa"})),
         ("ReservationPatch", json!({"charges": [{"type": "shipping", "amount": 500}]})),
         ("ContactRequest", json!({"name": "Alice", "email": "alice@shop.example", "country": "US"})),
-        ("Card", json!({"payment_method": "pm_card_visa", "expected_amount": 12900})),
-        ("Confirmation", json!({"amount": 12900, "currency": "usd", "payment_reference": "txn_8841"})),
-        ("RefundRequest", json!({"amount": 2000, "restock": false})),
+        ("Card", json!({"payment_method": "pm_card_visa", "expected_amount": 1999})),
+        ("Confirmation", json!({"amount": 1999, "currency": "usd", "payment_reference": "txn_8841"})),
+        ("RefundRequest", json!({"amount": 500, "restock": false})),
         ("ReturnRequest", json!({"quantity": 1})),
         ("OrderPatch", json!({"metadata": {"city": "Dresden"}})),
         ("AccessDescription", json!({"mode": "queue", "max_active": 200, "admission_seconds": 120})),
@@ -92,7 +93,7 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ("TokenRequest", json!({"name": "Support desk", "role": "support"})),
         ("QueuePatch", json!({"max_active": 400})),
         ("AdmissionRequest", json!({"buyer_ids": ["alice", "bob"]})),
-        ("QuotaDescription", json!({"capacity": 400, "products": [PRODUCT_ID]})),
+        ("QuotaDescription", json!({"capacity": 80, "products": [PRODUCT_ID]})),
         ("Cart", json!({"lines": [{"product_id": PRODUCT_ID, "quantity": 1}], "reference": "cart-77"})),
         ("GateDescription", json!({"origins": ["https://shop.example"], "max_active": 500})),
         ("GateEviction", json!({"address": "203.0.113.7"})),
@@ -107,10 +108,10 @@ fn request_examples() -> Vec<(&'static str, Value)> {
 }
 
 fn response_examples() -> Vec<(&'static str, Value)> {
-    let stock = json!({"total": 500, "available": 500, "held": 0, "sold": 0, "shortfall": 0, "version": 1});
+    let stock = json!({"total": 100, "available": 100, "held": 0, "sold": 0, "shortfall": 0, "version": 1});
     let product = json!({
-        "id": PRODUCT_ID, "name": "Sneaker, size 42", "sku": "SNK-42", "description": null, "image_url": null,
-        "price": {"amount": 12900, "currency": "usd"}, "stock": 500, "current_stock": stock, "status": "open",
+        "id": PRODUCT_ID, "name": "A sample", "sku": "SMP-1", "description": null, "image_url": null,
+        "price": {"amount": 1999, "currency": "usd"}, "stock": 100, "current_stock": stock, "status": "open",
         "max_per_buyer": 2, "max_per_buyer_in_group": null, "hold_seconds": 600, "opens_at": null,
         "closes_at": null, "payment": "provider", "lanes": 1, "metadata": {}, "buyer_can_edit": false,
         "require_charges": false, "waitlist": true, "offer_seconds": null, "revision": 1,
@@ -121,23 +122,23 @@ fn response_examples() -> Vec<(&'static str, Value)> {
     let adjustment = json!({
         "id": "01a2b246-f692-7001-8410-6415a216478b", "product_id": PRODUCT_ID, "delta": 100,
         "reason": "Second delivery", "created_at": "2026-11-27T18:20:00.000Z",
-        "stock": {"total": 600, "available": 100, "held": 12, "sold": 488, "shortfall": 0, "version": 1043},
+        "stock": {"total": 200, "available": 100, "held": 12, "sold": 88, "shortfall": 0, "version": 243},
     });
     let reservation = json!({
-        "id": RESERVATION_ID, "product_id": PRODUCT_ID, "buyer_id": "alice", "quantity": 1, "amount": 12900,
+        "id": RESERVATION_ID, "product_id": PRODUCT_ID, "buyer_id": "alice", "quantity": 1, "amount": 1999,
         "currency": "usd", "reference": "cart-77", "status": "held", "order_id": null, "payment": null,
         "metadata": {}, "charges": null, "created_at": CREATED_AT, "expires_at": "2026-11-27T18:10:02.711Z",
-        "lines": [{"product_id": PRODUCT_ID, "quantity": 1, "unit_amount": 12900}],
+        "lines": [{"product_id": PRODUCT_ID, "quantity": 1, "unit_amount": 1999}],
         "stream_url": format!("/v1/reservations/{RESERVATION_ID}/stream?ticket=AQAAAaKyR9i3tOudyFmVHHut6zdVDB9kSA"),
     });
     let order = json!({
-        "id": ORDER_ID, "reservation_id": RESERVATION_ID, "product_id": PRODUCT_ID, "sku": "SNK-42", "buyer_id": "alice",
-        "quantity": 1, "amount": 12900, "currency": "usd", "reference": "cart-77", "status": "confirmed",
-        "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1", "capture": "captured", "captured_amount": 12900,
+        "id": ORDER_ID, "reservation_id": RESERVATION_ID, "product_id": PRODUCT_ID, "sku": "SMP-1", "buyer_id": "alice",
+        "quantity": 1, "amount": 1999, "currency": "usd", "reference": "cart-77", "status": "confirmed",
+        "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1", "capture": "captured", "captured_amount": 1999,
         "refunded_amount": 0, "returned_quantity": 0, "dispute": null, "metadata": {}, "charges": null,
         "lines": [{
-            "product_id": PRODUCT_ID, "sku": "SNK-42", "quantity": 1, "unit_amount": 12900,
-            "returned_quantity": 0, "refunded_quantity": 0, "total_amount": 12900, "quantity_to_ship": 1,
+            "product_id": PRODUCT_ID, "sku": "SMP-1", "quantity": 1, "unit_amount": 1999,
+            "returned_quantity": 0, "refunded_quantity": 0, "total_amount": 1999, "quantity_to_ship": 1,
         }],
         "created_at": "2026-11-27T18:01:15.204Z", "number": "1EC90792", "buyer_name": null,
     });
@@ -146,7 +147,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         "created_at": "2026-11-27T18:01:15.630Z",
     });
     let refund = json!({
-        "id": REFUND_ID, "order_id": ORDER_ID, "amount": 2000, "currency": "usd",
+        "id": REFUND_ID, "order_id": ORDER_ID, "amount": 500, "currency": "usd",
         "restock": false, "status": "pending", "failure_reason": null, "source": "api", "lines": [],
         "created_at": "2026-12-04T10:12:44.766Z",
     });
@@ -162,10 +163,10 @@ fn response_examples() -> Vec<(&'static str, Value)> {
         ("Product", product),
         (
             "Stock",
-            json!({"total": 500, "available": 137, "held": 41, "sold": 322, "shortfall": 0, "version": 712}),
+            json!({"total": 100, "available": 37, "held": 11, "sold": 52, "shortfall": 0, "version": 132}),
         ),
         ("Adjustment", adjustment),
-        ("GroupChange", json!({"group": "sneaker", "products": 8, "changed": 8, "skipped": 0})),
+        ("GroupChange", json!({"group": "sample", "products": 1, "changed": 1, "skipped": 0})),
         ("Reservation", reservation),
         ("BatchResults", json!({"results": batch_results})),
         ("Order", order),
@@ -179,14 +180,14 @@ fn response_examples() -> Vec<(&'static str, Value)> {
 
 /// Returns the example responses about queues, waitlists and draws.
 fn access_examples() -> [(&'static str, Value); 5] {
-    let group_settings = json!({"group": "sneaker", "mode": "queue", "draw": null, "waitlisted": 0, "queue": queue_example(200)});
+    let group_settings = json!({"group": "sample", "mode": "queue", "draw": null, "waitlisted": 0, "queue": queue_example(200)});
     let queue_entry = json!({
-        "group": "sneaker", "status": "waiting", "state": "admitting", "position": 412, "ahead": 411,
+        "group": "sample", "status": "waiting", "state": "admitting", "position": 412, "ahead": 411,
         "estimated_wait_seconds": 180, "poll_after_seconds": 30, "expires_at": null, "opens_at": null,
         "stock_unlikely_to_last": false, "message": null,
     });
     let queue_status = json!({
-        "group": "sneaker", "mode": "queue", "state": "admitting", "waiting": 1840, "admitted_total": 360,
+        "group": "sample", "mode": "queue", "state": "admitting", "waiting": 1840, "admitted_total": 360,
         "estimated_wait_seconds": 810, "stock_unlikely_to_last": true, "opens_at": null, "message": null,
     });
     let waitlist_entry = json!({
@@ -194,7 +195,7 @@ fn access_examples() -> [(&'static str, Value); 5] {
         "reservation_id": null, "expires_at": null,
     });
     let draw_entry = json!({
-        "group": "sneaker", "product_id": PRODUCT_ID, "quantity": 1, "status": "entered", "reservation_id": null,
+        "group": "sample", "product_id": PRODUCT_ID, "quantity": 1, "status": "entered", "reservation_id": null,
         "ticket": "5d006adcc68dd2546194c39053cd60f20260715ce8416ae1fdea1363dd48afe9", "expires_at": null,
     });
     [
@@ -218,7 +219,7 @@ fn queue_example(max_active: u32) -> Value {
 fn response_overrides(operation_id: &str) -> Option<Value> {
     let payment = |status: &str| {
         json!({
-            "status": status, "try": 1, "amount": 12900, "pay_by": "2026-11-27T18:20:02.711Z",
+            "status": status, "try": 1, "amount": 1999, "pay_by": "2026-11-27T18:20:02.711Z",
             "next_action": null, "error": null,
         })
     };
@@ -227,7 +228,7 @@ fn response_overrides(operation_id: &str) -> Option<Value> {
         "pause_product" => json!({"status": "paused", "revision": 2}),
         "archive_product" => json!({"status": "archived", "revision": 2}),
         "update_queue" => json!({"queue": queue_example(400)}),
-        "update_reservation" => json!({"amount": 13400, "charges": [{"type": "shipping", "amount": 500}]}),
+        "update_reservation" => json!({"amount": 2499, "charges": [{"type": "shipping", "amount": 500}]}),
         "cancel_reservation" => json!({"status": "cancelled"}),
         "pay_reservation" | "purchase" => json!({"status": "paying", "payment": payment("queued")}),
         "abandon_payment" => json!({"status": "paying", "payment": payment("cancelling")}),
