@@ -40,7 +40,7 @@ async fn sell_until_the_leader_stalls(cluster: &Cluster) {
 async fn buyer_who_is_told_of_the_admission_is_not_refused() {
     let settings = ClusterSettings { shard_count: 1, segment_bytes: 64 << 20, ..ClusterSettings::default() };
     let mut cluster = Cluster::prepare(settings);
-    cluster.install_proxies().await;
+    cluster.install_proxies();
     cluster.set_sync_delay(1, Duration::ZERO);
     cluster.start_all().await;
     cluster.leader_among(0, &[1]).await;

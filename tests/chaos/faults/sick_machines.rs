@@ -19,7 +19,7 @@ const OBSERVATION_TIME: Duration = Duration::from_secs(8);
 /// Starts three nodes that lead one shard each.
 async fn start(settings: ClusterSettings) -> Cluster {
     let mut cluster = Cluster::prepare(settings);
-    cluster.install_proxies().await;
+    cluster.install_proxies();
     for node in NODE_IDS {
         cluster.set_sync_delay(node, Duration::ZERO);
     }

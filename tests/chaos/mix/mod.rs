@@ -77,7 +77,7 @@ impl RandomFaultRun {
             ..ClusterSettings::with_small_log()
         });
         let payments = CardPayments::prepare(&cluster).await;
-        cluster.install_proxies().await;
+        cluster.install_proxies();
         cluster.install_clocks();
         cluster.start_all().await;
         let probe = AvailabilityProbe::start(&cluster).await;

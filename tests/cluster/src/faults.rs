@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use relay::LinkState;
 use rustix::process::Signal;
 
 use crate::api::ShardState;
 use crate::cli::CliOutput;
 use crate::local_cluster::Cluster;
-use crate::network::LinkState;
 use crate::settings::NODE_IDS;
 use crate::wait::wait_until_some;
 

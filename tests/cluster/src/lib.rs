@@ -19,7 +19,6 @@ mod load;
 mod local_cluster;
 mod machine_share;
 mod membership_changes;
-mod network;
 mod node;
 mod order;
 mod payment_provider;
@@ -54,7 +53,6 @@ pub use ledger_intent::LedgerIntent;
 pub use load::{BuyerLoad, LoadProfile, run_one_buyer};
 pub use local_cluster::Cluster;
 pub use machine_share::MachineShare;
-pub use network::LinkState;
 pub use node::THREADS_VARIABLE;
 pub use order::{Order, list_orders, timestamp_field};
 pub use payment_provider::PaymentProviderSimulator;
@@ -62,6 +60,7 @@ pub use payment_provider_api::{ProviderApi, ProviderApiResponse, provider_event_
 pub use product::{Product, UNIT_PRICE_CENTS, shard_of};
 pub use randomness_beacon::TestRandomnessBeacon;
 pub use raw_connection::{RawConnection, raw_request};
+pub use relay::LinkState;
 pub use reservation_attempt::{
     HoldState, ReservationAttempt, ReservationOutcome, count_granted, count_unknown_outcomes,
 };

@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use engine::ProductId;
+use relay::ProxyNetwork;
 use tempfile::TempDir;
 
 use crate::api::Api;
@@ -15,7 +16,6 @@ use crate::client::ClusterClient;
 use crate::environment::{self, flashsale_binary};
 use crate::failure_report::{self, Timeline};
 use crate::machine_share::ClusterPermit;
-use crate::network::ProxyNetwork;
 use crate::node::Node;
 use crate::settings::{ADMIN_TOKEN, ClusterPorts, ClusterSettings, NodeRole, TLS_DIRECTORY};
 use crate::tls::{TlsProxy, run_certs_command};
@@ -65,16 +65,17 @@ impl Cluster {
     /// Starts a cluster with proxied peer connections, so that [`Cluster::set_link`] can disrupt them.
     pub async fn start_with_proxies(settings: ClusterSettings) -> Cluster {
         let mut cluster = Cluster::prepare(settings);
-        cluster.install_proxies().await;
+        cluster.install_proxies();
         cluster.start_all().await;
         cluster
     }
 
     /// Routes the connections between the cluster's initial nodes through proxies. Call this before starting
     /// any node.
-    pub async fn install_proxies(&mut self) {
+    pub fn install_proxies(&mut self) {
         let nodes = self.settings.initial_nodes();
-        let network = ProxyNetwork::start(&nodes, self.ports, self.seed).await;
+        let addresses = nodes.iter().map(|&node| (node, self.ports.peer_address(node))).collect();
+        let network = ProxyNetwork::start(&addresses, self.seed).expect("free ports");
         nodes.iter().for_each(|&node| self.node(node).add_env(network.proxy_env_vars(node)));
         self.network = Some(network);
     }

@@ -1,21 +1,22 @@
-//! Network fault injection. Each ordered pair of nodes has its own TCP proxy, so each link can be
-//! disconnected, blocked, delayed, throttled or made lossy independently.
+//! Network fault injection for the tests, `flashsale chaos` and the demo. Each ordered pair of nodes has its own TCP
+//! proxy, so each link can be disconnected, blocked, delayed, throttled or made lossy independently.
 
+use std::collections::BTreeMap;
+use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
-
-use crate::rng::TestRng;
-use crate::settings::ClusterPorts;
 
 /// Maximum size of a forwarded chunk.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -26,6 +27,9 @@ const BUFFERED_CHUNKS_MAX: usize = 256;
 const RETRANSMIT_MS_MIN: u64 = 40;
 const RETRANSMIT_JITTER_MS: u64 = 160;
 const SMALL_PACKET_BYTES_MAX: usize = 1_400;
+const LISTEN_BACKLOG: u32 = 128;
+/// Keeps a lack of file descriptors from causing a busy loop.
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// Simulated condition of a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -71,7 +75,7 @@ impl LinkState {
 
 /// The proxies of all links in a cluster.
 #[derive(Debug)]
-pub(crate) struct ProxyNetwork {
+pub struct ProxyNetwork {
     links: Vec<LinkProxy>,
     fault_counts: Arc<LinkFaultCounts>,
 }
@@ -90,30 +94,37 @@ struct LinkProxy {
     to: u64,
     address: SocketAddr,
     state: watch::Sender<LinkState>,
+    is_listening: watch::Sender<bool>,
     task: JoinHandle<()>,
 }
 
 impl ProxyNetwork {
-    /// Starts a healthy proxy for each ordered pair of nodes.
-    pub(crate) async fn start(node_ids: &[u64], ports: ClusterPorts, seed: u64) -> ProxyNetwork {
-        let (mut links, fault_counts) = (Vec::new(), Arc::<LinkFaultCounts>::default());
-        for &from in node_ids {
-            for &to in node_ids.iter().filter(|&&to| to != from) {
-                let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
-                let address = listener.local_addr().expect("listener is bound");
+    /// Starts a healthy proxy on loopback for each ordered pair of nodes.
+    pub fn start(peer_addresses: &BTreeMap<u64, SocketAddr>, seed: u64) -> io::Result<ProxyNetwork> {
+        let mut network = ProxyNetwork { links: Vec::new(), fault_counts: Arc::default() };
+        let mut rng = StdRng::seed_from_u64(seed);
+        for &from in peer_addresses.keys() {
+            for (&to, &target_address) in peer_addresses.iter().filter(|&(&to, _)| to != from) {
+                let listener = reserve((Ipv4Addr::LOCALHOST, 0).into())?.listen(LISTEN_BACKLOG)?;
+                let address = listener.local_addr()?;
+
                 let state = watch::Sender::new(LinkState::Healthy);
-                let rng = TestRng::new(seed, 100 * from + to);
-                let shaper =
-                    TrafficShaper { state: state.subscribe(), rng, fault_counts: Arc::clone(&fault_counts) };
-                let accept_loop = accept_connections(listener, ports.peer_address(to), shaper);
-                links.push(LinkProxy { from, to, address, state, task: tokio::spawn(accept_loop) });
+                let is_listening = watch::Sender::new(true);
+                let shaper = TrafficShaper {
+                    state: state.subscribe(),
+                    rng: StdRng::from_rng(&mut rng),
+                    fault_counts: Arc::clone(&network.fault_counts),
+                };
+                let port = Port { address, listener: Some(listener), is_listening: is_listening.subscribe() };
+                let task = tokio::spawn(accept_connections(port, target_address, shaper));
+                network.links.push(LinkProxy { from, to, address, state, is_listening, task });
             }
         }
-        ProxyNetwork { links, fault_counts }
+        Ok(network)
     }
 
     /// Returns the environment variables that make `node` connect to its peers through the proxies.
-    pub(crate) fn proxy_env_vars(&self, node: u64) -> Vec<(String, String)> {
+    pub fn proxy_env_vars(&self, node: u64) -> Vec<(String, String)> {
         let outgoing = self.links.iter().filter(|link| link.from == node);
         outgoing
             .map(|link| (format!("FLASHSALE__NODE__{}__PEER__ADVERTISE", link.to), link.address.to_string()))
@@ -121,13 +132,21 @@ impl ProxyNetwork {
     }
 
     /// Returns how many chunks simulated loss has delayed, and how many connections were reset.
-    pub(crate) fn fault_counts(&self) -> (u64, u64) {
+    pub fn fault_counts(&self) -> (u64, u64) {
         (self.fault_counts.delayed_chunks.load(Relaxed), self.fault_counts.resets.load(Relaxed))
     }
 
-    pub(crate) fn set_link_state(&self, from: u64, to: u64, state: LinkState) {
+    pub fn set_link_state(&self, from: u64, to: u64, state: LinkState) {
         let link = self.links.iter().find(|link| (link.from, link.to) == (from, to)).expect("link exists");
         link.state.send_replace(state);
+    }
+
+    /// Accepts or refuses new connections to `node`. Peers recognize an exit by a refused connection (ADR 20), so a proxy
+    /// that went on accepting them would slow down the failover.
+    pub fn set_listening(&self, node: u64, is_listening: bool) {
+        for link in self.links.iter().filter(|link| link.to == node) {
+            link.is_listening.send_replace(is_listening);
+        }
     }
 }
 
@@ -138,22 +157,25 @@ impl Drop for ProxyNetwork {
 }
 
 /// Applies a link's state to its traffic.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct TrafficShaper {
     state: watch::Receiver<LinkState>,
-    rng: TestRng,
+    rng: StdRng,
     fault_counts: Arc<LinkFaultCounts>,
 }
 
 impl TrafficShaper {
     /// Returns a copy with its own random stream.
     fn fork(&mut self) -> TrafficShaper {
-        let rng = TestRng::new(self.rng.next_below(u64::MAX), 0);
-        TrafficShaper { rng, ..self.clone() }
+        TrafficShaper {
+            state: self.state.clone(),
+            rng: StdRng::from_rng(&mut self.rng),
+            fault_counts: Arc::clone(&self.fault_counts),
+        }
     }
 
     async fn wait_until_disconnected(&mut self) {
-        // An error means that the test has dropped the `ProxyNetwork`. Treat that as a disconnection too.
+        // An error means that the `ProxyNetwork` was dropped. Treat that as a disconnection too.
         drop(self.state.wait_for(|state| *state == LinkState::Disconnected).await);
     }
 
@@ -193,15 +215,15 @@ impl TrafficShaper {
         let (now, state) = (Instant::now(), *self.state.borrow());
         match state {
             LinkState::Delayed(delay) => Some(now + delay),
-            LinkState::Lossy { reset_permille, .. } if self.rng.next_below(1_000) < reset_permille => {
+            LinkState::Lossy { reset_permille, .. } if self.rng.random_range(0..1_000) < reset_permille => {
                 self.fault_counts.resets.fetch_add(1, Relaxed);
                 None
             }
-            LinkState::Lossy { lost_percent, .. } if self.rng.next_below(100) < lost_percent => {
+            LinkState::Lossy { lost_percent, .. } if self.rng.random_range(0..100) < lost_percent => {
                 self.fault_counts.delayed_chunks.fetch_add(1, Relaxed);
                 Some(
                     now + Duration::from_millis(
-                        RETRANSMIT_MS_MIN + self.rng.next_below(RETRANSMIT_JITTER_MS),
+                        RETRANSMIT_MS_MIN + self.rng.random_range(0..RETRANSMIT_JITTER_MS),
                     ),
                 )
             }
@@ -210,12 +232,48 @@ impl TrafficShaper {
     }
 }
 
+/// A proxy's port, which can refuse connections for a while.
+struct Port {
+    address: SocketAddr,
+    listener: Option<TcpListener>,
+    is_listening: watch::Receiver<bool>,
+}
+
+impl Port {
+    async fn accept(&mut self) -> io::Result<TcpStream> {
+        loop {
+            if let Some(listener) = &self.listener {
+                tokio::select! {
+                    accepted = listener.accept() => return Ok(accepted?.0),
+                    _ = self.is_listening.wait_for(|is_listening| !is_listening) => {}
+                }
+            }
+
+            self.listener = None;
+            let socket = reserve(self.address)?;
+            self.is_listening.wait_for(|&is_listening| is_listening).await.map_err(io::Error::other)?;
+            self.listener = Some(socket.listen(LISTEN_BACKLOG)?);
+        }
+    }
+}
+
+/// Returns a socket that refuses connections, and keeps outgoing connections from taking its port.
+fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
+}
+
 /// Proxies every accepted connection to `target_address`. Aborting this task also closes the connections.
-async fn accept_connections(listener: TcpListener, target_address: SocketAddr, mut shaper: TrafficShaper) {
+async fn accept_connections(mut port: Port, target_address: SocketAddr, mut shaper: TrafficShaper) {
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
-        let Ok((client, _)) = listener.accept().await else { continue };
+        let Ok(client) = port.accept().await else {
+            tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+            continue;
+        };
         if *shaper.state.borrow() != LinkState::Disconnected {
             connections.spawn(proxy_connection(client, target_address, shaper.fork()));
         }
@@ -246,7 +304,7 @@ async fn relay(
     mut shaper: TrafficShaper,
 ) {
     let (sender, mut chunks) = mpsc::channel::<(Instant, Vec<u8>)>(BUFFERED_CHUNKS_MAX);
-    let mut write_shaper = shaper.clone();
+    let mut write_shaper = shaper.fork();
     let read = async {
         let mut buffer = vec![0; CHUNK_BYTES];
         while let Ok(bytes_read) = from.read(&mut buffer).await {
