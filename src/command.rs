@@ -8,6 +8,7 @@ use clap::{Parser, Subcommand};
 use cli::admin_client;
 use cli::backup;
 use cli::certs;
+use cli::chaos;
 use cli::config_check;
 use cli::draw_verify;
 use cli::init;
@@ -58,6 +59,7 @@ pub(crate) struct CommandLine {
 enum Command {
     Demo(demo::Args),
     Up(up::Args),
+    Chaos(chaos::Args),
     Init(Box<init::Args>),
     Serve(ServeArgs),
     /// Inspects a configuration file.
@@ -151,6 +153,7 @@ impl CommandLine {
         match self.command {
             Command::Demo(args) => block_on(demo::run(&args)),
             Command::Up(args) => block_on(up::run(&args, BUILD_WARNING)),
+            Command::Chaos(args) => block_on(chaos::run(args)),
             Command::Serve(args) => run_node(&args),
             Command::Config(ConfigCommand::Check(args)) => block_on(config_check::run(&args)),
             Command::Init(args) => Ok(init::run(*args)?),

@@ -27,6 +27,8 @@ pub(crate) enum CliError {
     #[error(transparent)]
     UpCommand(#[from] cli::up::Error),
     #[error(transparent)]
+    Chaos(#[from] cli::chaos::Error),
+    #[error(transparent)]
     PaymentSimulator(#[from] cli::payment_simulator::Error),
     #[error(transparent)]
     Demo(#[from] load::demo::Error),
@@ -56,6 +58,7 @@ impl CliError {
             CliError::Backup(error) => error.is_usage_error(),
             CliError::Certs(error) => error.is_usage_error(),
             CliError::UpCommand(error) => error.is_usage_error(),
+            CliError::Chaos(error) => error.is_usage_error(),
             CliError::PaymentSimulator(error) => error.is_usage_error(),
             CliError::Demo(error) => error.is_usage_error(),
             CliError::Rehearse(error) => error.is_usage_error(),

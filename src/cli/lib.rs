@@ -3,6 +3,8 @@
 pub mod admin_client;
 pub mod backup;
 pub mod certs;
+pub mod chaos;
+pub mod cluster_watch;
 pub mod config_check;
 pub mod draw_verify;
 pub mod init;

@@ -9,27 +9,28 @@ use draw::LocalRelay;
 use futures_util::future::select_all;
 use rustix::process::Signal;
 use simulator::RunningSimulator;
-use tokio::time::timeout;
 
+use super::faults::ActiveFaults;
 use super::node::NodeProcess;
 use super::{
     ClusterDir, ClusterPorts, Error, LocalClusterOptions, PaymentSimulatorOptions, cluster_config,
     payment_simulator, randomness_beacon,
 };
 use crate::admin_client::{ApiClient, ApiRequest};
+use crate::cluster_watch::{ClusterWatch, check_leaders};
 use crate::output;
 
 /// Startup timeout, which allows for crash recovery and replaying long logs.
 const READY_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// How long a node may take to stop before it is killed.
-const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A cluster of child processes, which are killed on drop.
 pub struct LocalCluster {
     pub cluster_dir: ClusterDir,
     pub ports: ClusterPorts,
+    /// The running nodes, by id.
     pub nodes: Vec<NodeProcess>,
+    pub(super) faults: ActiveFaults,
     pub admin_token: Secret,
     pub viewer_token: Secret,
     pub payment_simulator: RunningSimulator,
@@ -102,13 +103,11 @@ impl LocalCluster {
             tracing::warn!(%error, "cannot set the scheduling policy; nodes will preempt each other and use more CPU time");
         }
 
-        let nodes = (1..=ports.node_count)
-            .map(|id| NodeProcess::start(&cluster_dir, id, ports.http_address(id), uses_tls));
-        let nodes = nodes.collect::<Result<_, _>>()?;
-        Ok(LocalCluster {
+        let mut cluster = LocalCluster {
             cluster_dir,
             ports,
-            nodes,
+            nodes: Vec::new(),
+            faults: ActiveFaults::default(),
             admin_token,
             viewer_token,
             payment_simulator: running_simulator,
@@ -116,17 +115,25 @@ impl LocalCluster {
             ca_path,
             has_sale_page,
             needs_token: !matches!(config.auth.buyers, BuyerAuthConfig::Open),
-        })
+        };
+        if options.has_relay {
+            cluster.start_relay()?;
+        }
+        for id in ports.node_ids() {
+            cluster.start_node(id)?;
+        }
+        Ok(cluster)
     }
 
-    /// Restarts a node that has exited.
-    pub fn restart(&mut self, id: u64) -> Result<(), Error> {
-        let node =
-            NodeProcess::start(&self.cluster_dir, id, self.ports.http_address(id), self.ca_path.is_some())?;
-        match self.nodes.iter_mut().find(|old| old.id == id) {
-            Some(old) => *old = node,
-            None => self.nodes.push(node),
-        }
+    /// Starts a node that is not running.
+    pub(super) fn start_node(&mut self, id: u64) -> Result<(), Error> {
+        let address = self.ports.http_address(id);
+        let relay = self.faults.relay.as_ref();
+        let node = NodeProcess::start(&self.cluster_dir, id, address, self.ca_path.is_some(), relay)?;
+
+        self.nodes.push(node);
+        self.nodes.sort_by_key(|node| node.id);
+        self.set_relay_listening(id, true);
         Ok(())
     }
 
@@ -134,7 +141,7 @@ impl LocalCluster {
         self.nodes.iter_mut().find(|node| node.id == id)
     }
 
-    /// Returns an admin client for all nodes.
+    /// Returns an admin client for all running nodes.
     pub fn api_client(&self) -> Result<ApiClient, Error> {
         let urls: Vec<String> = self.nodes.iter().map(NodeProcess::url).collect();
         Ok(ApiClient::new(&urls, Some(self.admin_token.clone()), self.ca_path.as_deref())?)
@@ -145,10 +152,18 @@ impl LocalCluster {
         Ok(ApiClient::new(&[node.url()], Some(self.admin_token.clone()), self.ca_path.as_deref())?)
     }
 
+    /// Starts to follow the status, through the nodes that run now.
+    pub fn watch(&self) -> Result<ClusterWatch, Error> {
+        Ok(ClusterWatch::start(self.api_client_per_node()?))
+    }
+
+    fn api_client_per_node(&self) -> Result<Vec<ApiClient>, Error> {
+        self.nodes.iter().map(|node| self.api_client_for(node)).collect()
+    }
+
     /// Waits until every node responds and every shard has a leader. Fails if a node exits first.
     pub async fn wait_ready(&mut self) -> Result<(), Error> {
-        let api_clients =
-            self.nodes.iter().map(|node| self.api_client_for(node)).collect::<Result<Vec<_>, _>>()?;
+        let api_clients = self.api_client_per_node()?;
         tokio::select! {
             ready = poll_until_ready(&api_clients) => ready,
             (node, status) = self.next_exit() => {
@@ -163,7 +178,7 @@ impl LocalCluster {
     pub async fn wait_for_log_allocation(&self) {
         let started_at = Instant::now();
         for node in &self.nodes {
-            let segment = self.cluster_dir.file_path(&format!("node-{}/log/unfinished", node.id));
+            let segment = self.cluster_dir.node_data_path(node.id).join("log/unfinished");
             while segment.exists() && started_at.elapsed() < READY_TIMEOUT {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
@@ -183,20 +198,20 @@ impl LocalCluster {
     }
 
     /// Stops the nodes with SIGTERM, then stops the payment provider simulator. Kills the nodes that do not
-    /// stop within `STOP_TIMEOUT`, and returns their ids.
+    /// stop in time, and returns their ids.
     pub async fn stop(mut self) -> Vec<u64> {
+        self.lift_faults();
         for node in self.nodes.iter() {
             node.send_signal(Signal::TERM);
         }
+
         let mut killed = Vec::new();
         for node in &mut self.nodes {
-            if timeout(STOP_TIMEOUT, node.wait()).await.is_err() {
-                node.send_signal(Signal::KILL);
+            if node.wait_or_kill().await {
                 killed.push(node.id);
-                // SIGKILL cannot be ignored, so this needs no timeout.
-                let _ = node.wait().await;
             }
         }
+
         // The simulator needs no flush: it has already saved every request that it acknowledged.
         self.payment_simulator.shutdown().await;
         killed
@@ -223,8 +238,8 @@ async fn not_ready_reason(api_clients: &[ApiClient]) -> Option<String> {
         match api.call(ApiRequest::get("/v1/cluster")).await.and_then(|reply| reply.json::<ClusterStatus>()) {
             Err(error) => return Some(error.to_string()),
             Ok(status) => {
-                if let Some(shard) = status.shards.iter().find(|shard| shard.leader.is_none()) {
-                    return Some(format!("shard {} has no leader", shard.id));
+                if let Err(reason) = check_leaders(&status) {
+                    return Some(reason);
                 }
             }
         }

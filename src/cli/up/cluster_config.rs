@@ -38,6 +38,10 @@ pub struct LocalClusterOptions {
     pub replica_count: Option<u16>,
     /// The URL that receives webhook events.
     pub webhook_url: Option<Uri>,
+    /// Whether the nodes reach each other through the relay from the start, so that one can be isolated.
+    pub has_relay: bool,
+    /// Whether a node that loses its data again and again rejoins almost at once, instead of backing off for minutes.
+    pub heals_repeatedly: bool,
 }
 
 /// Returns the contents of `cluster.toml`.
@@ -63,11 +67,12 @@ pub(super) fn render_cluster_toml(
     };
     let webhook = options.webhook_url.as_ref().map(webhook_section).unwrap_or_default();
     let replicas = options.replica_count.map(|count| format!("replicas = {count}\n")).unwrap_or_default();
-    let nodes: String = (1..=ports.node_count).map(|node| node_section(ports, node)).collect();
+    let heal_after = if options.heals_repeatedly { "auto_heal_after = \"10s\"\n" } else { "" };
+    let nodes: String = ports.node_ids().map(|node| node_section(ports, node)).collect();
 
     format!(
         "# Written by `flashsale up` each time it starts.\n\n\
-         [cluster]\nname = \"local\"\nauto_heal = true\n{replicas}\n\
+         [cluster]\nname = \"local\"\nauto_heal = true\n{heal_after}{replicas}\n\
          [storage]\ndata = \".\"\n\n\
          [auth]\nbuyers = \"{buyers}\"\n\n\
          [auth.tokens]\nviewer = [\"file:viewer.token\"]\nservice = [\"file:service.token\"]\n\

@@ -12,11 +12,12 @@ use crate::backup::private_files;
 
 /// The size of a new local cluster, unless `--nodes` is given.
 pub const DEFAULT_NODE_COUNT: u64 = 3;
+pub(crate) const DEFAULT_DIRECTORY: &str = "flashsale-local";
 pub(super) const NODE_COUNT_MAX: u64 = 32;
 
 /// The files that `up` writes, besides [`managed_dirs`] and the nodes' logs. `up` deletes only these files,
 /// directories and logs.
-const MANAGED_FILES: [&str; 12] = [
+const MANAGED_FILES: [&str; 13] = [
     "cluster.toml",
     "admin.token",
     "service.token",
@@ -28,8 +29,10 @@ const MANAGED_FILES: [&str; 12] = [
     WEBHOOK_KEY_FILE,
     RANDOMNESS_BEACON_KEY_FILE,
     RANDOMNESS_BEACON_INFO_FILE,
+    CONTROL_SOCKET_FILE,
     LOCK_FILE,
 ];
+pub(super) const CONTROL_SOCKET_FILE: &str = "up.sock";
 const LOCK_FILE: &str = "up.lock";
 pub(super) const WEBHOOK_KEY_FILE: &str = "webhook.key";
 pub(super) const RANDOMNESS_BEACON_KEY_FILE: &str = "beacon.key";
@@ -99,8 +102,7 @@ impl ClusterDir {
 
     /// Returns the numbers of nodes and replicas of the previous run, or `None` if no node has data.
     fn stored_cluster_size(&self) -> Option<(u64, u16)> {
-        let highest_node_id =
-            (1..=NODE_COUNT_MAX).rfind(|node| self.file_path(&format!("node-{node}")).exists())?;
+        let highest_node_id = (1..=NODE_COUNT_MAX).rfind(|node| self.node_data_path(*node).exists())?;
         // Also count the nodes in the configuration file, because the previous run may have stopped before
         // every node had created its directory.
         let text = std::fs::read_to_string(self.config_path()).unwrap_or_default();
@@ -114,6 +116,14 @@ impl ClusterDir {
                 .and_then(|count| count.try_into().ok())
                 .unwrap_or_else(|| default_replica_count(node_count)),
         ))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) fn node_data_path(&self, node: u64) -> PathBuf {
+        self.file_path(&format!("node-{node}"))
     }
 
     pub fn file_path(&self, name: &str) -> PathBuf {

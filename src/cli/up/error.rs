@@ -61,6 +61,36 @@ pub enum Error {
     Certs(#[from] crate::certs::Error),
     #[error("all nodes have exited")]
     AllNodesExited,
+    #[error("cannot start the relay between the nodes: {source}")]
+    RelayStart { source: std::io::Error },
+    #[error("`up` did not start a node {node}; the highest id is {node_count}")]
+    UnknownNode { node: u64, node_count: u64 },
+    #[error("--leader-of {id}: there is no such product or group; `flashsale product list` shows the ids")]
+    UnknownSale { id: String },
+    #[error("--leader-of {id}: {reason}; name a node by its id, or run `flashsale chaos undo`")]
+    NoLeader { id: String, reason: String },
+    #[error("node {node} is not running; `flashsale chaos undo` starts it")]
+    NodeNotRunning { node: u64 },
+    #[error("node {node} has no data in {path}, and `up` deletes nothing elsewhere")]
+    NothingToWipe { node: u64, path: PathBuf },
+    #[error(
+        "wiping node {node} could lose data for good, because {reason}; a wipe needs three replicas and healthy \
+         other nodes, which `flashsale chaos undo` waits for"
+    )]
+    UnsafeWipe { node: u64, reason: String },
+    #[error(
+        "the only node has no peers to be isolated from; run `flashsale up --nodes 3` in another directory"
+    )]
+    NoPeers,
+    #[error(
+        "the first isolation restarts each node in turn, which must wait because {reason}; run `flashsale chaos \
+         undo` first"
+    )]
+    CannotRestartNodes { reason: String },
+    #[error(
+        "the cluster is not healthy yet: {reason}; see the output of `up`, and `flashsale cluster status`"
+    )]
+    NotHealed { reason: String },
     #[error(transparent)]
     Client(#[from] admin_client::Error),
     #[error(transparent)]
@@ -81,6 +111,8 @@ impl Error {
             | Error::TooFewNodes { .. }
             | Error::Config(_)
             | Error::InvalidAdminToken { .. }
+            | Error::UnknownNode { .. }
+            | Error::UnknownSale { .. }
             | Error::HttpPortTooHigh { .. } => true,
             Error::Client(error) => error.is_usage_error(),
             _ => false,

@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::ops::RangeInclusive;
 
 use super::Error;
 
@@ -45,6 +46,10 @@ impl ClusterPorts {
         candidates.find(|ports| ports.check_free().is_ok()).ok_or(Error::NoFreePorts)
     }
 
+    pub(super) fn node_ids(self) -> RangeInclusive<u64> {
+        1..=self.node_count
+    }
+
     /// Returns a node's HTTP address. Ids start at 1.
     pub fn http_address(self, node: u64) -> SocketAddr {
         self.address(self.first_http_port, node)
@@ -65,8 +70,8 @@ impl ClusterPorts {
     }
 
     fn check_free(self) -> Result<(), Error> {
-        let peers = (1..=self.node_count).filter(|_| self.node_count > 1).map(|node| self.peer_address(node));
-        let addresses = (1..=self.node_count).map(|node| self.http_address(node)).chain(peers);
+        let peers = self.node_ids().filter(|_| self.node_count > 1).map(|node| self.peer_address(node));
+        let addresses = self.node_ids().map(|node| self.http_address(node)).chain(peers);
         addresses.chain([self.payment_simulator_address()]).try_for_each(|address| {
             let bound = TcpListener::bind(address);
             bound.map(drop).map_err(|source| Error::PortInUse { port: address.port(), source })

@@ -9,7 +9,10 @@ use platform::signals::ShutdownSignals;
 use serde_json::json;
 use sinks::mail::Outbox;
 
-use super::cluster_dir::{NODE_COUNT_MAX, OUTBOX_DIR, default_replica_count};
+use super::chaos_service::ChaosService;
+use super::cluster_dir::{DEFAULT_DIRECTORY, NODE_COUNT_MAX, OUTBOX_DIR, default_replica_count};
+use super::control::ControlSocket;
+use super::monitor::Monitor;
 use super::node::NodeProcess;
 use super::{ClusterDir, ClusterPorts, Error, LocalCluster, LocalClusterOptions, PaymentSimulatorOptions};
 use crate::admin_client::{self, ApiRequest};
@@ -22,6 +25,9 @@ const SAMPLE_PRODUCT_ID: &str = "sample";
 /// Node i serves HTTP on port HTTP_PORT + i - 1. Once all nodes are ready, the command prints a line for
 /// each, a curl command that reserves a sample product, links to the console and to the product's sale page,
 /// and finally `ready`. Acknowledged writes persist across runs with the same --data.
+///
+/// `flashsale chaos` breaks the nodes on demand. `up` then prints each change of leader, and the time to
+/// recover.
 ///
 /// Environment variables configure the sale page, such as FLASHSALE__SHOP__NAME, FLASHSALE__SHOP__COLOR and
 /// FLASHSALE__SHOP__CHECKOUT_URL.
@@ -44,7 +50,7 @@ pub struct Args {
     #[arg(long, value_name = "R", value_parser = parse_replica_count)]
     replicas: Option<u16>,
     /// The directory for the cluster's configuration, data and logs.
-    #[arg(long, value_name = "DIR", default_value = "flashsale-local")]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     data: PathBuf,
     /// The first node's HTTP port, up to 63535, or 0 to pick free ports. The other nodes use the following
     /// ports, peer traffic uses ports 1000 higher, and the payment provider simulator uses the port 2000
@@ -93,6 +99,7 @@ pub async fn run(args: &Args, build_warning: Option<&str>) -> Result<(), Error> 
         has_mail: args.mail,
         replica_count: (replica_count != default_replica_count(node_count)).then_some(replica_count),
         webhook_url: args.webhook.clone(),
+        ..LocalClusterOptions::default()
     };
     let mut cluster =
         LocalCluster::start(cluster_dir, ports, PaymentSimulatorOptions::default(), &options).await?;
@@ -112,16 +119,47 @@ pub async fn run(args: &Args, build_warning: Option<&str>) -> Result<(), Error> 
     result
 }
 
-/// Waits until the cluster is ready, and then reports each node that exits. Returns once no node is left.
+/// Waits until the cluster is ready. Then serves `flashsale chaos`, and reports what happens to the nodes.
 async fn supervise(cluster: &mut LocalCluster, replica_count: u16, as_json: bool) -> Result<(), Error> {
     cluster.wait_ready().await?;
     create_sample_product(cluster).await?;
+
+    // Some file systems cannot hold a socket, and the cluster runs without one.
+    let socket = ControlSocket::bind(cluster.cluster_dir.path()).inspect_err(|error| {
+        output::print_note(format_args!(
+            "warning: `flashsale chaos` needs another --data, with a socket: {error}"
+        ));
+    });
+    let watch = cluster.watch()?;
     print_ready(cluster, as_json);
-    while !cluster.nodes.is_empty() {
-        let (node, status) = cluster.next_exit().await;
-        remove_exited_node(cluster, replica_count, node, &status);
+
+    let monitor = Monitor::default();
+    let chaos = ChaosService::new(&monitor, watch.clone());
+    tokio::select! {
+        never = monitor.run(watch) => match never {},
+        () = tend_nodes(cluster, replica_count, socket.ok(), chaos) => Err(Error::AllNodesExited),
     }
-    Err(Error::AllNodesExited)
+}
+
+/// Returns once all nodes have exited, unless the user is trying faults, and so may want to start them again.
+async fn tend_nodes(
+    cluster: &mut LocalCluster,
+    replica_count: u16,
+    socket: Option<ControlSocket>,
+    mut chaos: ChaosService<'_>,
+) {
+    while !cluster.nodes.is_empty() || chaos.has_injected_fault {
+        let has_nodes = !cluster.nodes.is_empty();
+        let next_client = async { socket.as_ref()?.accept().await.ok() };
+        tokio::select! {
+            biased;
+            (node, status) = cluster.next_exit(), if has_nodes => {
+                report_exit(cluster, replica_count, node, &status);
+            }
+            Some(client) = next_client => chaos.serve(cluster, client).await,
+            else => return,
+        }
+    }
 }
 
 /// Prints each mail that arrives, until the future is dropped.
@@ -221,22 +259,31 @@ fn print_ready(cluster: &LocalCluster, as_json: bool) {
         "console    {console_url}  (sign in with the admin token, or read-only with the one in {})",
         viewer_token_path.display()
     ));
+    if cluster.nodes.len() > 1 {
+        output::print_line(format_args!(
+            "break it   flashsale chaos kill --leader-of {SAMPLE_PRODUCT_ID} --data {}",
+            cluster.cluster_dir.path().display()
+        ));
+    }
     output::print_line("ready");
 }
 
-/// Removes a node that has exited from the cluster, and prints how to restart it.
-fn remove_exited_node(cluster: &mut LocalCluster, replica_count: u16, node: u64, status: &str) {
-    let program = std::env::current_exe().unwrap_or_else(|_| "flashsale".into());
-    let config_path = cluster.cluster_dir.config_path();
+/// Removes a node that has exited without `flashsale chaos`, and prints how to restart it.
+fn report_exit(cluster: &mut LocalCluster, replica_count: u16, node: u64, status: &str) {
     let last_error = cluster.node(node).map(|node| node.last_error()).unwrap_or_default();
-    cluster.nodes.retain(|other| other.id != node);
-    output::print_note(format_args!(
-        "node {node} exited ({status}), {}: {last_error}\nto restart it (you must then stop it yourself):\n  \
-         {} serve --config {} --node {node}",
-        describe_availability(cluster.nodes.len() as u64, cluster.ports.node_count, replica_count.into()),
-        program.display(),
-        config_path.display()
-    ));
+    cluster.forget(node);
+
+    let availability =
+        describe_availability(cluster.nodes.len() as u64, cluster.ports.node_count, replica_count.into());
+    output::print_note(format_args!("node {node} exited ({status}), {availability}: {last_error}"));
+    if !cluster.nodes.is_empty() {
+        let program = std::env::current_exe().unwrap_or_else(|_| "flashsale".into());
+        output::print_note(format_args!(
+            "to restart it:\n  {} chaos undo {node} --data {}",
+            program.display(),
+            cluster.cluster_dir.path().display()
+        ));
+    }
 }
 
 /// Describes the cluster's availability with `running_count` of `node_count` nodes.

@@ -4,9 +4,8 @@ use std::time::{Duration, Instant};
 
 use api_model::ClusterStatus;
 use cli::admin_client::{ApiClient, ApiRequest};
-use cli::up::LocalCluster;
+use cli::up::{Fault, LocalCluster};
 use engine::{ProductId, ShardId};
-use rustix::process::Signal;
 
 use super::Error;
 use super::sale_plan::{AccessMode, DemoPlan};
@@ -44,17 +43,14 @@ pub(super) async fn kill_and_restart(
     if !wait_until(plan, || should_kill(plan, progress)).await {
         return Ok(None);
     }
-    let Some(node) = cluster.node(leader) else { return Ok(None) };
 
     outage_tracker.record_kill();
-    node.send_signal(Signal::KILL);
-    // Fails only if the process was already reaped.
-    let _ = node.wait().await;
+    cluster.inject(Fault::Kill, leader).await?;
     outage_tracker.record_exit();
 
     wait_until(plan, || outage_tracker.is_over()).await;
     tokio::time::sleep(plan.watch_delay(WatchPace::leader_downtime)).await;
-    cluster.restart(leader)?;
+    cluster.undo(leader)?;
     Ok(Some(leader))
 }
 
