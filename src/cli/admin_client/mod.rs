@@ -43,6 +43,7 @@ use clap::Subcommand;
 pub use connection_args::ConnectionArgs;
 pub use endpoint::{NodeEndpoint, NodeStream};
 pub use error::Error;
+pub use reconcile::Ledger;
 pub use url_path::product_path;
 
 /// Commands that operate on a running cluster.

@@ -5,20 +5,20 @@ mod order_source;
 mod report;
 
 use std::collections::HashMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use config::Config;
 use config::outbound_http;
 use corrections::Corrections;
 use jiff::tz::TimeZone;
-use order_source::unix_secs;
+use order_source::{ClusterOrders, unix_secs};
 use payment::Provider;
 use payment::client::{CallOutcome, ProviderCall, ProviderObject};
-use payment::reconcile::{Difference, ReconcileError, ReconcilePeriod};
+use payment::reconcile::{Difference, ReconcileError, ReconcilePeriod, ReconciliationReport};
 use tokio_util::sync::CancellationToken;
 
-use super::{ConnectionArgs, Error};
+use super::{ApiClient, ConnectionArgs, Error};
 
 /// The provider's payments are fetched from this long before `--since`, because a payment is created before
 /// its order. A reservation that is paid through the provider lasts at most one day, which limits the gap.
@@ -49,13 +49,64 @@ pub struct Args {
     connection: ConnectionArgs,
 }
 
+/// The ledgers of the provider's accounts.
+pub struct Ledger(Provider);
+
+/// The result of [`Ledger::compare`].
+pub struct LedgerComparison {
+    pub order_count: u64,
+    pub differences: Vec<String>,
+}
+
+impl Ledger {
+    /// Reads the accounts from the `[payment]` section of a configuration file.
+    pub fn open(config_path: &Path) -> Result<Ledger, Error> {
+        let config = Config::load(config_path).map_err(Box::new)?;
+        let proxy = config.outbound_http.proxy;
+        let payment_config =
+            config.payment.ok_or(Error::NoPaymentProvider { path: config_path.to_owned() })?;
+
+        let transport = outbound_http::payment_provider_transport(&payment_config, proxy.as_ref());
+        let transport = transport.map_err(|source| Error::PaymentProviderClient { source })?;
+        Ok(Ledger(Provider::new(transport, &payment_config)))
+    }
+
+    /// Compares the payments since `since` with the cluster's orders.
+    pub async fn compare(self, api: ApiClient, since: SystemTime) -> Result<LedgerComparison, Error> {
+        let orders = ClusterOrders { api, is_paused: false };
+        let result = self.reconcile(&orders, unix_secs(since)).await;
+        self.0.shutdown().await;
+
+        let (result, currency_by_intent) = result?;
+        let describe = |difference| report::describe_difference(difference, &currency_by_intent);
+        let differences = result.differences.iter().map(describe).collect();
+        Ok(LedgerComparison { order_count: result.order_count, differences })
+    }
+
+    /// Also returns the currency of each order's payment.
+    async fn reconcile(
+        &self,
+        orders: &ClusterOrders,
+        since: u64,
+    ) -> Result<(ReconciliationReport, HashMap<String, String>), Error> {
+        let fetch_since_secs = since.saturating_sub(LOOKBACK_SECS);
+        let paid_orders = order_source::list_paid_orders(&orders.api, fetch_since_secs, since).await?;
+        let period = ReconcilePeriod { since: fetch_since_secs, until: unix_secs(SystemTime::now()) };
+        let currency_by_intent = paid_orders
+            .iter()
+            .map(|order| (order.intent.to_string(), order.paid_amount.currency.to_string()))
+            .collect();
+
+        match payment::reconcile::reconcile(&self.0, paid_orders, orders, period).await {
+            Ok(result) => Ok((result, currency_by_intent)),
+            Err(ReconcileError::ReadProviderLedger(source)) => Err(Error::ListProviderPayments { source }),
+            Err(ReconcileError::ReadClusterOrders(error)) => Err(error),
+        }
+    }
+}
+
 pub(super) async fn run(args: Args) -> Result<(), Error> {
-    let config = Config::load(&args.config).map_err(Box::new)?;
-    let proxy = config.outbound_http.proxy;
-    let payment_config = config.payment.ok_or(Error::NoPaymentProvider { path: args.config })?;
-    let transport = outbound_http::payment_provider_transport(&payment_config, proxy.as_ref());
-    let provider =
-        Provider::new(transport.map_err(|source| Error::PaymentProviderClient { source })?, &payment_config);
+    let ledger = Ledger::open(&args.config)?;
 
     if let Some(text) = &args.since {
         crate::admin_client::time_flags::warn_if_surprising("--since", text, args.timezone.as_ref());
@@ -63,29 +114,18 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let since = args.since.map(|text| catalog::time::parse(&text, args.timezone.as_ref())).transpose();
     let since = since.map_err(|error| Error::Usage(format!("--since: {error}")))?;
     let since = since.map_or(0, |since| u64::try_from(since.as_second()).unwrap_or(0));
-    let fetch_since_secs = since.saturating_sub(LOOKBACK_SECS);
 
     let api = args.connection.api_client()?;
-    let paid_orders = order_source::list_paid_orders(&api, fetch_since_secs, since).await?;
     let is_paused = order_source::is_paused(&api).await?;
-    let period = ReconcilePeriod { since: fetch_since_secs, until: unix_secs(SystemTime::now()) };
-    let mut currency_by_intent = paid_orders
-        .iter()
-        .map(|order| (order.intent.to_string(), order.paid_amount.currency.to_string()))
-        .collect();
-
-    let orders = order_source::ClusterOrders { api, is_paused };
-    let result = payment::reconcile::reconcile(&provider, paid_orders, &orders, period).await;
-    if let Ok(result) = &result
+    let orders = ClusterOrders { api, is_paused };
+    let mut result = ledger.reconcile(&orders, since).await;
+    if let Ok((result, currency_by_intent)) = &mut result
         && !args.connection.json
     {
-        add_currencies(&provider, &result.differences, &mut currency_by_intent).await;
+        add_currencies(&ledger.0, &result.differences, currency_by_intent).await;
     }
-    provider.shutdown().await;
-    let result = result.map_err(|failure| match failure {
-        ReconcileError::ReadProviderLedger(source) => Error::ListProviderPayments { source },
-        ReconcileError::ReadClusterOrders(error) => error,
-    })?;
+    ledger.0.shutdown().await;
+    let (result, currency_by_intent) = result?;
 
     // The payments stay listed after the review, and the commands would subtract them again.
     let Corrections { commands, notes } =

@@ -74,7 +74,10 @@ fn reformat_money(money: &str) -> String {
     parsed.unwrap_or_else(|| money.to_owned())
 }
 
-fn describe_difference(difference: &Difference, currency_by_payment: &HashMap<String, String>) -> String {
+pub(super) fn describe_difference(
+    difference: &Difference,
+    currency_by_payment: &HashMap<String, String>,
+) -> String {
     let format_money = |amount: u64, intent: &str| match currency_by_payment.get(intent) {
         Some(currency) => format_with_currency(amount, currency),
         None => format!("{amount} minor units"),
