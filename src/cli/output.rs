@@ -10,7 +10,16 @@ use serde::Serialize;
 
 /// Prints a line to stdout. Exits with status 0 if the reader has closed the pipe, as `head` does.
 pub fn print_line(text: impl Display) {
-    let text = escape_lines(&text.to_string());
+    print_escaped(escape_lines(&text.to_string()));
+}
+
+/// Prints PASS or FAIL to stdout, in color on a terminal unless `NO_COLOR` is set.
+pub fn print_verdict(has_passed: bool) {
+    let word = if has_passed { console::style("PASS").green() } else { console::style("FAIL").red() };
+    print_escaped(word.bold());
+}
+
+fn print_escaped(text: impl Display) {
     if let Err(error) = writeln!(std::io::stdout().lock(), "{text}")
         && error.kind() == ErrorKind::BrokenPipe
     {

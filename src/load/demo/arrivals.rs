@@ -2,7 +2,7 @@
 //! rate. Finally, the buyers who got no unit return and try again.
 //!
 //! With `--watch`, a slower schedule ([`super::watch_pace`]) replaces the warm-up and the ramp. With
-//! `--rate`, arrivals at a fixed rate replace the ramp.
+//! `--rate`, arrivals at a fixed rate replace the ramp. With `--faults`, a steady trickle comes before all of that.
 
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
+use super::faults::BuyerRation;
 use super::sale_plan::DemoPlan;
 use crate::loadgen::{ArrivalSchedule, BuyerAttempt, LoadGenerator, LoadProgress, start_reservation};
 
@@ -24,6 +25,8 @@ const BATCHED_PEAK_ARRIVALS_PER_SEC: f64 = 250_000.0;
 const WARM_UP_DURATION: Duration = Duration::from_millis(500);
 /// Maximum duration of the warm-up while it waits for the demo to kill a leader.
 const WARM_UP_DURATION_MAX: Duration = Duration::from_secs(10);
+/// Interval between the arrivals before the last of several faults.
+const TRICKLE_INTERVAL: Duration = Duration::from_millis(20);
 /// Interval between checks for available units, once only returning buyers are left.
 const STOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -32,14 +35,15 @@ const STOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const QUEUED_REQUESTS_MAX: usize = 256;
 
 /// Sends buyers until the stock is sold, no buyers are left or the sale times out.
-pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
+pub(super) async fn run_buyers(plan: DemoPlan, ration: &BuyerRation, generator: &Rc<LoadGenerator>) {
     if plan.arrivals_per_sec.is_some() && plan.batch_size.is_none() {
         generator.reservation_pool.connect_all().await;
         generator.stats.borrow_mut().started_at = Instant::now();
     }
 
-    let started_at = generator.stats.borrow().started_at;
-    let arrived_count = send_new_buyers(&plan, generator, started_at).await;
+    let rationed_count = send_rationed_buyers(&plan, ration, generator).await;
+    let started_at = Instant::now();
+    let arrived_count = send_new_buyers(&plan, generator, rationed_count, started_at).await;
     if let Some(rate) = plan.arrivals_per_sec {
         let attempt_count = (plan.buyer_count - arrived_count).into();
         let buyer_numbers = arrived_count.into()..plan.buyer_count.into();
@@ -65,16 +69,46 @@ pub(super) async fn run_buyers(plan: DemoPlan, generator: &Rc<LoadGenerator>) {
     send_returning_buyers(generator, started_at + plan.sale_timeout()).await;
 }
 
-/// Sends first-time buyers and returns how many were sent. With `--rate`, it sends buyers only during the
-/// warm-up. Otherwise it sends all buyers.
-async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started_at: Instant) -> u32 {
+/// Sends the buyers that `ration` allows until it is lifted, and returns their number. Between them come further ones who
+/// buy nothing, so that every fault meets attempts.
+async fn send_rationed_buyers(plan: &DemoPlan, ration: &BuyerRation, generator: &Rc<LoadGenerator>) -> u32 {
+    let mut ticks = interval(TRICKLE_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut next_buyer = 0;
+    let mut next_passer_by = u64::from(plan.buyer_count);
+
+    while ration.lifted.run_until_cancelled(ticks.tick()).await.is_some() {
+        if generator.is_checkout_backlogged() || free_request_queue_slots(generator) == 0 {
+            continue;
+        }
+
+        generator.progress.arrived_buyers.add(1);
+        if next_buyer < ration.allowed_count() {
+            start_reservation(generator, BuyerAttempt::first(next_buyer.into()));
+            next_buyer += 1;
+        } else {
+            start_reservation(generator, BuyerAttempt::passing_by(next_passer_by));
+            next_passer_by += 1;
+        }
+    }
+    next_buyer
+}
+
+/// Sends first-time buyers from `first_buyer` on, and returns the number of the next. With `--rate`, it sends buyers only
+/// during the warm-up. Otherwise it sends all buyers.
+async fn send_new_buyers(
+    plan: &DemoPlan,
+    generator: &Rc<LoadGenerator>,
+    first_buyer: u32,
+    started_at: Instant,
+) -> u32 {
     let peak_rate =
         if plan.batch_size.is_some() { BATCHED_PEAK_ARRIVALS_PER_SEC } else { PEAK_ARRIVALS_PER_SEC };
     let mut ticks = interval(TICK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut rate = ArrivalRate::new(plan.stock, peak_rate);
     let mut last_tick = started_at;
-    let mut next_buyer = 0;
+    let mut next_buyer = first_buyer;
     let mut warming_up = true;
 
     while next_buyer < plan.buyer_count {
@@ -93,7 +127,7 @@ async fn send_new_buyers(plan: &DemoPlan, generator: &Rc<LoadGenerator>, started
         let due_arrivals = match plan.watch_pace {
             Some(pace) => pace
                 .arrivals_by(now - started_at, plan.stock, plan.buyer_count)
-                .saturating_sub(next_buyer as usize),
+                .saturating_sub((next_buyer - first_buyer) as usize),
             None => rate.arrivals_in(now - last_tick, warming_up),
         };
         last_tick = now;

@@ -6,6 +6,7 @@ use cli::admin_client;
 use cli::up;
 use platform::signals;
 
+use super::faults::FAULTS_MAX;
 use crate::loadgen;
 
 #[derive(Debug, thiserror::Error)]
@@ -22,6 +23,10 @@ pub enum Error {
         "--rate {rate}: {buyers} buyers would take over an hour to arrive; use a higher rate or fewer buyers"
     )]
     RateTooLow { rate: u32, buyers: u32 },
+    #[error("--faults: there is no fault `{name}`; use kill, stop, pause, isolate, wipe or all")]
+    UnknownFault { name: String },
+    #[error("--faults: the list has {count} faults; name 1 to {FAULTS_MAX}")]
+    FaultCount { count: usize },
     /// The data needed to verify the draw cannot be read.
     #[error("cannot read the draw's proof or the beacon's chain: {source}")]
     ReadDrawProof { source: std::io::Error },
@@ -48,9 +53,11 @@ pub enum Error {
 impl Error {
     pub fn is_usage_error(&self) -> bool {
         match self {
-            Error::TooFewBuyers { .. } | Error::TooLargeForQueueOrDraw { .. } | Error::RateTooLow { .. } => {
-                true
-            }
+            Error::TooFewBuyers { .. }
+            | Error::TooLargeForQueueOrDraw { .. }
+            | Error::RateTooLow { .. }
+            | Error::UnknownFault { .. }
+            | Error::FaultCount { .. } => true,
             Error::LoadGenerator(error) => error.is_usage_error(),
             Error::LocalCluster(error) => error.is_usage_error(),
             _ => false,

@@ -10,13 +10,13 @@ use engine::{ProductId, ShardId};
 use super::Error;
 use super::sale_plan::{AccessMode, DemoPlan};
 use super::watch_pace::WatchPace;
-use crate::loadgen::{LeaderOutageTracker, LoadProgress};
+use crate::loadgen::{EventKind, LeaderOutageTracker, LoadProgress, TimelineRecorder};
 
 const CONDITION_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Interval between requests for the leader's id.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Timeout of each wait. If the demo is slowed down for viewers, `wait_until` adds the sale's duration.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout of each wait. If the demo is slowed down for viewers, the sale's duration is added.
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Kills the leader while units are available, holds are active and payments are in progress. Restarts the
 /// node once the new leader has responded. `spared_node` serves the web console, so it is never killed.
@@ -27,30 +27,36 @@ pub(super) async fn kill_and_restart(
     cluster: &mut LocalCluster,
     progress: &LoadProgress,
     outage_tracker: &LeaderOutageTracker,
+    timeline: &TimelineRecorder,
     spared_node: Option<u64>,
 ) -> Result<Option<u64>, Error> {
     let api = cluster.api_client()?;
+    let timeout = WAIT_TIMEOUT + plan.watch_delay(WatchPace::duration);
+
     // At full speed, look up the leader early, because the right moment for the kill can pass during the
     // lookup. In a slowed-down demo, look it up just before the kill, because an early result could be stale
     // by then.
     let is_time_to_find_leader = || {
         if plan.watch_pace.is_some() { should_kill(plan, progress) } else { progress.granted_holds.get() > 0 }
     };
-    if !plan.kills_leader || !wait_until(plan, is_time_to_find_leader).await {
+    if !plan.kills_leader || !wait_until(timeout, is_time_to_find_leader).await {
         return Ok(None);
     }
     let Some(leader) = wait_for_leader(&api, spared_node).await? else { return Ok(None) };
-    if !wait_until(plan, || should_kill(plan, progress)).await {
+    if !wait_until(timeout, || should_kill(plan, progress)).await {
         return Ok(None);
     }
 
+    timeline.record(EventKind::Fault, Some(leader), Fault::Kill.describe(leader));
     outage_tracker.record_kill();
     cluster.inject(Fault::Kill, leader).await?;
     outage_tracker.record_exit();
 
-    wait_until(plan, || outage_tracker.is_over()).await;
+    wait_until(timeout, || outage_tracker.is_over()).await;
     tokio::time::sleep(plan.watch_delay(WatchPace::leader_downtime)).await;
-    cluster.undo(leader)?;
+    if let Some(text) = cluster.undo(leader)? {
+        timeline.record(EventKind::FaultEnded, Some(leader), text);
+    }
     Ok(Some(leader))
 }
 
@@ -77,10 +83,11 @@ fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
         && progress.held_units.get() > paying
 }
 
-async fn wait_until(plan: &DemoPlan, condition: impl Fn() -> bool) -> bool {
+/// Returns whether `condition` held within `timeout`.
+pub(super) async fn wait_until(timeout: Duration, condition: impl Fn() -> bool) -> bool {
     let start = Instant::now();
     while !condition() {
-        if start.elapsed() > WAIT_TIMEOUT + plan.watch_delay(WatchPace::duration) {
+        if start.elapsed() > timeout {
             return false;
         }
         tokio::time::sleep(CONDITION_POLL_INTERVAL).await;
@@ -101,11 +108,14 @@ async fn wait_for_leader(api: &ApiClient, spared_node: Option<u64>) -> Result<Op
     Ok(None)
 }
 
-/// Returns the demo product's shard and that shard's leader.
 pub(super) async fn find_leader(api: &ApiClient) -> Result<(ShardId, Option<u64>), Error> {
-    let status: ClusterStatus = api.call(ApiRequest::get("/v1/cluster")).await?.json()?;
+    Ok(leader_of_sale(&api.call(ApiRequest::get("/v1/cluster")).await?.json()?))
+}
+
+/// Returns the demo product's shard and that shard's leader.
+pub(super) fn leader_of_sale(status: &ClusterStatus) -> (ShardId, Option<u64>) {
     let product = ProductId::new(DemoPlan::PRODUCT_ID).expect("the product id is valid");
     let shard_count = u16::try_from(status.shards.len()).unwrap_or(u16::MAX);
     let shard = product.shard(shard_count);
-    Ok((shard, status.shards.iter().find(|status| status.id == shard.0).and_then(|status| status.leader)))
+    (shard, status.shards.iter().find(|status| status.id == shard.0).and_then(|status| status.leader))
 }

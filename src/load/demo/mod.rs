@@ -2,7 +2,7 @@
 //!
 //! - [`run`](mod@run) runs the steps in order.
 //! - [`arrivals`] schedules the simulated buyers.
-//! - [`leader_kill`] kills the leader.
+//! - [`leader_kill`] kills the leader. With `--faults`, [`faults`] breaks it in several ways instead.
 //! - [`provider_ledger`] compares the orders with the payment provider's records.
 //! - With `--access`, [`queue_or_draw`] sends the buyers through a waiting queue or a draw instead, and
 //!   [`fairness`] checks that the right buyers got the units.
@@ -11,6 +11,7 @@
 mod arrivals;
 mod error;
 mod fairness;
+mod faults;
 mod leader_kill;
 mod provider_ledger;
 mod queue_or_draw;

@@ -23,6 +23,19 @@ pub(super) struct LedgerSummary {
     pub(super) violations: Vec<String>,
 }
 
+impl LedgerSummary {
+    pub(super) fn describe(&self, order_count: u64) -> String {
+        let refunds = match self.successful_refund_count {
+            0 => String::new(),
+            count => format!(" and {count} refunds"),
+        };
+        format!(
+            "the provider's ledger has {} charges{refunds} for {order_count} orders",
+            self.captured_payment_count
+        )
+    }
+}
+
 /// Compares the ledger with the orders, retrying until they match or `SETTLE_TIMEOUT` elapses.
 pub(super) async fn verify_ledger(
     payment_simulator: &RunningSimulator,

@@ -4,20 +4,23 @@
 use std::fmt;
 use std::sync::Arc;
 
-use cli::admin_client::ApiRequest;
+use cli::admin_client::{ApiClient, ApiRequest};
+use cli::cluster_watch::check_leaders;
 use cli::output;
-use cli::up::{ClusterDir, ClusterPorts, DEFAULT_NODE_COUNT, LocalCluster, LocalClusterOptions};
+use cli::up::{ClusterDir, ClusterPorts, DEFAULT_NODE_COUNT, Fault, LocalCluster, LocalClusterOptions};
+use futures_util::future::join;
 use platform::signals::ShutdownSignals;
 use serde::Serialize;
 use serde_json::json;
 
 use super::fairness::{self, FairnessReport};
+use super::faults::{self, BuyerRation, FaultRunner, Step};
 use super::sale_plan::DemoPlan;
 use super::watch_prompts::WatchPrompts;
 use super::{Args, Error, arrivals, leader_kill, provider_ledger, queue_or_draw};
 use crate::loadgen::{
-    self, ClientStats, LeaderOutageTracker, LoadConfig, LoadProgress, LoadReport, NodeToVerify,
-    RunConditions, SalesTotals,
+    self, ClientStats, Evidence, Findings, Guarantee, LeaderOutageTracker, LoadConfig, LoadProgress,
+    LoadReport, NodeToVerify, RunConditions, SalesTotals, TimelineRecorder, Verdict,
 };
 
 #[derive(Serialize)]
@@ -46,6 +49,7 @@ impl fmt::Display for DemoReport<'_> {
 /// Runs the demo in a temporary directory, which is kept on failure.
 pub async fn run(args: &Args) -> Result<(), Error> {
     let plan = DemoPlan::from_args(args)?;
+    let steps = faults::plan_steps(&args.faults, plan.seed)?;
     let mut signals = ShutdownSignals::install()?;
     if let Err(error) = platform::current().raise_open_file_limit() {
         tracing::warn!(%error, "buyers may fail to connect; raise the open file limit with `ulimit -n`");
@@ -59,13 +63,17 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     ));
     let ports = ClusterPorts::pick_free(DEFAULT_NODE_COUNT)?;
     let cluster_dir = ClusterDir::open(temp_dir.path(), false)?;
-    let options = LocalClusterOptions::default();
+    let options = LocalClusterOptions {
+        has_relay: count_faults(&steps, Fault::Isolate) > 0,
+        heals_repeatedly: count_faults(&steps, Fault::Wipe) > 1,
+        ..LocalClusterOptions::default()
+    };
     let mut cluster =
         LocalCluster::start(cluster_dir, ports, plan.payment_simulator_options()?, &options).await?;
 
     let mut prompts = plan.watch_pace.map(WatchPrompts::new);
     let result = tokio::select! {
-        result = sell_and_verify(&plan, &mut cluster, prompts.as_mut(), args.json) => result,
+        result = sell_and_verify(&plan, &steps, &mut cluster, prompts.as_mut(), args.json) => result,
         () = signals.recv() => Err(Error::Interrupted),
     };
     if let (Some(prompts), Ok(_)) = (&mut prompts, &result) {
@@ -90,9 +98,14 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     }
 }
 
+fn count_faults(steps: &[Step], fault: Fault) -> u64 {
+    steps.iter().filter(|step| step.fault == fault).count() as u64
+}
+
 /// Runs and verifies the sale, and prints a report. Returns a description of each check that failed.
 async fn sell_and_verify(
     plan: &DemoPlan,
+    steps: &[Step],
     cluster: &mut LocalCluster,
     prompts: Option<&mut WatchPrompts>,
     as_json: bool,
@@ -112,51 +125,85 @@ async fn sell_and_verify(
         queue_or_draw::set_access_mode(plan, mode, &cluster.api_client()?).await?;
     }
 
-    let outage_tracker = Arc::default();
-    let (stats, killed_node) = run_sale(plan, cluster, &outage_tracker, console_node).await?;
-    loadgen::warn_if_behind_schedule(&stats);
+    let sale = run_sale(plan, steps, cluster, console_node).await?;
+    loadgen::warn_if_behind_schedule(&sale.stats);
+    verify_and_report(plan, steps, cluster, sale, as_json).await
+}
 
-    let ledger_check =
-        provider_ledger::verify_ledger(&cluster.payment_simulator, &cluster.api_client()?).await?;
+async fn verify_and_report(
+    plan: &DemoPlan,
+    steps: &[Step],
+    cluster: &mut LocalCluster,
+    sale: Sale,
+    as_json: bool,
+) -> Result<Vec<String>, Error> {
+    let ledger = provider_ledger::verify_ledger(&cluster.payment_simulator, &cluster.api_client()?).await?;
     cluster.wait_ready().await?;
     let workload = plan.workload();
-    let verification = loadgen::verify_nodes(&workload, &nodes_to_verify(cluster)?, &stats, true).await?;
-    let unreachable_errors = verification.unreachable_errors.clone();
-    let verification =
-        verification.with_violations(&ledger_check.violations).with_violations(&unreachable_errors);
+    let stock = workload.initial_stock;
+    let mut audit = loadgen::verify_nodes(&workload, &nodes_to_verify(cluster)?, &sale.stats, true).await?;
+    for violation in &ledger.violations {
+        audit.add_violation(Guarantee::Charges, violation.clone());
+    }
+    for error in audit.unreachable_errors.clone() {
+        audit.add_violation(Guarantee::Replicas, error);
+    }
 
     let sold = loadgen::fetch_stock(&cluster.api_client()?, DemoPlan::PRODUCT_ID).await?.sold;
     let totals = SalesTotals {
         sold,
-        oversold: verification.orders.max(sold).saturating_sub(workload.initial_stock),
-        captured: ledger_check.captured_payment_count,
-        refunded: ledger_check.successful_refund_count,
+        oversold: audit.orders.max(sold).saturating_sub(stock),
+        captured: ledger.captured_payment_count,
+        refunded: ledger.successful_refund_count,
     };
-    let conditions = RunConditions {
-        buyer_count: plan.buyer_count.into(),
-        provider_fault_count: Some(ledger_check.injected_fault_count),
-        killed_node,
-    };
-    let report = LoadReport::new(&workload, conditions, &stats, &outage_tracker, totals, verification);
     let fairness = match plan.access_mode {
-        Some(mode) => Some(fairness::verify(mode, cluster, &stats).await?),
+        Some(mode) => Some(fairness::verify(mode, cluster, &sale.stats).await?),
         None => None,
     };
-    let build = if cfg!(debug_assertions) { "dev" } else { "release" };
-    output::print_report(&DemoReport { load: &report, access: fairness.as_ref(), build }, as_json);
 
-    let mut violations = report.violations();
-    violations.extend(fairness.into_iter().flat_map(|fairness| fairness.violations));
-    if sold != workload.initial_stock {
-        violations.push(format!("{sold} of {} units were sold", workload.initial_stock));
+    let mut others = Vec::new();
+    if let Some(fairness) = &fairness {
+        let text = "only admitted buyers, winners and the waitlist got units".to_owned();
+        others.push((Guarantee::FairAccess, Evidence::new(text, fairness.violations.clone())));
     }
-    if plan.kills_leader && killed_node.is_none() {
+    others.extend(recovery_evidence(plan, steps, &sale).map(|evidence| (Guarantee::Recovery, evidence)));
+    let charges = Evidence::new(ledger.describe(audit.orders), Vec::new());
+    let stats = &sale.stats;
+    let verdict =
+        Verdict::new(Findings { stock, must_sell_out: true, totals, stats, audit: &audit, charges, others });
+
+    let conditions = RunConditions {
+        buyer_count: plan.buyer_count.into(),
+        provider_fault_count: Some(ledger.injected_fault_count),
+        leader_kill_count: u64::from(sale.killed_node.is_some())
+            + count_faults(steps, Fault::Kill)
+            + count_faults(steps, Fault::Wipe),
+        killed_node: sale.killed_node,
+    };
+    let load = LoadReport::new(&workload, conditions, stats, &sale.outage_tracker, totals, audit);
+    let build = if cfg!(debug_assertions) { "dev" } else { "release" };
+    let timeline = sale.timeline.finish(stats, sold == stock);
+    verdict.print(&DemoReport { load: &load, access: fairness.as_ref(), build }, &timeline, as_json);
+    Ok(verdict.violations())
+}
+
+/// Returns `None` for a sale without faults.
+fn recovery_evidence(plan: &DemoPlan, steps: &[Step], sale: &Sale) -> Option<Evidence> {
+    if !steps.is_empty() {
+        let text = "the sale went on during each fault, and all nodes healed after it".to_owned();
+        return Some(Evidence::new(text, sale.failed_recovery.iter().cloned().collect()));
+    }
+
+    let mut violations = Vec::new();
+    if sale.killed_node.is_none() {
         violations.push("no leader was killed".to_owned());
     }
-    if plan.kills_leader && !report.has_grants_around_kill() {
+    let (before, after) = sale.stats.grants_around_kill();
+    if before == 0 || after == 0 {
         violations.push("holds were not granted both before and after the kill".to_owned());
     }
-    Ok(violations)
+    let text = format!("{before} holds were granted before the kill, and {after} after it");
+    plan.kills_leader.then(|| Evidence::new(text, violations))
 }
 
 fn nodes_to_verify(cluster: &LocalCluster) -> Result<Vec<NodeToVerify>, Error> {
@@ -183,39 +230,88 @@ async fn create_product(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), E
     Ok(())
 }
 
-/// Runs the load generator on its own thread. Meanwhile, this thread draws the progress bar and, if `plan`
-/// says so, kills a Raft leader. Returns the buyers' statistics and the killed node's id.
+/// What was seen while the sale ran.
+struct Sale {
+    stats: ClientStats,
+    outage_tracker: Arc<LeaderOutageTracker>,
+    timeline: TimelineRecorder,
+    /// The node of the single kill, without `--faults`.
+    killed_node: Option<u64>,
+    /// What went wrong after one of the `--faults`.
+    failed_recovery: Option<String>,
+}
+
+/// Runs the load generator on its own thread. Meanwhile, this thread draws the progress bar, follows the cluster's
+/// status, and causes the faults.
 async fn run_sale(
     plan: &DemoPlan,
+    steps: &[Step],
     cluster: &mut LocalCluster,
-    outage_tracker: &Arc<LeaderOutageTracker>,
-    console_node: Option<u64>,
-) -> Result<(ClientStats, Option<u64>), Error> {
+    spared_node: Option<u64>,
+) -> Result<Sale, Error> {
+    // The first leader must be known before the kill.
+    let watch = cluster.watch()?;
+    drop(watch.clone().wait_for(leader_kill::WAIT_TIMEOUT, check_leaders).await);
+
     let progress = Arc::new(LoadProgress::default());
-    let nodes = cluster.nodes.iter().map(|node| node.http_address.into()).collect();
+    let outage_tracker = Arc::new(LeaderOutageTracker::default());
+    let ration = Arc::new(BuyerRation::default());
+    if steps.is_empty() {
+        ration.lifted.cancel();
+    }
     let config = LoadConfig {
         workload: plan.workload(),
-        nodes,
+        nodes: cluster.nodes.iter().map(|node| node.http_address.into()).collect(),
         progress: Arc::clone(&progress),
-        outage_tracker: Arc::clone(outage_tracker),
+        outage_tracker: Arc::clone(&outage_tracker),
     };
-    let owned_plan = *plan;
-    let api = cluster.api_client()?;
-    let stats_future =
-        loadgen::spawn_load_generator(config, async move |generator| match owned_plan.access_mode {
-            Some(mode) => queue_or_draw::run_buyers(owned_plan, mode, &api, generator).await,
-            None => arrivals::run_buyers(owned_plan, generator).await,
-        })?;
+    let buyers = spawn_buyers(*plan, config, Arc::clone(&ration), cluster.api_client()?)?;
 
-    let sale = async {
-        let (stats, killed_node) = tokio::join!(
-            stats_future,
-            leader_kill::kill_and_restart(plan, cluster, &progress, outage_tracker, console_node)
-        );
-        Ok((stats?, killed_node?))
+    let timeline = TimelineRecorder::new(DemoPlan::PRODUCT_ID, false);
+    let mut killed_node = None;
+    let mut failed_recovery = None;
+    let faults = async {
+        if steps.is_empty() {
+            killed_node = leader_kill::kill_and_restart(
+                plan,
+                cluster,
+                &progress,
+                &outage_tracker,
+                &timeline,
+                spared_node,
+            )
+            .await?;
+        } else {
+            let runner = FaultRunner {
+                plan,
+                cluster,
+                watch: watch.clone(),
+                progress: &progress,
+                ration: &ration,
+                timeline: &timeline,
+                spared_node,
+            };
+            failed_recovery = runner.run(steps).await?;
+        }
+        Ok::<_, Error>(())
     };
-    tokio::select! {
-        result = sale => result,
-        never = loadgen::show_progress(plan.buyer_count.into(), &progress, outage_tracker) => match never {},
-    }
+
+    let (stats, faults) = tokio::select! {
+        results = timeline.follow(watch.clone(), Box::pin(join(buyers, faults))) => results,
+        never = loadgen::show_progress(plan.buyer_count.into(), &progress, &outage_tracker) => match never {},
+    };
+    faults?;
+    Ok(Sale { stats: stats?, outage_tracker, timeline, killed_node, failed_recovery })
+}
+
+fn spawn_buyers(
+    plan: DemoPlan,
+    config: LoadConfig,
+    ration: Arc<BuyerRation>,
+    api: ApiClient,
+) -> Result<impl Future<Output = Result<ClientStats, loadgen::Error>>, loadgen::Error> {
+    loadgen::spawn_load_generator(config, async move |generator| match plan.access_mode {
+        Some(mode) => queue_or_draw::run_buyers(plan, mode, &api, generator).await,
+        None => arrivals::run_buyers(plan, &ration, generator).await,
+    })
 }

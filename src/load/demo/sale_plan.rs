@@ -62,8 +62,12 @@ probability = 0.05
 /// key. While units are available, holds are active and payments are in progress, the leader of the product's
 /// shard is killed with SIGKILL and restarted.
 ///
-/// Exits with status 0 only if the audit passes on all nodes, no acknowledged write is lost, exactly the
-/// stock was sold, and holds were granted both before and after the kill. Otherwise the nodes' logs are kept.
+/// The report ends with a timeline, the evidence for each guarantee, and PASS or FAIL. It is PASS, with exit
+/// status 0, only if exactly the stock was sold, no acknowledged write is lost, each order was charged once,
+/// the replicas are equal, and the sale went on after the kill. Otherwise the nodes' logs are kept.
+///
+/// With --faults, the leader suffers each of the listed faults instead of the one kill. The cluster must
+/// resume the sale during each fault, and heal after it. Most buyers arrive when the last fault starts.
 ///
 /// With --rate, buyers arrive on a fixed schedule without waiting for earlier responses, and latency is
 /// measured from each buyer's scheduled time. The schedule starts when the leader is killed, after a few slow
@@ -108,7 +112,11 @@ pub struct Args {
     /// Do not kill the leader.
     #[arg(long)]
     no_kill_leader: bool,
-    /// Random seed; the same seed reproduces the buyers' behavior [default: random, and printed].
+    /// Faults for the leader, in order: kill, stop, pause, isolate and wipe. `all` is each of them, in an order
+    /// that the seed decides.
+    #[arg(long, value_name = "LIST", num_args = 1.., conflicts_with_all = ["access", "no_kill_leader"])]
+    pub(super) faults: Vec<String>,
+    /// Random seed; the same seed reproduces the buyers' behavior and the faults [default: random, and printed].
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
     /// Print the result as one JSON object.
@@ -136,6 +144,7 @@ pub(super) struct DemoPlan {
     pub(super) uses_http2: bool,
     pub(super) stock: u32,
     pub(super) buyer_count: u32,
+    /// Whether the leader is killed once, as without `--faults`.
     pub(super) kills_leader: bool,
     pub(super) seed: u64,
 }
@@ -203,7 +212,7 @@ impl DemoPlan {
             uses_http2: args.http2,
             stock,
             buyer_count,
-            kills_leader: !args.no_kill_leader,
+            kills_leader: !args.no_kill_leader && args.faults.is_empty(),
             seed,
         })
     }

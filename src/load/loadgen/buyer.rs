@@ -13,6 +13,8 @@ pub(crate) struct BuyerAttempt {
     pub(super) scheduled_at: Option<Instant>,
     /// If false, the buyer tries to pay and every card is declined.
     pub(super) has_valid_card: bool,
+    /// Whether the buyer cancels a hold, and never returns.
+    pub(super) is_passing_by: bool,
 }
 
 /// The maximum number of attempts after a buyer's first attempt.
@@ -35,7 +37,17 @@ pub(super) enum HoldAction {
 
 impl BuyerAttempt {
     pub(crate) fn first(buyer_number: u64) -> BuyerAttempt {
-        BuyerAttempt { buyer_number, earlier_attempt_count: 0, scheduled_at: None, has_valid_card: true }
+        BuyerAttempt {
+            buyer_number,
+            earlier_attempt_count: 0,
+            scheduled_at: None,
+            has_valid_card: true,
+            is_passing_by: false,
+        }
+    }
+
+    pub(crate) fn passing_by(buyer_number: u64) -> BuyerAttempt {
+        BuyerAttempt { is_passing_by: true, ..BuyerAttempt::first(buyer_number) }
     }
 
     pub(crate) fn new_scheduled(
@@ -52,7 +64,7 @@ impl BuyerAttempt {
 
     /// Returns the buyer's next attempt, or `None` after `REPEAT_ATTEMPTS_MAX` repeat attempts.
     pub(super) fn next_attempt(self) -> Option<BuyerAttempt> {
-        (self.earlier_attempt_count < REPEAT_ATTEMPTS_MAX).then_some(BuyerAttempt {
+        (self.earlier_attempt_count < REPEAT_ATTEMPTS_MAX && !self.is_passing_by).then_some(BuyerAttempt {
             earlier_attempt_count: self.earlier_attempt_count + 1,
             scheduled_at: None,
             ..self
@@ -72,6 +84,7 @@ impl BuyerAttempt {
         let roll = random.next_below(100);
 
         match behavior {
+            _ if self.is_passing_by => HoldAction::Cancel { think_time },
             _ if !self.has_valid_card => {
                 HoldAction::Pay { think_time, auth_time, cards: [TestCard::Declined; 3] }
             }

@@ -54,7 +54,10 @@ pub(super) async fn run_checkout(
     let hold = HoldRecord { reservation: reservation_id, buyer, outcome };
     generator.progress.held_units.add(-1);
     match hold.outcome {
-        HoldOutcome::Paid { .. } => generator.progress.sold_units.add(1),
+        HoldOutcome::Paid { .. } => {
+            generator.progress.sold_units.add(1);
+            generator.stats.borrow_mut().last_sale_at = Some(Instant::now());
+        }
         // A buyer whose hold expired during checkout tries again.
         HoldOutcome::ExpiredBeforeBuyerActed if generator.workload.behavior == BuyerBehavior::Realistic => {
             generator.returning_buyers.borrow_mut().extend(attempt.next_attempt());

@@ -7,7 +7,7 @@
 //! - [`browser`] sends the requests of the sale page.
 //! - [`checkout`] follows a granted reservation until it is paid, cancelled or expired.
 //! - [`verification`] checks after the run that the cluster's state matches the responses to buyers.
-//! - [`report`] formats the results.
+//! - [`report`] formats the figures, [`timeline`] tells what happened when, and [`verdict`] judges the run.
 
 mod browser;
 mod buyer;
@@ -29,6 +29,8 @@ mod reservation;
 mod reservation_batch;
 mod schedule;
 mod stats;
+mod timeline;
+mod verdict;
 mod verification;
 mod workload;
 
@@ -47,7 +49,9 @@ pub(crate) use reservation::{reserve, start_reservation};
 pub(crate) use reservation_batch::check_batch_route;
 pub(crate) use schedule::{ArrivalSchedule, warn_if_behind_schedule};
 pub(crate) use stats::ClientStats;
+pub(crate) use timeline::{EventKind, TimelineRecorder};
+pub(crate) use verdict::{Evidence, Findings, Guarantee, Verdict};
 pub(crate) use verification::{
-    NodeToVerify, fetch_orders, fetch_stock, retry_until_no_violations, verify_nodes,
+    NodeToVerify, VerificationReport, fetch_orders, fetch_stock, retry_until_no_violations, verify_nodes,
 };
 pub(crate) use workload::{BuyerBehavior, DEFAULT_THINK_TIME_MAX, Workload};

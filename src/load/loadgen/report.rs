@@ -91,6 +91,8 @@ pub(crate) struct RunConditions {
     pub(crate) buyer_count: u64,
     /// The number of faults injected at the payment provider. It is known only for the built-in simulator.
     pub(crate) provider_fault_count: Option<u64>,
+    pub(crate) leader_kill_count: u64,
+    /// The node whose kill the outage tracker has followed.
     pub(crate) killed_node: Option<u64>,
 }
 
@@ -150,7 +152,7 @@ impl LoadReport {
             totals,
             declined: stats.declined_card_count,
             provider_faults: conditions.provider_fault_count,
-            leader_kills: u64::from(conditions.killed_node.is_some()),
+            leader_kills: conditions.leader_kill_count,
             killed_node: conditions.killed_node,
             grants_before_kill: stats.grants_before_leader_kill,
             grants_after_kill: stats.grants_after_leader_kill,
@@ -170,20 +172,6 @@ impl LoadReport {
             http2: workload.uses_http2,
             audit: verification,
         }
-    }
-
-    /// Returns the violated invariants, including overselling.
-    pub(crate) fn violations(&self) -> Vec<String> {
-        let mut violations = self.audit.violations.clone();
-        if self.totals.oversold > 0 {
-            violations.push(format!("{} units were oversold", self.totals.oversold));
-        }
-        violations
-    }
-
-    /// Returns whether units were granted both before and after the leader was killed.
-    pub(crate) fn has_grants_around_kill(&self) -> bool {
-        self.grants_before_kill > 0 && self.grants_after_kill > 0
     }
 
     fn write_outage(&self, f: &mut fmt::Formatter<'_>, node: u64) -> fmt::Result {

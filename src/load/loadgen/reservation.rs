@@ -115,7 +115,9 @@ pub(super) fn record_result(
     generator.stats.borrow_mut().record_attempt(timing.started_at, timing.done_at, &generator.outage_tracker);
     if matches!(result, Err(_) | Ok(AttemptResult { status: 429 | 500.., .. })) {
         generator.stats.borrow_mut().unserved_attempt_count += 1;
+        generator.stats.borrow_mut().silences.record_failure(timing.started_at);
     } else {
+        generator.stats.borrow_mut().silences.record_answer(timing.started_at, timing.done_at);
         generator.outage_tracker.record_response(timing.last_sent_at, timing.done_at);
     }
 

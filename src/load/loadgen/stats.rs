@@ -11,6 +11,7 @@ use super::browser::BrowserReport;
 use super::leader_outage::LeaderOutageTracker;
 use super::queue_or_draw::QueueOrDrawStats;
 use super::schedule::RateReport;
+use super::timeline::Silences;
 
 /// Upper bound of the latency histogram. Longer latencies are clamped to it.
 const LATENCY_MAX_MICROS: u64 = 60_000_000;
@@ -43,6 +44,11 @@ pub(crate) struct ClientStats {
     pub(super) outage_latency_histogram: Histogram<u64>,
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_card_count: u64,
+    pub(super) silences: Silences,
+    /// When an attempt was first refused with `sold_out`.
+    pub(super) first_sold_out_at: Option<Instant>,
+    /// When a buyer last learned of their order.
+    pub(super) last_sale_at: Option<Instant>,
     /// Results of the buyers who go through a queue, a waitlist or a draw.
     pub(crate) queue_or_draw_stats: QueueOrDrawStats,
     pub(crate) browsers: Option<BrowserReport>,
@@ -70,6 +76,9 @@ impl ClientStats {
             outage_latency_histogram: histogram,
             holds: Vec::new(),
             declined_card_count: 0,
+            silences: Silences::default(),
+            first_sold_out_at: None,
+            last_sale_at: None,
             queue_or_draw_stats: QueueOrDrawStats::default(),
             browsers: None,
             started_at: Instant::now(),
@@ -124,10 +133,20 @@ impl ClientStats {
         }
     }
 
+    /// Returns the numbers of holds that were granted before and after the leader was killed.
+    pub(crate) fn grants_around_kill(&self) -> (u64, u64) {
+        (self.grants_before_leader_kill, self.grants_after_leader_kill)
+    }
+
     pub(super) fn record_refusal(&mut self, code: &str) {
-        match self.refusals_by_code.get_mut(code) {
-            Some(count) => *count += 1,
-            None => drop(self.refusals_by_code.insert(code.to_owned(), 1)),
+        if let Some(count) = self.refusals_by_code.get_mut(code) {
+            *count += 1;
+            return;
+        }
+
+        self.refusals_by_code.insert(code.to_owned(), 1);
+        if code == "sold_out" {
+            self.first_sold_out_at = Some(Instant::now());
         }
     }
 

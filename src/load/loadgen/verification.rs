@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use api_model::{AuditReport, ListPageJson, OrderJson, ReservationSummary, StockJson};
+use api_model::{AuditReport, ListPageJson, OrderJson, ReservationSummary, ShardAudit, StockJson};
 use cli::admin_client::{self, ApiClient, ApiRequest};
 use serde::Serialize;
 use tokio::task::JoinSet;
 
 use super::Error;
 use super::stats::{ClientStats, HoldOutcome, HoldRecord};
+use super::verdict::Guarantee;
 use super::workload::Workload;
 
 /// How long a restarted node may take to catch up.
@@ -29,7 +30,13 @@ pub(crate) struct NodeToVerify {
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct VerificationReport {
     pub(crate) ok: bool,
-    pub(crate) violations: Vec<String>,
+    violations: Vec<String>,
+    /// The guarantee that each of those violations breaks.
+    #[serde(skip)]
+    broken_guarantees: Vec<Guarantee>,
+    /// The comparison of the product's replicas.
+    #[serde(skip)]
+    pub(super) replica_hashes: Option<ShardAudit>,
     /// The number of nodes that responded.
     pub(super) nodes: usize,
     /// The error for each node that did not respond.
@@ -41,11 +48,19 @@ pub(crate) struct VerificationReport {
     pub(crate) orders: u64,
 }
 
+/// A broken guarantee, and a description of the case.
+type Violation = (Guarantee, String);
+
 impl VerificationReport {
-    pub(crate) fn with_violations(mut self, violations: &[String]) -> VerificationReport {
-        self.violations.extend(violations.iter().cloned());
-        self.ok = self.violations.is_empty();
-        self
+    pub(crate) fn add_violation(&mut self, guarantee: Guarantee, violation: String) {
+        self.violations.push(violation);
+        self.broken_guarantees.push(guarantee);
+        self.ok = false;
+    }
+
+    pub(super) fn violations_of(&self, guarantee: Guarantee) -> impl Iterator<Item = &String> {
+        let pairs = self.violations.iter().zip(&self.broken_guarantees);
+        pairs.filter(move |(_, broken)| **broken == guarantee).map(|(violation, _)| violation)
     }
 }
 
@@ -57,46 +72,91 @@ pub(crate) async fn verify_nodes(
     stats: &ClientStats,
     expect_sold_out: bool,
 ) -> Result<VerificationReport, Error> {
-    let holds = &stats.holds;
-    let mut report = VerificationReport { holds: holds.len(), ..VerificationReport::default() };
+    let (mut report, reachable_nodes) = audit_nodes(workload, nodes).await?;
+    match check_acknowledged(workload, &reachable_nodes, stats, expect_sold_out, &mut report).await {
+        // A node has failed since its audit, and a second audit leaves it out.
+        Err(error) if unreachable_reason(&error).is_some() => {}
+        result => return result.map(|()| report),
+    }
 
+    let (mut report, reachable_nodes) = audit_nodes(workload, nodes).await?;
+    check_acknowledged(workload, &reachable_nodes, stats, expect_sold_out, &mut report).await?;
+    Ok(report)
+}
+
+fn unreachable_reason(error: &Error) -> Option<&str> {
+    match error {
+        Error::Client(
+            admin_client::Error::NoResponse { reasons } | admin_client::Error::Unavailable { reasons },
+        ) => Some(reasons),
+        _ => None,
+    }
+}
+
+/// Returns the result of each node's audit, and the nodes that can answer for the product.
+async fn audit_nodes(
+    workload: &Workload,
+    nodes: &[NodeToVerify],
+) -> Result<(VerificationReport, Vec<NodeToVerify>), Error> {
+    let mut report = VerificationReport { ok: true, ..VerificationReport::default() };
     let mut reachable_nodes = Vec::new();
     for node in nodes {
-        match retry_until_no_violations(CATCH_UP_TIMEOUT, async || {
-            audit_violations(&node.api, workload).await
-        })
-        .await
-        {
-            Err(Error::Client(
-                admin_client::Error::NoResponse { reasons } | admin_client::Error::Unavailable { reasons },
-            )) => report.unreachable_errors.push(reasons),
-            violations => {
-                let name = &node.name;
-                let violations = violations?.into_iter().map(|violation| format!("{name}: {violation}"));
-                report.violations.extend(violations);
-                reachable_nodes.push(node.clone());
-            }
+        let audit = match fetch_settled_audit(&node.api, workload).await {
+            Ok(audit) => audit,
+            Err(error) => match unreachable_reason(&error) {
+                Some(reason) => {
+                    report.unreachable_errors.push(reason.to_owned());
+                    continue;
+                }
+                None => return Err(error),
+            },
+        };
+
+        // A node that is cut off says nothing about the sale.
+        if !audit.ok && audit.reached.len() <= audit.not_reached.len() {
+            report.unreachable_errors.push(format!("{}: reaches no quorum", node.name));
+            continue;
         }
+
+        for (guarantee, violation) in audit_violations(&audit) {
+            report.add_violation(guarantee, format!("{}: {violation}", node.name));
+        }
+        report.replica_hashes = audit.shards.into_iter().min_by_key(|shard| shard.hashes.len());
+        reachable_nodes.push(node.clone());
     }
+
     if reachable_nodes.is_empty() {
         return Err(admin_client::Error::NoResponse { reasons: report.unreachable_errors.join("; ") }.into());
     }
     report.nodes = reachable_nodes.len();
+    Ok((report, reachable_nodes))
+}
 
-    report.violations.extend(check_holds(&reachable_nodes, holds).await?);
-    for NodeToVerify { name, api } in &reachable_nodes {
+/// Adds to `report` whatever the nodes lack of the holds and orders that buyers were told of.
+async fn check_acknowledged(
+    workload: &Workload,
+    nodes: &[NodeToVerify],
+    stats: &ClientStats,
+    expect_sold_out: bool,
+    report: &mut VerificationReport,
+) -> Result<(), Error> {
+    report.holds = stats.holds.len();
+    for violation in check_holds(nodes, &stats.holds).await? {
+        report.add_violation(Guarantee::Orders, violation);
+    }
+
+    for NodeToVerify { name, api } in nodes {
         let violations = retry_until_no_violations(CATCH_UP_TIMEOUT, async || {
             let mut orders = self::fetch_orders(api, &workload.product).await?;
             orders.retain(|order| workload.has_buyer(&order.buyer_id));
             report.orders = report.orders.max(orders.len() as u64);
-            Ok(check_orders(workload, &orders, holds, expect_sold_out))
+            Ok(check_orders(workload, &orders, &stats.holds, expect_sold_out))
         });
-        let violations = violations.await?;
-        report.violations.extend(violations.into_iter().map(|violation| format!("{name}: {violation}")));
+        for (guarantee, violation) in violations.await? {
+            report.add_violation(guarantee, format!("{name}: {violation}"));
+        }
     }
-
-    report.ok = report.violations.is_empty();
-    Ok(report)
+    Ok(())
 }
 
 pub(crate) async fn fetch_stock(api: &ApiClient, product: &str) -> Result<StockJson, Error> {
@@ -104,10 +164,10 @@ pub(crate) async fn fetch_stock(api: &ApiClient, product: &str) -> Result<StockJ
 }
 
 /// Repeats `check` until it finds no violations or `timeout` elapses, because a node may be lagging.
-pub(crate) async fn retry_until_no_violations(
+pub(crate) async fn retry_until_no_violations<V>(
     timeout: Duration,
-    mut check: impl AsyncFnMut() -> Result<Vec<String>, Error>,
-) -> Result<Vec<String>, Error> {
+    mut check: impl AsyncFnMut() -> Result<Vec<V>, Error>,
+) -> Result<Vec<V>, Error> {
     let start = Instant::now();
     loop {
         let violations = check().await?;
@@ -118,16 +178,31 @@ pub(crate) async fn retry_until_no_violations(
     }
 }
 
-async fn audit_violations(api: &ApiClient, workload: &Workload) -> Result<Vec<String>, Error> {
-    let request = ApiRequest::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
-    let report: AuditReport = api.call(request).await?.json()?;
-    match report.ok {
-        true => Ok(Vec::new()),
-        false if report.violations.is_empty() => {
-            Ok(vec!["the audit failed without listing a violation".to_owned()])
+/// Returns the first audit that passes, or else the last.
+async fn fetch_settled_audit(api: &ApiClient, workload: &Workload) -> Result<AuditReport, Error> {
+    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    loop {
+        let request = ApiRequest::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
+        let audit: AuditReport = api.call(request).await?.json()?;
+        if audit.ok || Instant::now() > deadline {
+            return Ok(audit);
         }
-        false => Ok(report.violations),
+        tokio::time::sleep(RETRY_DELAY).await;
     }
+}
+
+fn audit_violations(audit: &AuditReport) -> Vec<Violation> {
+    if !audit.ok && audit.violations.is_empty() {
+        return vec![(Guarantee::Replicas, "the audit failed without listing a violation".to_owned())];
+    }
+
+    // A violation starts with its subject. Whichever guarantee it is listed under, it fails the run.
+    let guarantee_of = |violation: &str| match violation.split(' ').next() {
+        Some("product") => Guarantee::Stock,
+        Some("reservation") => Guarantee::Charges,
+        _ => Guarantee::Replicas,
+    };
+    audit.violations.iter().map(|violation| (guarantee_of(violation), violation.clone())).collect()
 }
 
 /// Checks that every acknowledged hold exists and has the outcome that its client saw. Each hold is fetched
@@ -172,24 +247,33 @@ fn check_orders(
     orders: &[OrderJson],
     holds: &[HoldRecord],
     expect_sold_out: bool,
-) -> Vec<String> {
+) -> Vec<Violation> {
     let mut violations = Vec::new();
     if expect_sold_out && orders.len() as u64 != workload.initial_stock {
-        violations.push(format!("{} orders for {} units", orders.len(), workload.initial_stock));
+        violations.push((
+            Guarantee::Stock,
+            format!("{} orders for {} units", orders.len(), workload.initial_stock),
+        ));
     }
+
     let mut units_by_buyer: BTreeMap<&str, u64> = BTreeMap::new();
     for order in orders {
         *units_by_buyer.entry(&order.buyer_id).or_default() += u64::from(order.quantity);
     }
     let over_limit = units_by_buyer.into_iter().filter(|(_, units)| *units > workload.max_per_buyer);
-    violations.extend(over_limit.map(|(buyer, units)| format!("{buyer} bought {units} units")));
+    violations
+        .extend(over_limit.map(|(buyer, units)| (Guarantee::Stock, format!("{buyer} bought {units} units"))));
+
     let listed_order_ids: BTreeSet<&str> = orders.iter().map(|order| order.id.as_str()).collect();
     let acknowledged = holds.iter().filter_map(|hold| match &hold.outcome {
         HoldOutcome::Paid { order } => Some(order.as_str()),
         _ => None,
     });
     let missing = acknowledged.filter(|order| !listed_order_ids.contains(order));
-    violations.extend(missing.map(|order| format!("acknowledged order {order} is missing from the list")));
+    violations
+        .extend(missing.map(|order| {
+            (Guarantee::Orders, format!("acknowledged order {order} is missing from the list"))
+        }));
     violations
 }
 

@@ -1,14 +1,15 @@
 //! `flashsale rehearse` load-tests a product on a running cluster, verifies the outcome and prints a report.
 
 use std::hash::{BuildHasher, RandomState};
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use api_model::{OrderJson, ProductJson, SinkList, SinkType};
-use cli::admin_client::{self, ApiClient, ApiRequest, ConnectionArgs};
+use api_model::{ProductJson, SinkList, SinkType};
+use cli::admin_client::{self, ApiClient, ApiRequest, ConnectionArgs, Ledger};
+use cli::cluster_watch::ClusterWatch;
 use cli::output;
-use engine::view::CaptureStatus;
 use engine::{PaymentMode, ProductStatus};
 use platform::signals::ShutdownSignals;
 use tokio_util::sync::CancellationToken;
@@ -16,16 +17,15 @@ use tokio_util::sync::CancellationToken;
 use super::Error;
 use super::browsers::{self, BrowserArgs};
 use super::product_copy::ProductCopy;
+use super::report::{Rehearsal, verify_and_report};
 use crate::loadgen::{
-    self, ArrivalSchedule, BatchArgs, BuyerBehavior, ClientStats, JwtSigner, LeaderOutageTracker, LoadConfig,
-    LoadGenerator, LoadProgress, LoadReport, NodeToVerify, RunConditions, SalesTotals, Workload,
+    self, ArrivalSchedule, BatchArgs, BuyerBehavior, JwtSigner, LeaderOutageTracker, LoadConfig,
+    LoadGenerator, LoadProgress, TimelineRecorder, Workload,
 };
 
 /// Maximum reservation requests in flight. Each needs a connection, so this stays well below the common limit
 /// of 1,024 open files.
 const CONCURRENT_REQUESTS_MAX: usize = 500;
-/// How long to wait after the test for the payment provider to capture the remaining card payments.
-const CAPTURE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Load-tests a product on a running cluster and prints a report.
 ///
@@ -38,7 +38,10 @@ const CAPTURE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Buyer ids have the form rehearsal-NUMBER-NUMBER. FLASHSALE_TOKEN is used for the final audit, and as the
 /// service token if `auth.buyers = "service"`.
 ///
-/// Ctrl-C stops the test early and prints the report. Exits with status 0 only if the final audit passes.
+/// You can break nodes while the test runs; pass the --url of each node. The report ends with a timeline of the
+/// faults and leaders, the evidence for each guarantee, and PASS or FAIL.
+///
+/// Ctrl-C stops the test early and prints the report. Exits with status 0 only after PASS.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// The product's id.
@@ -72,7 +75,11 @@ pub struct Args {
     page: BrowserArgs,
     /// Pay for granted holds.
     #[arg(long)]
-    pay: bool,
+    pub(super) pay: bool,
+    /// The cluster's configuration file. With it, the verdict checks the charges in the provider's own ledger,
+    /// as `flashsale reconcile` does.
+    #[arg(long, value_name = "FILE", requires = "pay")]
+    pub(super) config: Option<PathBuf>,
     /// Run although the cluster has PostgreSQL or Kafka sinks, which then receive the test's events.
     #[arg(long)]
     allow_sinks: bool,
@@ -81,7 +88,7 @@ pub struct Args {
     #[arg(long = "buyers-url", value_name = "URL")]
     buyers_urls: Vec<String>,
     #[command(flatten)]
-    connection: ConnectionArgs,
+    pub(super) connection: ConnectionArgs,
 }
 
 fn parse_duration(text: &str) -> Result<u64, String> {
@@ -99,6 +106,9 @@ pub async fn run(args: &Args) -> Result<(), Error> {
     let api = args.connection.api_client()?;
 
     buyer_api(args)?;
+    if let Some(path) = &args.config {
+        Ledger::open(path)?;
+    }
     if !args.allow_sinks {
         tokio::select! {
             checked = check_no_sinks(&api) => checked?,
@@ -216,13 +226,13 @@ async fn run_browsers(
         copy.id, args.duration
     ));
     let run = async move |generator: &Rc<LoadGenerator>| plan.run(generator).await;
-    let stats = generate_load_with_progress(&workload, &buyer_api, (count, stop), run, signals).await?;
-    if let Some(browsers) = &stats.browsers {
+    let rehearsal = generate_load_with_progress(args, workload, (count, stop), run, signals).await?;
+    if let Some(browsers) = &rehearsal.stats.browsers {
         browsers.print_warnings();
     }
 
     tokio::select! {
-        result = verify_and_report(args, &workload, api, &stats, count) => result,
+        result = verify_and_report(args, api, rehearsal, count) => result,
         () = signals.recv() => Err(Error::Interrupted),
     }
 }
@@ -254,11 +264,10 @@ async fn run_load_test(
     ));
     let stop = schedule.stop.clone();
     let run = async move |generator: &Rc<LoadGenerator>| schedule.run_to_completion(generator).await;
-    let stats =
-        generate_load_with_progress(&workload, &buyer_api, (attempt_count, stop), run, signals).await?;
+    let rehearsal = generate_load_with_progress(args, workload, (attempt_count, stop), run, signals).await?;
 
     tokio::select! {
-        result = verify_and_report(args, &workload, api, &stats, buyer_count) => result,
+        result = verify_and_report(args, api, rehearsal, buyer_count) => result,
         () = signals.recv() => Err(Error::Interrupted),
     }
 }
@@ -310,37 +319,6 @@ async fn prepare_workload(
     Ok(workload)
 }
 
-/// Verifies the results, prints the report, and fails on a violation.
-async fn verify_and_report(
-    args: &Args,
-    workload: &Workload,
-    api: &ApiClient,
-    stats: &ClientStats,
-    buyer_count: u64,
-) -> Result<(), Error> {
-    let nodes = args
-        .connection
-        .api_client_per_node()?
-        .into_iter()
-        .map(|(name, api)| NodeToVerify { name, api: Arc::new(api) });
-    let nodes: Vec<_> = nodes.collect();
-    let verification = loadgen::verify_nodes(workload, &nodes, stats, false).await?;
-    for failure in &verification.unreachable_errors {
-        output::print_note(format_args!("unreachable node excluded from the audit: {failure}"));
-    }
-
-    let totals = fetch_sales_totals(workload, api).await?;
-    let conditions = RunConditions { buyer_count, ..RunConditions::default() };
-    let report =
-        LoadReport::new(workload, conditions, stats, &LeaderOutageTracker::default(), totals, verification);
-    output::print_report(&report, args.connection.json);
-
-    match report.violations() {
-        violations if violations.is_empty() => Ok(()),
-        violations => Err(Error::VerificationFailed { reasons: violations.join("; ") }),
-    }
-}
-
 fn build_workload(args: &Args, product: &ProductJson) -> Result<Workload, Error> {
     // Nine digits keep the buyer ids readable.
     let seed = RandomState::new().hash_one(&args.product) % 1_000_000_000;
@@ -364,20 +342,25 @@ fn build_workload(args: &Args, product: &ProductJson) -> Result<Workload, Error>
     })
 }
 
-/// Runs the load generator on its own thread and the progress bar on the current thread. The first shutdown
-/// signal stops new buyers from arriving; the second aborts the test.
+/// Runs the load generator on its own thread, while the current thread draws the progress bar and follows the
+/// cluster's status. The first shutdown signal stops new buyers from arriving; the second aborts the test.
 async fn generate_load_with_progress(
-    workload: &Workload,
-    buyer_api: &ApiClient,
+    args: &Args,
+    workload: Workload,
     (arrival_count, stop): (u64, CancellationToken),
     run: impl AsyncFnOnce(&Rc<LoadGenerator>) + Send + 'static,
     signals: &mut ShutdownSignals,
-) -> Result<ClientStats, Error> {
+) -> Result<Rehearsal, Error> {
+    let started_at = SystemTime::now();
+    let nodes = args.connection.api_client_per_node()?;
+    let watch = ClusterWatch::start(nodes.into_iter().map(|(_, api)| api).collect());
+    let timeline = TimelineRecorder::new(&workload.product, true);
+
     let progress = Arc::new(LoadProgress::default());
     let outage_tracker = Arc::new(LeaderOutageTracker::default());
     let config = LoadConfig {
         workload: workload.clone(),
-        nodes: buyer_api.endpoints().await?,
+        nodes: buyer_api(args)?.endpoints().await?,
         progress: Arc::clone(&progress),
         outage_tracker: Arc::clone(&outage_tracker),
     };
@@ -389,35 +372,11 @@ async fn generate_load_with_progress(
         signals.recv().await;
     };
     let stats = tokio::select! {
-        stats = stats => stats?,
+        stats = timeline.follow(watch, stats) => stats?,
         never = loadgen::show_progress(arrival_count, &progress, &outage_tracker) => match never {},
         () = interrupted => return Err(Error::HoldsAbandoned { hold_duration: workload.hold_duration }),
     };
 
     loadgen::warn_if_behind_schedule(&stats);
-    Ok(stats)
-}
-
-/// Waits for pending captures, then totals this run's orders.
-async fn fetch_sales_totals(workload: &Workload, api: &ApiClient) -> Result<SalesTotals, Error> {
-    let mut orders: Vec<OrderJson> = Vec::new();
-    let pending = loadgen::retry_until_no_violations(CAPTURE_TIMEOUT, async || {
-        orders = loadgen::fetch_orders(api, &workload.product).await?;
-        orders.retain(|order| workload.has_buyer(&order.buyer_id));
-        let pending = orders.iter().filter(|order| order.capture == CaptureStatus::Pending);
-        Ok(pending.map(|order| order.id.clone()).collect())
-    });
-    let pending_count = pending.await?.len();
-    if pending_count > 0 {
-        output::print_note(format_args!("{pending_count} orders are still awaiting capture"));
-    }
-
-    let stock = loadgen::fetch_stock(api, &workload.product).await?;
-    let count = |predicate: fn(&&OrderJson) -> bool| orders.iter().filter(predicate).count() as u64;
-    Ok(SalesTotals {
-        sold: orders.iter().map(|order| u64::from(order.quantity)).sum(),
-        oversold: (stock.held + stock.sold).saturating_sub(stock.total),
-        captured: count(|order| order.capture == CaptureStatus::Captured),
-        refunded: count(|order| order.refunded_amount > 0),
-    })
+    Ok(Rehearsal { workload, started_at, stats, timeline })
 }
