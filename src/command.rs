@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use cli::admin_client;
 use cli::backup;
 use cli::certs;
@@ -22,7 +22,7 @@ use platform::signals;
 use serve::logging;
 
 use crate::error::{CliError, EXIT_USAGE};
-use crate::man_and_completions;
+use crate::{grouped_help, man_and_completions};
 
 /// `deploy/package` looks for "test build" in the version.
 const VERSION: &str = if serve::HAS_FAULT_INJECTION {
@@ -111,7 +111,8 @@ enum ConfigCommand {
 /// Parses the command line. On `--help`, `--version` or a usage error, prints the text and returns the exit
 /// code as `Err`.
 pub(crate) fn parse() -> Result<CommandLine, ExitCode> {
-    CommandLine::try_parse().map_err(|error| {
+    let matches = grouped_help::apply(CommandLine::command()).try_get_matches();
+    matches.and_then(|matches| CommandLine::from_arg_matches(&matches)).map_err(|error| {
         if !error.use_stderr() {
             output::print_line(error.render().to_string().trim_end());
             return ExitCode::SUCCESS;

@@ -4,6 +4,7 @@
 
 mod command;
 mod error;
+mod grouped_help;
 mod man_and_completions;
 
 use std::process::ExitCode;
