@@ -1,15 +1,17 @@
-//! Tests `flashsale demo` on small sales: with a waiting queue, with a draw, and with `--watch`, `--http2`
-//! and `--batch`. The script `.ci/run` covers the demo's default options.
+//! Tests `flashsale demo` on small sales: with a waiting queue, with a draw, and with `--watch`, `--http2`,
+//! `--batch` and `--faults`. The script `.ci/run` covers the demo's default options.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
 use std::time::Duration;
 
+use rustix::process::{Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 use crate::cli::cli_runner::run_flashsale;
+use crate::cli::up_command::to_pid;
 
 /// Runs `flashsale demo --access MODE`, asserts that it succeeds, and returns its JSON report.
 fn run_demo(access_mode: &str) -> Value {
@@ -73,6 +75,78 @@ fn demo_over_http2_survives_a_leader_kill_and_reports_the_latency_of_all_attempt
     assert!(report["latency_all_ms"]["max"].as_f64() >= report["latency_ms"]["max"].as_f64(), "{report}");
 }
 
+fn event_kinds(report: &Value) -> Vec<&str> {
+    report["timeline"]
+        .as_array()
+        .expect("events")
+        .iter()
+        .filter_map(|event| event["event"].as_str())
+        .collect()
+}
+
+#[test]
+fn demo_with_faults_ends_with_its_evidence_and_pass() {
+    let run = run_flashsale(&["demo", "--faults", "isolate,wipe", "--stock", "20", "--buyers", "200"], &[]);
+    run.assert_success();
+
+    let mut rest = run.stdout.as_str();
+    for text in [
+        "\nbuild      ",
+        "is isolated",
+        "selling again",
+        "all 3 nodes are healthy",
+        "its data is deleted",
+        "all 3 nodes are healthy",
+        "ok  exactly the stock         20 of 20",
+        "ok  every acknowledged order  all 20 orders",
+        "ok  one charge each",
+        "ok  equal replicas            3 replicas",
+    ] {
+        rest = rest.split_once(text).unwrap_or_else(|| panic!("`{text}` is missing: {}", run.stdout)).1;
+    }
+    assert!(rest.ends_with("\nPASS\n"), "{}", run.stdout);
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
+fn demo_recovers_from_all_faults() {
+    let run = run_flashsale(&["demo", "--faults", "all", "--buyers", "5000", "--json"], &[]);
+    run.assert_success();
+
+    let report = run.json();
+    for kind in ["fault", "selling_again", "fault_ended", "healthy"] {
+        assert!(
+            event_kinds(&report).into_iter().filter(|event| *event == kind).count() >= 5,
+            "{kind}: {report}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn interrupted_demo_leaves_no_paused_node_behind() {
+    let directory = tempfile::tempdir().expect("create temp dir");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_flashsale"));
+    command.args(["demo", "--faults", "pause,pause,pause"]).env_clear().env("TMPDIR", directory.path());
+    command.env("FLASHSALE__STORAGE__SEGMENT_BYTES", "1048576").stdout(Stdio::null()).stderr(Stdio::null());
+    let mut demo = command.kill_on_drop(true).spawn().expect("run flashsale");
+
+    let node_states = || {
+        let processes = procfs::process::all_processes().expect("read /proc").flatten();
+        let directory = directory.path().to_str().expect("valid UTF-8");
+        let nodes = processes.filter(|it| it.cmdline().is_ok_and(|args| args.concat().contains(directory)));
+        Vec::from_iter(nodes.filter_map(|node| Some(node.stat().ok()?.state)))
+    };
+    cluster::wait_until("a node is paused", Duration::from_secs(60), || async {
+        node_states().contains(&'T')
+    })
+    .await;
+    kill_process(to_pid(demo.id().expect("the demo runs")), Signal::INT).expect("send SIGINT");
+
+    assert_eq!(demo.wait().await.expect("the demo exits").code(), Some(1));
+    assert!(node_states().is_empty(), "{:?}", node_states());
+    assert_eq!(std::fs::read_dir(directory.path()).expect("a directory").count(), 0);
+}
+
 #[test]
 fn demo_with_portable_platform_code_survives_a_leader_kill() {
     let args = ["demo", "--stock", "20", "--buyers", "200", "--json"];
@@ -80,6 +154,13 @@ fn demo_with_portable_platform_code_survives_a_leader_kill() {
     run.assert_success();
     let report = run.json();
     assert_eq!(json!([report["sold"], report["leader_kills"], report["audit"]["ok"]]), json!([20, 1, true]));
+    let events = event_kinds(&report);
+    let position =
+        |kind| events.iter().position(|event| *event == kind).unwrap_or_else(|| panic!("{report}"));
+    assert!(
+        ["opening", "fault", "new_leader", "selling_again", "sold_out"].map(position).is_sorted(),
+        "{report}"
+    );
     assert!(run.stderr.contains("the portable platform implementation"), "{}", run.stderr);
     let misspelled = run_flashsale(&args, &[("FLASHSALE_PLATFORM", "portabel")]);
     misspelled.assert_one_line_error(2, &["FLASHSALE_PLATFORM", "portabel", "`portable`"]);

@@ -3,6 +3,7 @@
 mod access_modes;
 mod catalog;
 mod certs;
+mod chaos;
 mod cli_runner;
 mod config;
 mod demo;

@@ -5,12 +5,13 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use axum::routing::post;
+use axum::routing::{get, post};
 use axum::{Json, Router};
 use cluster::{
     ADMIN_TOKEN, ApiRequest, CliOutput, Cluster, ClusterSettings, NODE_IDS, PaymentProviderSimulator,
     Product, flashsale_binary,
 };
+use futures_util::future::join_all;
 use reqwest::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -177,6 +178,81 @@ async fn batch_retries_reuse_idempotency_keys_and_count_toward_latency() {
     assert_usage_error(&run, &[old_release_url.trim_start_matches("http://"), "upgrade every node"]);
 }
 
+/// Changes the body of a response, given the request's path.
+type Forgery = fn(&str, &mut Value);
+
+/// Starts a proxy for node 1 that forges its responses, and returns its URL.
+async fn start_forger(cluster: &Cluster, forge: Forgery) -> String {
+    let http = cluster::http_client_builder().build().expect("a client");
+    let node = cluster.ports.http_address(1);
+    let forward = async move |uri: http::Uri, headers: http::HeaderMap| {
+        let response = http.get(format!("http://{node}{uri}")).headers(headers).send().await;
+        let response = response.expect("the node responds");
+        let status = response.status();
+        let mut body = response.json().await.unwrap_or_default();
+        forge(uri.path(), &mut body);
+        (status, Json(body))
+    };
+    start_proxy(cluster, Router::new().route("/v1/{*path}", get(forward))).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_broken_guarantee_fails_the_verdict() {
+    let mut cluster = Cluster::prepare(ClusterSettings {
+        storage_node_count: 1,
+        ..ClusterSettings::with_payment_provider()
+    });
+    let _payment_simulator = PaymentProviderSimulator::start(&cluster, "").await;
+    cluster.start_all().await;
+
+    let cases: [(&str, Forgery); 4] = [
+        ("exactly the stock", |path, body| {
+            if path.ends_with("/stock") {
+                body["sold"] = 3.into();
+            }
+        }),
+        ("every acknowledged order", |path, body| {
+            if path.starts_with("/v1/reservations/") {
+                body["status"] = "expired".into();
+            }
+        }),
+        ("one charge each", |path, body| match body.get_mut("data").and_then(Value::as_array_mut) {
+            Some(orders) => orders.iter_mut().for_each(|order| order["captured_amount"] = 1.into()),
+            None if path.starts_with("/v1/orders/") => body["captured_amount"] = 1.into(),
+            None => {}
+        }),
+        ("equal replicas", |path, body| {
+            if path == "/v1/audit" {
+                body["ok"] = false.into();
+                body["violations"] = json!(["shard 1: the replicas' states differ at log index 7"]);
+            }
+        }),
+    ];
+
+    let cluster = &cluster;
+    let run = async move |(index, (guarantee, forge))| {
+        let product = format!("shoe-{index}");
+        cluster.api.put_product(&Product::new(&product, 2).with_provider_payment()).await;
+        let forger = start_forger(cluster, forge).await;
+        let node = cluster.ports.http_address(1);
+        let options = "--rate 10 --duration 1 --pay --config cluster.toml";
+        let run = rehearse(
+            cluster,
+            &format!("--product {product} {options} --url {forger} --buyers-url http://{node}"),
+        )
+        .await;
+
+        run.assert_fails(1, "verification failed");
+        assert!(run.stdout.contains(&format!("BROKEN  {guarantee}")), "{}", run.stdout);
+        assert!(
+            run.stdout.matches("BROKEN").count() == 1 && run.stdout.ends_with("\nFAIL\n"),
+            "{}",
+            run.stdout
+        );
+    };
+    join_all(cases.into_iter().enumerate().map(|case| run(case))).await;
+}
+
 #[tokio::test]
 async fn terminal_shows_live_progress() {
     let cluster = Cluster::start(ClusterSettings::light_load()).await;
@@ -188,6 +264,7 @@ async fn terminal_shows_live_progress() {
     terminal.args(["--quiet", "--return", "--command", &rehearsal, "/dev/null"]);
     let urls = NODE_IDS.map(|node| format!("http://{}", cluster.ports.http_address(node))).join(",");
     terminal.env("FLASHSALE_URL", urls).env("FLASHSALE_TOKEN", ADMIN_TOKEN).env("TERM", "xterm");
+    terminal.env_remove("NO_COLOR").env_remove("CLICOLOR");
     let output = terminal.output().await.expect("`script` from util-linux is installed");
     let screen = String::from_utf8(output.stdout).expect("valid UTF-8");
     assert!(output.status.success(), "{screen}");
@@ -195,6 +272,7 @@ async fn terminal_shows_live_progress() {
     let is_progress_line =
         |line: &&str| line.contains("/200 buyers") && line.contains("held 40 (paying 0)  sold 0");
     assert!(screen.split('\r').filter(is_progress_line).count() > 1, "{screen}");
+    assert!(screen.trim_end().ends_with("\x1b[32m\x1b[1mPASS\x1b[0m"), "{screen:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -12,22 +12,21 @@ use crate::cli::cli_runner::{assert_usage_error, path_str, run_flashsale};
 
 /// Time allowed for `up` to exit. It is well below the grace period after which `up` kills nodes that have
 /// not stopped.
-const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A running `up` that has printed its `ready` line.
-struct UpProcess {
+pub(super) struct UpProcess {
     child: Child,
     stdout: BufReader<ChildStdout>,
-    node_pids: Vec<Pid>,
-    /// The URL of the first node.
-    first_node_url: String,
+    pub(super) node_pids: Vec<Pid>,
+    pub(super) node_urls: Vec<String>,
     /// The lines before `ready`.
     startup_output: String,
 }
 
 impl UpProcess {
-    fn start(data_dir: &Path, options: &[&str]) -> UpProcess {
+    pub(super) fn start(data_dir: &Path, options: &[&str]) -> UpProcess {
         UpProcess::start_with_env(data_dir, options, &[])
     }
 
@@ -43,7 +42,7 @@ impl UpProcess {
             child,
             stdout,
             node_pids: Vec::new(),
-            first_node_url: String::new(),
+            node_urls: Vec::new(),
             startup_output: String::new(),
         };
         while !up.read_startup_line() {}
@@ -58,18 +57,18 @@ impl UpProcess {
             "`up` exited before it was ready"
         );
         self.node_pids.extend(parse_pid(&line));
-        if let Some(url) = line.strip_prefix("node 1  ").and_then(|rest| rest.split_whitespace().next()) {
-            url.clone_into(&mut self.first_node_url);
+        if let Some(rest) = line.strip_prefix("node ") {
+            self.node_urls.extend(rest.split_whitespace().nth(1).map(str::to_owned));
         }
         self.startup_output += &line;
         line == "ready\n"
     }
 
-    fn signal(&self, signal: Signal) {
+    pub(super) fn signal(&self, signal: Signal) {
         kill_process(to_pid(self.child.id()), signal).expect("send signal");
     }
 
-    fn wait_for_stderr(&mut self, expected: &str) {
+    pub(super) fn wait_for_stderr(&mut self, expected: &str) {
         let mut output = String::new();
         let stderr = self.child.stderr.as_mut().expect("stderr is piped");
         let mut byte = [0];
@@ -80,7 +79,7 @@ impl UpProcess {
         }
     }
 
-    fn wait_for_exit(&mut self, timeout: Duration) -> Option<ExitStatus> {
+    pub(super) fn wait_for_exit(&mut self, timeout: Duration) -> Option<ExitStatus> {
         poll_until(timeout, || self.child.try_wait().expect("wait for child process"))
     }
 }
@@ -108,7 +107,7 @@ fn poll_until<T>(timeout: Duration, mut poll: impl FnMut() -> Option<T>) -> Opti
     }
 }
 
-fn to_pid(id: u32) -> Pid {
+pub(super) fn to_pid(id: u32) -> Pid {
     i32::try_from(id).ok().and_then(Pid::from_raw).expect("valid process id")
 }
 
@@ -119,7 +118,7 @@ fn parse_pid(line: &str) -> Option<Pid> {
 }
 
 /// Returns whether a process has exited. A zombie counts, because some environments never reap orphans.
-fn has_exited(process: Pid) -> bool {
+pub(super) fn has_exited(process: Pid) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", process.as_raw_nonzero()));
     stat.map_or(true, |stat| stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z')))
 }
@@ -175,17 +174,17 @@ fn tls_nodes_are_verified_with_generated_ca() {
     let directory = tempfile::tempdir().expect("create temp dir");
     let data_dir = directory.path().join("data");
     let mut up = UpProcess::start(&data_dir, &["--tls"]);
-    assert!(up.first_node_url.starts_with("https://127.0.0.1:"), "{}", up.first_node_url);
+    assert!(up.node_urls[0].starts_with("https://127.0.0.1:"), "{}", up.node_urls[0]);
     let token = std::fs::read_to_string(data_dir.join("admin.token")).expect("read admin token");
     let audit = |args: &[&str]| {
         run_flashsale(&[&["audit", "--url"], args].concat(), &[("FLASHSALE_TOKEN", token.trim())])
     };
     let [ca, not_a_ca] = ["ca.crt", "node-1.crt"].map(|name| data_dir.join("tls").join(name));
-    let audit_with_ca = audit(&[&up.first_node_url, "--ca", path_str(&ca)]);
+    let audit_with_ca = audit(&[&up.node_urls[0], "--ca", path_str(&ca)]);
     assert_eq!((audit_with_ca.status, audit_with_ca.stderr.as_str()), (0, ""));
-    audit(&[&up.first_node_url, "--ca", path_str(&not_a_ca)])
+    audit(&[&up.node_urls[0], "--ca", path_str(&not_a_ca)])
         .assert_fails(1, "pass the cluster's CA certificate with --ca");
-    audit(&[&up.first_node_url.replace("https", "http")]).assert_fails(2, "https://");
+    audit(&[&up.node_urls[0].replace("https", "http")]).assert_fails(2, "https://");
     up.signal(Signal::INT);
     assert!(up.wait_for_exit(2 * EXIT_TIMEOUT).is_some_and(|status| status.success()));
 }
@@ -236,8 +235,7 @@ async fn printed_links_open_the_console_and_the_configured_sale_page() {
     let http = cluster::http_client_builder().build().expect("a client");
     let token = std::fs::read_to_string(data_dir.join("viewer.token")).expect("read viewer token");
     let get = async |path: &str| {
-        let response =
-            http.get(format!("{}{path}", up.first_node_url)).bearer_auth(token.trim()).send().await;
+        let response = http.get(format!("{}{path}", up.node_urls[0])).bearer_auth(token.trim()).send().await;
         response
             .and_then(|response| response.error_for_status())
             .expect("a success")
@@ -246,7 +244,7 @@ async fn printed_links_open_the_console_and_the_configured_sale_page() {
             .expect("a body")
     };
     for path in ["/console", "/shop/sample"] {
-        assert!(up.startup_output.contains(&format!("{}{path}", up.first_node_url)), "{}", up.startup_output);
+        assert!(up.startup_output.contains(&format!("{}{path}", up.node_urls[0])), "{}", up.startup_output);
         assert!(get(path).await.contains("<script"));
     }
     let sale: Value = serde_json::from_str(&get("/v1/shop/sample").await).expect("valid JSON");
@@ -270,7 +268,7 @@ async fn payment_provider_events_are_polled_every_few_seconds() {
     let http = cluster::http_client_builder().build().expect("a client");
     cluster::wait_until("each of the four accounts is polled twice", Duration::from_secs(30), || async {
         let response =
-            http.get(format!("{}/metrics", up.first_node_url)).bearer_auth(token.trim()).send().await;
+            http.get(format!("{}/metrics", up.node_urls[0])).bearer_auth(token.trim()).send().await;
         let metrics = response.expect("a response").text().await.expect("a body");
         let metric_prefix = "flashsale_payment_event_polls_total{result=\"completed\"} ";
         metrics.lines().find_map(|line| line.strip_prefix(metric_prefix)?.parse::<u64>().ok()) >= Some(8)

@@ -8,6 +8,8 @@ const COMMANDS: &[&[&str]] = &[
     &[],
     &["demo"],
     &["up"],
+    &["chaos", "kill"],
+    &["chaos", "undo"],
     &["serve"],
     &["config", "check"],
     &["product", "import"],
@@ -67,6 +69,30 @@ fn every_command_has_help() {
 }
 
 #[test]
+fn help_lists_each_command_once_in_a_group() {
+    let help = run_flashsale(&["--help"], &[]).stdout;
+    let mut heading = "";
+    let mut commands = Vec::new();
+    for line in help.lines() {
+        match line.strip_prefix("  ") {
+            None if !line.is_empty() => heading = line,
+            Some(entry) if entry.starts_with(char::is_alphabetic) => {
+                commands.push((heading, entry.split(' ').next().unwrap_or_default()));
+            }
+            _ => {}
+        }
+    }
+
+    assert_eq!(commands.first(), Some(&("Try:", "demo")), "{help}");
+    for expected in [("Try:", "chaos"), ("Run:", "serve"), ("Sell:", "product"), ("Operate:", "cluster")] {
+        assert!(commands.contains(&expected), "{expected:?}: {help}");
+    }
+    for command in COMMANDS.iter().filter_map(|command| command.first()) {
+        assert_eq!(commands.iter().filter(|(_, name)| name == command).count(), 1, "{command}: {help}");
+    }
+}
+
+#[test]
 fn simulator_help_documents_virtual_clock() {
     let run = run_flashsale(&["simulator", "--help"], &[]);
     for expected in ["docs/integrate/simulator.md", "--virtual-clock[=<TIME>]", "/_simulator/clock/advance"] {
@@ -100,6 +126,9 @@ fn usage_error_is_one_line_with_status_2() {
         (&["demo", "--access", "draw", "--buyers", "20000"], &["--buyers 10000"]),
         (&["demo", "--batch", "1001"], &["--batch", "1 to 1000"]),
         (&["demo", "--batch", "--access", "queue"], &["--batch", "--access"]),
+        (&["demo", "--faults", "kill,crash"], &["`crash`", "kill, stop, pause, isolate, wipe or all"]),
+        (&["demo", "--faults", "all", "--access", "draw"], &["--faults", "--access"]),
+        (&["chaos", "kill"], &["NODE", "--leader-of"]),
         (&["demo", "--rate", "5"], &["--rate 5", "over an hour"]),
         (&["rehearse", "--product", "x", "--rate", "100001"], &["--rate 100001", "add --batch"]),
         (&["access", "queue", "x"], &["--max-active"]),

@@ -4,6 +4,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::wait::wait_until_some;
@@ -80,6 +81,11 @@ impl RunningCommand {
     pub fn spawn(command: &mut Command) -> RunningCommand {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         RunningCommand(Some(command.spawn().expect("command starts")))
+    }
+
+    pub fn signal(&self, signal: Signal) {
+        let child = self.0.as_ref().expect("child is present until waited for");
+        kill_process(Pid::from_child(child), signal).expect("the signal is sent");
     }
 
     pub async fn wait(mut self) -> CliOutput {
