@@ -65,6 +65,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/cluster": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["get_cluster"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/cluster/shards/{id}/archive": {
         parameters: {
             query?: never;
@@ -528,7 +544,7 @@ export interface components {
          * @description The way in which buyers get the units of a product group.
          * @example {
          *       "draw": null,
-         *       "group": "sneaker",
+         *       "group": "sample",
          *       "mode": "queue",
          *       "queue": {
          *         "active": 200,
@@ -550,7 +566,7 @@ export interface components {
          */
         Access: {
             draw: components["schemas"]["Draw"] | null;
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             /** @description Present if `mail.rate` cannot reach all admitted buyers or winners before their time is up. */
             mail_warning?: string;
@@ -638,7 +654,7 @@ export interface components {
             created_at: string;
             /** Format: date-time */
             expires_at: string | null;
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             /** Format: uuid */
             id: string;
@@ -708,15 +724,15 @@ export interface components {
          *       "created_at": "2026-11-27T18:20:00.000Z",
          *       "delta": 100,
          *       "id": "01a2b246-f692-7001-8410-6415a216478b",
-         *       "product_id": "sneaker.42",
+         *       "product_id": "sample",
          *       "reason": "Second delivery",
          *       "stock": {
          *         "available": 100,
          *         "held": 12,
          *         "shortfall": 0,
-         *         "sold": 488,
-         *         "total": 600,
-         *         "version": 1043
+         *         "sold": 88,
+         *         "total": 200,
+         *         "version": 243
          *       }
          *     }
          */
@@ -863,13 +879,13 @@ export interface components {
          *         {
          *           "buyer_id": "alice",
          *           "idempotency_key": "cart-77",
-         *           "product_id": "sneaker.42",
+         *           "product_id": "sample",
          *           "quantity": 1
          *         },
          *         {
          *           "buyer_id": "bob",
          *           "idempotency_key": "cart-78",
-         *           "product_id": "sneaker.42",
+         *           "product_id": "sample",
          *           "quantity": 1
          *         }
          *       ]
@@ -891,7 +907,7 @@ export interface components {
             metadata?: {
                 [key: string]: string | null;
             } | null;
-            /** @example sneaker.42 */
+            /** @example sample */
             product_id: string;
             /** Format: int32 */
             quantity: number;
@@ -1003,7 +1019,7 @@ export interface components {
          *       "results": [
          *         {
          *           "reservation": {
-         *             "amount": 12900,
+         *             "amount": 1999,
          *             "buyer_id": "alice",
          *             "charges": null,
          *             "created_at": "2026-11-27T18:00:02.711Z",
@@ -1012,15 +1028,15 @@ export interface components {
          *             "id": "01a2b246-ee57-7001-b742-9993a652a0b3",
          *             "lines": [
          *               {
-         *                 "product_id": "sneaker.42",
+         *                 "product_id": "sample",
          *                 "quantity": 1,
-         *                 "unit_amount": 12900
+         *                 "unit_amount": 1999
          *               }
          *             ],
          *             "metadata": {},
          *             "order_id": null,
          *             "payment": null,
-         *             "product_id": "sneaker.42",
+         *             "product_id": "sample",
          *             "quantity": 1,
          *             "reference": "cart-77",
          *             "status": "held",
@@ -1091,7 +1107,7 @@ export interface components {
             amounts: components["schemas"]["CancellationAmounts"][];
             /** Format: date-time */
             cancelled_at: string | null;
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             /**
              * Format: int64
@@ -1137,7 +1153,7 @@ export interface components {
          * @description Parameters for paying for a reservation. Exactly one of `payment_method` and `confirmation_token` is
          *     required. `customer` and `account` require a `service` token.
          * @example {
-         *       "expected_amount": 12900,
+         *       "expected_amount": 1999,
          *       "payment_method": "pm_card_visa"
          *     }
          */
@@ -1174,7 +1190,7 @@ export interface components {
          * @example {
          *       "lines": [
          *         {
-         *           "product_id": "sneaker.42",
+         *           "product_id": "sample",
          *           "quantity": 1
          *         }
          *       ],
@@ -1197,7 +1213,7 @@ export interface components {
         };
         /** @description A product and the units to reserve. */
         CartLine: {
-            /** @example sneaker.42 */
+            /** @example sample */
             product_id: string;
             /** Format: int32 */
             quantity: number;
@@ -1352,6 +1368,8 @@ export interface components {
             /** @description Whether the responding node's configuration has `cluster.auto_heal`. */
             auto_heal: boolean;
             change?: components["schemas"]["ClusterChangeStatus"] | null;
+            /** @description The last 100 changes of leader that the reachable nodes remember, newest first. */
+            leader_changes: components["schemas"]["LeaderChange"][];
             /** @description The name of the cluster. */
             name: string;
             /** @description The nodes of the cluster. */
@@ -1375,6 +1393,13 @@ export interface components {
              *     microseconds.
              */
             round_trip_limit_micros: number;
+            /** @description The number of groups that `sales` would have without its limit. */
+            sale_count: number;
+            /**
+             * @description Up to 100 product groups and their shards, from the responding node's own copy. Groups on sale come first, then
+             *     scheduled groups.
+             */
+            sales: components["schemas"]["SaleStatus"][];
             /** @description Whether the responding node's configuration has a `[backup]` section. */
             scheduled_backups: boolean;
             /** @description The shards of the cluster. */
@@ -1510,7 +1535,7 @@ export interface components {
         /**
          * @description Parameters for confirming a payment that the shop collected itself.
          * @example {
-         *       "amount": 12900,
+         *       "amount": 1999,
          *       "currency": "usd",
          *       "payment_reference": "txn_8841"
          *     }
@@ -1671,7 +1696,7 @@ export interface components {
              * @description The number of entries that the operator excluded before entries closed. They are not in `entries` or the proof.
              */
             excluded: number;
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             /**
              * @description Whether `commitment` was made when the round was already due. The round's random value could then have
@@ -1717,8 +1742,8 @@ export interface components {
          * @description A buyer's entry in a draw.
          * @example {
          *       "expires_at": null,
-         *       "group": "sneaker",
-         *       "product_id": "sneaker.42",
+         *       "group": "sample",
+         *       "product_id": "sample",
          *       "quantity": 1,
          *       "reservation_id": null,
          *       "status": "entered",
@@ -1728,7 +1753,7 @@ export interface components {
         DrawEntry: {
             /** Format: date-time */
             expires_at: string | null;
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             product_id: string;
             /** Format: int32 */
@@ -1746,14 +1771,14 @@ export interface components {
         /**
          * @description Parameters for entering a draw.
          * @example {
-         *       "product_id": "sneaker.42",
+         *       "product_id": "sample",
          *       "quantity": 1
          *     }
          */
         DrawEntryRequest: {
             /**
              * @description Must be the id of a product of the group in the path.
-             * @example sneaker.42
+             * @example sample
              */
             product_id: string;
             /**
@@ -1832,11 +1857,11 @@ export interface components {
          * @example {
          *       "created_at": "2026-11-27T18:01:15.630Z",
          *       "data": {
-         *         "amount": 12900,
+         *         "amount": 1999,
          *         "buyer_id": "alice",
          *         "buyer_name": null,
          *         "capture": "captured",
-         *         "captured_amount": 12900,
+         *         "captured_amount": 1999,
          *         "charges": null,
          *         "created_at": "2026-11-27T18:01:15.204Z",
          *         "currency": "usd",
@@ -1844,26 +1869,26 @@ export interface components {
          *         "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
          *         "lines": [
          *           {
-         *             "product_id": "sneaker.42",
+         *             "product_id": "sample",
          *             "quantity": 1,
          *             "quantity_to_ship": 1,
          *             "refunded_quantity": 0,
          *             "returned_quantity": 0,
-         *             "sku": "SNK-42",
-         *             "total_amount": 12900,
-         *             "unit_amount": 12900
+         *             "sku": "SMP-1",
+         *             "total_amount": 1999,
+         *             "unit_amount": 1999
          *           }
          *         ],
          *         "metadata": {},
          *         "number": "1EC90792",
          *         "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
-         *         "product_id": "sneaker.42",
+         *         "product_id": "sample",
          *         "quantity": 1,
          *         "reference": "cart-77",
          *         "refunded_amount": 0,
          *         "reservation_id": "01a2b246-ee57-7001-b742-9993a652a0b3",
          *         "returned_quantity": 0,
-         *         "sku": "SNK-42",
+         *         "sku": "SMP-1",
          *         "status": "confirmed"
          *       },
          *       "id": "01a2b246-e6da-7001-8000-000000000412",
@@ -1892,11 +1917,11 @@ export interface components {
          *         {
          *           "created_at": "2026-11-27T18:01:15.630Z",
          *           "data": {
-         *             "amount": 12900,
+         *             "amount": 1999,
          *             "buyer_id": "alice",
          *             "buyer_name": null,
          *             "capture": "captured",
-         *             "captured_amount": 12900,
+         *             "captured_amount": 1999,
          *             "charges": null,
          *             "created_at": "2026-11-27T18:01:15.204Z",
          *             "currency": "usd",
@@ -1904,26 +1929,26 @@ export interface components {
          *             "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
          *             "lines": [
          *               {
-         *                 "product_id": "sneaker.42",
+         *                 "product_id": "sample",
          *                 "quantity": 1,
          *                 "quantity_to_ship": 1,
          *                 "refunded_quantity": 0,
          *                 "returned_quantity": 0,
-         *                 "sku": "SNK-42",
-         *                 "total_amount": 12900,
-         *                 "unit_amount": 12900
+         *                 "sku": "SMP-1",
+         *                 "total_amount": 1999,
+         *                 "unit_amount": 1999
          *               }
          *             ],
          *             "metadata": {},
          *             "number": "1EC90792",
          *             "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
-         *             "product_id": "sneaker.42",
+         *             "product_id": "sample",
          *             "quantity": 1,
          *             "reference": "cart-77",
          *             "refunded_amount": 0,
          *             "reservation_id": "01a2b246-ee57-7001-b742-9993a652a0b3",
          *             "returned_quantity": 0,
-         *             "sku": "SNK-42",
+         *             "sku": "SMP-1",
          *             "status": "confirmed"
          *           },
          *           "id": "01a2b246-e6da-7001-8000-000000000412",
@@ -2297,7 +2322,7 @@ export interface components {
              * @description The price of the units from which shipping is free.
              */
             free_shipping_from: number | null;
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             image_url: string | null;
             /** @description Null for `shop.language`. */
@@ -2337,9 +2362,9 @@ export interface components {
         /**
          * @description The result of a change to all products of a product group.
          * @example {
-         *       "changed": 8,
-         *       "group": "sneaker",
-         *       "products": 8,
+         *       "changed": 1,
+         *       "group": "sample",
+         *       "products": 1,
          *       "skipped": 0
          *     }
          */
@@ -2368,7 +2393,7 @@ export interface components {
          *     merged by country.
          * @example {
          *       "listed": true,
-         *       "title": "Winter sneaker"
+         *       "title": "Winter sale"
          *     }
          */
         GroupPatch: {
@@ -2416,7 +2441,7 @@ export interface components {
         };
         /** @description The totals of one product group. */
         GroupStats: {
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             /** @enum {string} */
             mode: "open" | "queue" | "draw";
@@ -2528,6 +2553,46 @@ export interface components {
             /** @description The row as a spreadsheet numbers it, or the line of a JSON Lines file. */
             row: number;
         };
+        /** @description A change of a shard's leader. */
+        LeaderChange: {
+            /** Format: date-time */
+            at: string;
+            cause: components["schemas"]["LeaderChangeCause"];
+            /**
+             * Format: int64
+             * @description The ID of the old leader's node.
+             */
+            from: number;
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            shard: number;
+            /**
+             * Format: int64
+             * @description The new leader's Raft term.
+             */
+            term: number;
+            /**
+             * Format: int64
+             * @description The ID of the new leader's node.
+             */
+            to: number;
+        };
+        /**
+         * @description Why a leader was replaced.
+         * @enum {string}
+         */
+        LeaderChangeCause:
+            | "exited"
+            | "silent"
+            | "shutdown"
+            | "balance"
+            | "disk"
+            | "memory"
+            | "links"
+            | "membership"
+            | "unknown";
         /** @description A buyer's entry in a queue, waitlist or draw. */
         ListedEntry: {
             buyer_id: string;
@@ -2666,8 +2731,12 @@ export interface components {
         NodeStatus: {
             /** @description Why the cluster cannot let the node rejoin, or cannot move its replicas, if it needs that. */
             cannot_heal?: string | null;
+            /** @description The URL of the node's console, from its advertised address. Null if the responding node does not know it. */
+            console_url?: string | null;
             /** @description Why the node avoids leading shards, if its disk is slow, stuck or failing, or it is short of memory. */
             degraded?: string | null;
+            /** Format: date-time */
+            degraded_since?: string | null;
             /** @description Whether the cluster keeps replicas off the node, because it was unreachable for too long. */
             evacuated: boolean;
             /** @description The address of the node's HTTP API. */
@@ -2699,6 +2768,8 @@ export interface components {
             round_trips?: components["schemas"]["RoundTrip"][] | null;
             /** @description Whether the node is short of memory. */
             short_of_memory: boolean;
+            /** Format: date-time */
+            unreachable_since?: string | null;
             /** @description The node's zone, if it has one. */
             zone?: string | null;
         };
@@ -2747,11 +2818,11 @@ export interface components {
         /**
          * @description A completed purchase.
          * @example {
-         *       "amount": 12900,
+         *       "amount": 1999,
          *       "buyer_id": "alice",
          *       "buyer_name": null,
          *       "capture": "captured",
-         *       "captured_amount": 12900,
+         *       "captured_amount": 1999,
          *       "charges": null,
          *       "created_at": "2026-11-27T18:01:15.204Z",
          *       "currency": "usd",
@@ -2759,26 +2830,26 @@ export interface components {
          *       "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
          *       "lines": [
          *         {
-         *           "product_id": "sneaker.42",
+         *           "product_id": "sample",
          *           "quantity": 1,
          *           "quantity_to_ship": 1,
          *           "refunded_quantity": 0,
          *           "returned_quantity": 0,
-         *           "sku": "SNK-42",
-         *           "total_amount": 12900,
-         *           "unit_amount": 12900
+         *           "sku": "SMP-1",
+         *           "total_amount": 1999,
+         *           "unit_amount": 1999
          *         }
          *       ],
          *       "metadata": {},
          *       "number": "1EC90792",
          *       "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
-         *       "product_id": "sneaker.42",
+         *       "product_id": "sample",
          *       "quantity": 1,
          *       "reference": "cart-77",
          *       "refunded_amount": 0,
          *       "reservation_id": "01a2b246-ee57-7001-b742-9993a652a0b3",
          *       "returned_quantity": 0,
-         *       "sku": "SNK-42",
+         *       "sku": "SMP-1",
          *       "status": "confirmed"
          *     }
          */
@@ -2930,11 +3001,11 @@ export interface components {
          * @example {
          *       "data": [
          *         {
-         *           "amount": 12900,
+         *           "amount": 1999,
          *           "buyer_id": "alice",
          *           "buyer_name": null,
          *           "capture": "captured",
-         *           "captured_amount": 12900,
+         *           "captured_amount": 1999,
          *           "charges": null,
          *           "created_at": "2026-11-27T18:01:15.204Z",
          *           "currency": "usd",
@@ -2942,26 +3013,26 @@ export interface components {
          *           "id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
          *           "lines": [
          *             {
-         *               "product_id": "sneaker.42",
+         *               "product_id": "sample",
          *               "quantity": 1,
          *               "quantity_to_ship": 1,
          *               "refunded_quantity": 0,
          *               "returned_quantity": 0,
-         *               "sku": "SNK-42",
-         *               "total_amount": 12900,
-         *               "unit_amount": 12900
+         *               "sku": "SMP-1",
+         *               "total_amount": 1999,
+         *               "unit_amount": 1999
          *             }
          *           ],
          *           "metadata": {},
          *           "number": "1EC90792",
          *           "payment_id": "pi_3QPk2mFx4cDDolQy0AIoTNE1",
-         *           "product_id": "sneaker.42",
+         *           "product_id": "sample",
          *           "quantity": 1,
          *           "reference": "cart-77",
          *           "refunded_amount": 0,
          *           "reservation_id": "01a2b246-ee57-7001-b742-9993a652a0b3",
          *           "returned_quantity": 0,
-         *           "sku": "SNK-42",
+         *           "sku": "SMP-1",
          *           "status": "confirmed"
          *         }
          *       ],
@@ -3108,7 +3179,7 @@ export interface components {
          *       "ahead": 411,
          *       "estimated_wait_seconds": 180,
          *       "expires_at": null,
-         *       "group": "sneaker",
+         *       "group": "sample",
          *       "message": null,
          *       "opens_at": null,
          *       "poll_after_seconds": 30,
@@ -3131,7 +3202,7 @@ export interface components {
             estimated_wait_seconds: number | null;
             /** Format: date-time */
             expires_at: string | null;
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             /** @description The operator's message to buyers, as plain text. */
             message: string | null;
@@ -3278,37 +3349,37 @@ export interface components {
          *       "closes_at": null,
          *       "created_at": "2026-11-20T09:30:00.000Z",
          *       "current_stock": {
-         *         "available": 500,
+         *         "available": 100,
          *         "held": 0,
          *         "shortfall": 0,
          *         "sold": 0,
-         *         "total": 500,
+         *         "total": 100,
          *         "version": 1
          *       },
          *       "description": null,
          *       "hold_seconds": 600,
-         *       "id": "sneaker.42",
+         *       "id": "sample",
          *       "image_url": null,
          *       "lanes": 1,
          *       "max_per_buyer": 2,
          *       "max_per_buyer_in_group": null,
          *       "metadata": {},
-         *       "name": "Sneaker, size 42",
+         *       "name": "A sample",
          *       "offer_seconds": null,
          *       "opens_at": null,
          *       "payment": "provider",
          *       "position": null,
          *       "price": {
-         *         "amount": 12900,
+         *         "amount": 1999,
          *         "currency": "usd"
          *       },
          *       "require_charges": false,
          *       "requires_code": false,
          *       "revision": 1,
-         *       "sku": "SNK-42",
+         *       "sku": "SMP-1",
          *       "status": "open",
-         *       "stock": 500,
-         *       "stream_url": "/v1/products/sneaker.42/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow",
+         *       "stock": 100,
+         *       "stream_url": "/v1/products/sample/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow",
          *       "waitlist": true
          *     }
          */
@@ -3438,13 +3509,13 @@ export interface components {
          * @example {
          *       "hold_seconds": 600,
          *       "max_per_buyer": 2,
-         *       "name": "Sneaker, size 42",
+         *       "name": "A sample",
          *       "price": {
-         *         "amount": 12900,
+         *         "amount": 1999,
          *         "currency": "usd"
          *       },
-         *       "sku": "SNK-42",
-         *       "stock": 500,
+         *       "sku": "SMP-1",
+         *       "stock": 100,
          *       "waitlist": true
          *     }
          */
@@ -3546,37 +3617,37 @@ export interface components {
          *           "closes_at": null,
          *           "created_at": "2026-11-20T09:30:00.000Z",
          *           "current_stock": {
-         *             "available": 500,
+         *             "available": 100,
          *             "held": 0,
          *             "shortfall": 0,
          *             "sold": 0,
-         *             "total": 500,
+         *             "total": 100,
          *             "version": 1
          *           },
          *           "description": null,
          *           "hold_seconds": 600,
-         *           "id": "sneaker.42",
+         *           "id": "sample",
          *           "image_url": null,
          *           "lanes": 1,
          *           "max_per_buyer": 2,
          *           "max_per_buyer_in_group": null,
          *           "metadata": {},
-         *           "name": "Sneaker, size 42",
+         *           "name": "A sample",
          *           "offer_seconds": null,
          *           "opens_at": null,
          *           "payment": "provider",
          *           "position": null,
          *           "price": {
-         *             "amount": 12900,
+         *             "amount": 1999,
          *             "currency": "usd"
          *           },
          *           "require_charges": false,
          *           "requires_code": false,
          *           "revision": 1,
-         *           "sku": "SNK-42",
+         *           "sku": "SMP-1",
          *           "status": "open",
-         *           "stock": 500,
-         *           "stream_url": "/v1/products/sneaker.42/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow",
+         *           "stock": 100,
+         *           "stream_url": "/v1/products/sample/stock/stream?ticket=AAAAAaKyR9ib4CUloSxKGNaOSnFTYT70Ow",
          *           "waitlist": true
          *         }
          *       ],
@@ -3802,7 +3873,7 @@ export interface components {
          * @example {
          *       "admitted_total": 360,
          *       "estimated_wait_seconds": 810,
-         *       "group": "sneaker",
+         *       "group": "sample",
          *       "message": null,
          *       "mode": "queue",
          *       "opens_at": null,
@@ -3828,7 +3899,7 @@ export interface components {
              * @description The estimated wait of a buyer who joins now. Null unless `state` is `admitting`.
              */
             estimated_wait_seconds: number | null;
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             /** @description The operator's message to buyers. */
             message: string | null;
@@ -3889,9 +3960,9 @@ export interface components {
         /**
          * @description Parameters for creating or replacing a quota.
          * @example {
-         *       "capacity": 400,
+         *       "capacity": 80,
          *       "products": [
-         *         "sneaker.42"
+         *         "sample"
          *       ]
          *     }
          */
@@ -3919,7 +3990,7 @@ export interface components {
         /**
          * @description A full or partial refund of an order.
          * @example {
-         *       "amount": 2000,
+         *       "amount": 500,
          *       "created_at": "2026-12-04T10:12:44.766Z",
          *       "currency": "usd",
          *       "failure_reason": null,
@@ -3981,7 +4052,7 @@ export interface components {
         };
         /** @description A product of an order, and the units to refund. */
         RefundLineRequest: {
-            /** @example sneaker.42 */
+            /** @example sample */
             product_id: string;
             /** Format: int32 */
             quantity: number;
@@ -3997,7 +4068,7 @@ export interface components {
          * @example {
          *       "data": [
          *         {
-         *           "amount": 2000,
+         *           "amount": 500,
          *           "created_at": "2026-12-04T10:12:44.766Z",
          *           "currency": "usd",
          *           "failure_reason": null,
@@ -4055,7 +4126,7 @@ export interface components {
         /**
          * @description Parameters for creating a refund.
          * @example {
-         *       "amount": 2000,
+         *       "amount": 500,
          *       "restock": false
          *     }
          */
@@ -4184,7 +4255,7 @@ export interface components {
         /** @description The results of a group's sale. */
         Report: {
             funnel: components["schemas"]["ReportFunnel"];
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             /** @description False if the group has orders from a release without reports. The funnel, the timeline and the tax lack them. */
             is_complete: boolean;
@@ -4228,6 +4299,11 @@ export interface components {
              * @description Attempts that were refused as sold out. A buyer who retries counts each time.
              */
             refused: number;
+            /**
+             * Format: int64
+             * @description Reservations with at least one payment attempt.
+             */
+            started_paying: number;
         };
         /** @description The funnel's totals at one time. */
         ReportPoint: {
@@ -4287,7 +4363,7 @@ export interface components {
         /**
          * @description A temporary hold on units for one buyer.
          * @example {
-         *       "amount": 12900,
+         *       "amount": 1999,
          *       "buyer_id": "alice",
          *       "charges": null,
          *       "created_at": "2026-11-27T18:00:02.711Z",
@@ -4296,15 +4372,15 @@ export interface components {
          *       "id": "01a2b246-ee57-7001-b742-9993a652a0b3",
          *       "lines": [
          *         {
-         *           "product_id": "sneaker.42",
+         *           "product_id": "sample",
          *           "quantity": 1,
-         *           "unit_amount": 12900
+         *           "unit_amount": 1999
          *         }
          *       ],
          *       "metadata": {},
          *       "order_id": null,
          *       "payment": null,
-         *       "product_id": "sneaker.42",
+         *       "product_id": "sample",
          *       "quantity": 1,
          *       "reference": "cart-77",
          *       "status": "held",
@@ -4402,7 +4478,7 @@ export interface components {
          * @example {
          *       "data": [
          *         {
-         *           "amount": 12900,
+         *           "amount": 1999,
          *           "buyer_id": "alice",
          *           "charges": null,
          *           "created_at": "2026-11-27T18:00:02.711Z",
@@ -4411,15 +4487,15 @@ export interface components {
          *           "id": "01a2b246-ee57-7001-b742-9993a652a0b3",
          *           "lines": [
          *             {
-         *               "product_id": "sneaker.42",
+         *               "product_id": "sample",
          *               "quantity": 1,
-         *               "unit_amount": 12900
+         *               "unit_amount": 1999
          *             }
          *           ],
          *           "metadata": {},
          *           "order_id": null,
          *           "payment": null,
-         *           "product_id": "sneaker.42",
+         *           "product_id": "sample",
          *           "quantity": 1,
          *           "reference": "cart-77",
          *           "status": "held",
@@ -4476,7 +4552,7 @@ export interface components {
          *       "created_at": "2026-12-04T10:15:09.796Z",
          *       "id": "01a2b246-f67c-7001-bc50-929cfa9fada1",
          *       "order_id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
-         *       "product_id": "sneaker.42",
+         *       "product_id": "sample",
          *       "quantity": 1,
          *       "returned_quantity": 1
          *     }
@@ -4522,7 +4598,7 @@ export interface components {
         ReturnRequest: {
             /**
              * @description Must be the product of one of the order's `lines`, or null if it has only one.
-             * @example sneaker.42
+             * @example sample
              */
             product_id?: string | null;
             /**
@@ -4579,7 +4655,7 @@ export interface components {
             captcha: components["schemas"]["CaptchaWidget"] | null;
             /** @description Whether buyers can sign in by email. */
             email_sign_in: boolean;
-            /** @example sneaker */
+            /** @example sample */
             group: string;
             /**
              * @description The way that a buyer is identified: by a JWT, or by an unverified `Buyer-Id` header.
@@ -4679,6 +4755,19 @@ export interface components {
              */
             sale_revision: number;
         };
+        /** @description A shard that holds stock of a sale. */
+        SaleShard: {
+            /**
+             * Format: int32
+             * @description The shard number.
+             */
+            id: number;
+            /**
+             * Format: int64
+             * @description The ID of the leader's node. Null if no leader is confirmed.
+             */
+            leader?: number | null;
+        };
         /** @description The totals of one product group, or of all products, according to the node that answered. */
         SaleStats: {
             draw: components["schemas"]["DrawTotals"] | null;
@@ -4700,6 +4789,19 @@ export interface components {
              * @description The number of entries that wait on waitlists.
              */
             waitlisted: number;
+        };
+        /** @description Where a product group is sold. */
+        SaleStatus: {
+            /** @example sample */
+            group: string;
+            /** @description The name of the group's first product. */
+            name: string;
+            /** @description The group's own shard, followed by those of further lanes. A product is on as many of them as it has lanes. */
+            shards: components["schemas"]["SaleShard"][];
+            /** @enum {string} */
+            status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
+            /** @description The title of the sale page. Null if it has none, or the responding node has no replica of the group's shard. */
+            title?: string | null;
         };
         /**
          * @description The times at which the sale of a product group opens and closes. If a field is omitted, each product keeps
@@ -4877,7 +4979,7 @@ export interface components {
          * @description Parameters for starting a sign-in by email.
          * @example {
          *       "email": "alice@shop.example",
-         *       "group": "sneaker"
+         *       "group": "sample"
          *     }
          */
         SignInRequest: {
@@ -4885,7 +4987,7 @@ export interface components {
             email: string;
             /**
              * @description Must be the group whose sale page the mail links to, or null.
-             * @example sneaker
+             * @example sample
              */
             group?: string | null;
             /** @description Must be eight lowercase hex digits with which the id in the link will end, or null. */
@@ -5010,12 +5112,12 @@ export interface components {
         /**
          * @description A product's stock levels. `available + held + sold` always equals `total`.
          * @example {
-         *       "available": 137,
-         *       "held": 41,
+         *       "available": 37,
+         *       "held": 11,
          *       "shortfall": 0,
-         *       "sold": 322,
-         *       "total": 500,
-         *       "version": 712
+         *       "sold": 52,
+         *       "total": 100,
+         *       "version": 132
          *     }
          */
         Stock: {
@@ -5223,7 +5325,7 @@ export interface components {
          *       "ahead": 2,
          *       "expires_at": null,
          *       "position": 3,
-         *       "product_id": "sneaker.42",
+         *       "product_id": "sample",
          *       "quantity": 1,
          *       "reservation_id": null,
          *       "status": "waiting"
@@ -5336,6 +5438,19 @@ export interface operations {
             query?: {
                 /** @description Also erases a buyer whose orders count against a limit, who can then buy again. */
                 force?: boolean;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    get_cluster: {
+        parameters: {
+            query?: {
+                /** @description Limit `sales` to this group. */
+                group?: string;
             };
             header?: never;
             path?: never;

@@ -73,6 +73,10 @@ export const cluster = (transport: Transport) => ({
     /** Returns the nodes, and the leader and replicas of each shard. */
     retrieve: (options?: RequestOptions): Promise<api.ClusterStatus> => transport.get(v1`/cluster`, options),
 
+    /** Like `retrieve`, but `sales` has only this group, even if it is not among the most active. */
+    retrieveForGroup: (group: string, options?: RequestOptions): Promise<api.ClusterStatus> =>
+        transport.get(v1`/cluster`, options, { group }),
+
     /** Removes erased buyers from every node's log, which can take five minutes. Check `done` in the result. */
     compact: (options?: RequestOptions): Promise<api.Compaction> =>
         transport.send({ method: "POST", path: v1`/cluster/compactions`, timeout: 310_000 }, options),
