@@ -138,11 +138,24 @@ export class Cluster {
         process.kill(this.pids.get(node)!, "SIGKILL");
     }
 
+    /** Stops or continues a node's process. To the other nodes, that looks like a broken network. */
+    signal(node: number, signal: "SIGSTOP" | "SIGCONT") {
+        process.kill(this.pids.get(node)!, signal);
+    }
+
+    /** Starts a node that is not running. `settings` are environment variables. */
+    launch(node: number, settings: Record<string, string> = {}) {
+        const config = this.path("cluster.toml");
+        const child = this.spawn(
+            ["serve", "--config", config, "--node", String(node), "--leashed"],
+            settings,
+        );
+        this.pids.set(node, child.pid!);
+    }
+
     /** Starts a node that is not running, and waits until it is ready. */
     async start(node: number) {
-        const config = this.path("cluster.toml");
-        const child = this.spawn(["serve", "--config", config, "--node", String(node), "--leashed"]);
-        this.pids.set(node, child.pid!);
+        this.launch(node);
         const status = () =>
             fetch(`${this.urls[node - 1]}/readyz`).then((response) => response.status, String);
         await expect.poll(status, { intervals: [100] }).toBe(200);
@@ -154,8 +167,8 @@ export class Cluster {
         rmSync(this.directory, { recursive: true, force: true });
     }
 
-    private spawn(args: string[]) {
-        const env = { ...process.env, RUST_LOG: "error" };
+    private spawn(args: string[], settings: Record<string, string> = {}) {
+        const env = { ...process.env, RUST_LOG: "error", ...settings };
         const child = spawn(BINARY, args, { env, stdio: ["pipe", "pipe", "inherit"] });
         this.children.push(child);
         return child;

@@ -133,10 +133,30 @@ test("the live page adds up the purchases of all nodes", async ({ page, context,
     await expect(tile(page, "Sold")).toHaveText("4");
     await context.setOffline(false);
     await expect(page.getByRole("alert")).toHaveCount(0);
-    expect(requests.filter((path) => path !== "/v1/stats" && !path.endsWith("/report"))).toEqual([]);
+    expect(requests.filter((path) => !/\/(stats|cluster|report)$/.test(path))).toEqual([]);
 
     await page.goto(`${cluster.url}/console#/live?group=missing`);
     await expect(page.getByRole("heading", { name: "Group not found" })).toBeVisible();
+});
+
+test("the funnel counts a reservation once, however many cards it tries", async ({ page, cluster }) => {
+    await cluster.product("declined");
+    const { id } = await cluster.call(
+        "POST",
+        "/v1/products/declined/reservations",
+        { quantity: 1 },
+        { buyer: "alice" },
+    );
+    const cards = { pm_card_chargeDeclined: "held", pm_card_visa: "paid" };
+    for (const [payment_method, status] of Object.entries(cards)) {
+        await cluster.call("POST", `/v1/reservations/${id}/payment`, { payment_method }, { buyer: "alice" });
+        await expect.poll(() => cluster.call("GET", `/v1/reservations/${id}`)).toMatchObject({ status });
+    }
+
+    await signIn(page, cluster, "#/live?group=declined");
+    await expect(figure(page, "Funnel")).toContainText(
+        /Started paying 2 attempts\s+100% 1\s*Ordered\s+100% 1/,
+    );
 });
 
 test("a dispute is listed with its remedy and its order", async ({ page, cluster }) => {
@@ -187,7 +207,7 @@ test("a killed node and a failing webhook are shown, and the audit runs", async 
         await expect(figure(page, "Attempts")).toContainText("2 granted.");
 
         cluster.kill(3);
-        await expect(page.getByText("Node 3 is not responding")).toBeVisible();
+        await expect(page.getByText("Attempts and latency leave out node 3")).toBeVisible();
         await expect(page.getByRole("table")).toContainText(MARKUP);
         await inspect(page, "live-degraded");
         // As during an upgrade, when a node of 0.5.0 answers.
@@ -212,11 +232,11 @@ test("a killed node and a failing webhook are shown, and the audit runs", async 
         await open(page, "Live");
         await purchase(cluster, "free", "carol", 3);
         await expect(figure(page, "Attempts")).toContainText(/3 granted.*Shaded: node 3 did not respond/);
-        await expect(page.getByText("not responding")).toHaveCount(0);
+        await expect(page.getByText("leave out node 3")).toHaveCount(0);
 
         cluster.kill(2);
         cluster.kill(3);
-        await expect(page.getByRole("alert")).toContainText(/Nodes 2 and 3.*Nothing can be bought/);
+        await expect(page.getByRole("alert")).toContainText(/All sales are stopped.*Nodes 2 and 3/);
         await page.getByRole("link", { name: "View the cluster" }).click();
         const shards = page.getByRole("table", { name: "Shards" });
         await expect(shards).toContainText("Waiting for a leader");

@@ -12,6 +12,7 @@ import {
     Empty,
     errorMessage,
     href,
+    IfCurrent,
     Loaded,
     navigate,
     PageHeader,
@@ -96,10 +97,12 @@ export function AlarmsSection({ route, feed }: { route: Route; feed: Feed }): JS
                     alarmTotal(alarms) ? (
                         <OpenAlarms alarms={alarms} />
                     ) : (
-                        <Empty title="No open alarms">
-                            Disputes, returned refunds and payments that did not complete properly appear
-                            here, with what to do about each.
-                        </Empty>
+                        <IfCurrent>
+                            <Empty title="No open alarms">
+                                Disputes, returned refunds and payments that did not complete properly appear
+                                here, with what to do about each.
+                            </Empty>
+                        </IfCurrent>
                     )
                 }
             </Loaded>

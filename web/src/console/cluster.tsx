@@ -1,4 +1,4 @@
-// The cluster page: nodes, shards, the change in progress, event delivery and the audit.
+// The cluster page: nodes, shards, changes of leader, the change in progress, event delivery and the audit.
 
 import type {
     ClusterChangeStatus,
@@ -10,8 +10,11 @@ import type {
 } from "@flashsale/client";
 import type { JSX } from "preact";
 import { Badge, Notice, type Tone } from "../shared/controls";
-import { count, label } from "../shared/format";
+import { count, exactTime, label } from "../shared/format";
 import { AuditSection, nodeNames } from "./audit";
+import { LeaderChanges } from "./health/leader-changes";
+import { useHealth } from "./health/poll";
+import { abbreviate, hasLeader, salesOn } from "./health/problem";
 import { client, Loaded, PageHeader, Section, Table, useLoad } from "./kit";
 
 const POLL = { pollMs: 2000 };
@@ -22,10 +25,11 @@ const LAGGING_SECONDS = 15 * 60;
 const NODE_COLUMNS_MAX = 7;
 
 export function ClusterPage(): JSX.Element {
-    const cluster = useLoad("cluster", (signal) => client.cluster.retrieve({ signal, maxRetries: 0 }), POLL);
+    const { load: cluster, problem } = useHealth();
     const sinks = useLoad("sinks", (signal) => client.sinks.list({ signal, maxRetries: 0 }), POLL);
     const status = cluster.data;
-    const health = status && assess(status);
+    // The banner already gives the advice for a problem.
+    const health = problem ? { ...problem, advice: undefined } : status && assess(status);
     return (
         <>
             <PageHeader
@@ -46,6 +50,7 @@ export function ClusterPage(): JSX.Element {
                         {status.change && <Change change={status.change} />}
                         <Nodes status={status} />
                         <Shards status={status} />
+                        {status.leader_changes && <LeaderChanges changes={status.leader_changes} />}
                         <Section title="Webhooks and sinks">
                             <Loaded load={cluster.error ? { ...sinks, error: undefined } : sinks} rows={1}>
                                 {(list) => <Sinks sinks={list.sinks} />}
@@ -59,39 +64,11 @@ export function ClusterPage(): JSX.Element {
     );
 }
 
-const hasLeader = ({ leader }: ShardStatus): boolean => typeof leader === "number";
 const isFarOffset = (millis: number): boolean => Math.abs(millis) > 5000;
 
+/** Covers the states that are too minor for the banner. */
 function assess({ nodes, shards, change }: ClusterStatus): { tone: Tone; name: string; advice?: string } {
-    const down = nodes.filter((node) => !node.reachable).map(({ id }) => id);
-    const unreachable = down.length ? `Cannot reach ${nodeNames(down)}. ` : "";
-    const leaderless = shards.filter((shard) => !hasLeader(shard)).length;
-    // During an upgrade, the answer can come from a node that lacks the field.
-    const awaited = [...new Set(shards.flatMap(({ awaited_voters }) => awaited_voters))].filter(
-        Number.isInteger,
-    );
-    if (awaited.length) {
-        const advice = `Shards without a leader: ${leaderless} of ${shards.length}. A node dropped a damaged write after a crash, and ${nodeNames(awaited)} may have the only copy. Start every stopped node. If that is impossible, run “flashsale cluster accept-loss”, which can lose orders.`;
-        return { tone: "danger", name: "Waiting for a voter", advice };
-    }
-    if (leaderless) {
-        const advice = `${unreachable}Shards without a leader: ${leaderless} of ${shards.length}. Their products cannot be bought, but no data is lost. An election takes a few seconds. If this lasts longer, start the stopped nodes and check the network between them.`;
-        return { tone: "danger", name: "Unavailable", advice };
-    }
-    const unhealed = nodes.find(({ cannot_heal }) => cannot_heal);
-    if (unhealed) {
-        const advice = `The cluster cannot heal node ${unhealed.id}: ${unhealed.cannot_heal}.`;
-        return { tone: "warning", name: "Degraded", advice };
-    }
-    const evacuated = nodes.filter((node) => node.evacuated && !node.reachable);
-    if (down.length && evacuated.length === down.length && !change) {
-        const advice = `${unreachable}The replicas have moved to other nodes. A node that returns gets a share again. If its machine is lost, remove the node.`;
-        return { tone: "warning", name: "Node evacuated", advice };
-    }
-    if (down.length) {
-        const advice = `${unreachable}Sales continue, but the cluster tolerates fewer failures. Start a stopped node, and it catches up. If its machine is lost, replace the node with a spare.`;
-        return { tone: "warning", name: "Degraded", advice };
-    }
+    if (!shards.every(hasLeader)) return { tone: "info", name: "Electing a leader" };
     const offset = shards.map((shard) => shard.log_time_offset_millis ?? 0).find(isFarOffset);
     if (offset) {
         const [effect, remedy] =
@@ -100,11 +77,6 @@ function assess({ nodes, shards, change }: ClusterStatus): { tone: Tone; name: s
                 : ["late", "“flashsale cluster advance-time”"];
         const advice = `Sales open ${count(Math.round(Math.abs(offset) / 1000))} seconds ${effect}, by the nodes’ clocks. If those are right, correct the cluster’s time with ${remedy}.`;
         return { tone: "warning", name: "Wrong time", advice };
-    }
-    const sick = nodes.find(({ degraded }) => degraded);
-    if (sick) {
-        const advice = `Node ${sick.id} is degraded: ${sick.degraded}. Sales continue while enough other nodes are healthy.`;
-        return { tone: "warning", name: "Degraded", advice };
     }
     // New replicas are behind during a change, which needs no attention.
     if (change) return { tone: "info", name: "Moving replicas" };
@@ -188,15 +160,7 @@ function Nodes({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.El
                         header: "Node",
                         cell: ({ id, role }) => `Node ${id}${role === "gateway" ? " (gateway)" : ""}`,
                     },
-                    {
-                        header: "Status",
-                        cell: ({ reachable }) =>
-                            reachable ? (
-                                <Badge tone="success">Up</Badge>
-                            ) : (
-                                <Badge tone="danger">Unreachable</Badge>
-                            ),
-                    },
+                    { header: "Status", cell: (node) => <NodeState node={node} /> },
                     ...(nodes.some(({ zone }) => zone) ? [zoneColumn] : []),
                     { header: "HTTP address", cell: ({ http }) => http && <code>{http}</code> },
                     {
@@ -212,7 +176,25 @@ function Nodes({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.El
     );
 }
 
-function Shards({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.Element {
+function NodeState({ node }: { node: NodeStatus }): JSX.Element {
+    if (node.reachable && !node.degraded) return <Badge tone="success">Up</Badge>;
+
+    const since = node.reachable ? node.degraded_since : node.unreachable_since;
+    return (
+        <>
+            {node.reachable ? (
+                <Badge tone="warning">Degraded</Badge>
+            ) : (
+                <Badge tone="danger">Unreachable</Badge>
+            )}{" "}
+            {since && <span class="muted since">since {exactTime(since)}</span>}
+        </>
+    );
+}
+
+function Shards({ status: { nodes, shards, sales } }: { status: ClusterStatus }): JSX.Element {
+    const groupsOn = (shard: ShardStatus): string[] =>
+        salesOn([shard], sales ?? []).map(({ group }) => group);
     const nodeColumns = nodes
         .filter(({ role }) => role === "storage")
         .map(({ id }) => ({
@@ -244,6 +226,7 @@ function Shards({ status: { nodes, shards } }: { status: ClusterStatus }): JSX.E
                         cell: (shard) =>
                             hasLeader(shard) ? `Node ${shard.leader}` : <Badge tone="danger">None</Badge>,
                     },
+                    { header: "Sales", cell: (shard) => abbreviate(groupsOn(shard)) },
                     { header: "Term", cell: ({ term }) => count(term), secondary: true },
                     ...(nodeColumns.length > NODE_COLUMNS_MAX ? [listColumn] : nodeColumns),
                 ]}

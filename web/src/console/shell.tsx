@@ -3,25 +3,27 @@
 import type { JSX } from "preact";
 import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
 import icon from "../icon.svg";
-import { Badge, Button, Notice } from "../shared/controls";
+import { Badge, Button } from "../shared/controls";
 import { count, label } from "../shared/format";
 import { ActivityPage } from "./activity";
 import { AlarmsSection, alarmTotal } from "./alarms";
 import { lastAudit } from "./audit";
 import { ClusterPage } from "./cluster";
 import { GatesSection } from "./gates";
+import { Banner } from "./health/banner";
+import { HealthContext, useHealthPoll } from "./health/poll";
 import { BrandPage } from "./images/brand";
 import {
     client,
     Empty,
     errorMessage,
     FormDialog,
+    FreshnessContext,
     href,
     PageHeader,
     type Route,
     sessionStore,
     Toasts,
-    useLoad,
     useRoute,
     useSession,
     useSubmission,
@@ -49,6 +51,9 @@ export function Shell(): JSX.Element {
     const { path, query } = useRoute();
     const [section = "live", ...rest] = path;
     const feed = useFeed(section === "live" ? (query.get("group") ?? "") : undefined);
+    const health = useHealthPoll();
+    // The cluster page shows the status itself, which is current also during an outage.
+    const freshness = section === "cluster" ? "current" : health.freshness;
 
     // A new page starts at the top, also for the keyboard and screen readers.
     const main = useRef<HTMLElement>(null);
@@ -62,35 +67,15 @@ export function Shell(): JSX.Element {
         <div class="shell">
             <Sidebar section={section} feed={feed} />
             <main ref={main} class="stack" tabIndex={-1}>
-                <ClusterNotices />
-                <Page key={section} section={section} route={{ path: rest, query }} feed={feed} />
+                <HealthContext.Provider value={health}>
+                    <FreshnessContext.Provider value={freshness}>
+                        <Banner section={section} />
+                        <Page key={section} section={section} route={{ path: rest, query }} feed={feed} />
+                    </FreshnessContext.Provider>
+                </HealthContext.Provider>
             </main>
             <Toasts />
         </div>
-    );
-}
-
-/** Shown on every page. Products keep their own status while the cluster is paused. */
-function ClusterNotices(): JSX.Element {
-    const { data } = useLoad("notices", (signal) => client.cluster.retrieve({ signal, maxRetries: 0 }), {
-        pollMs: 10_000,
-    });
-    return (
-        <>
-            {data?.open_buyers_exposed && (
-                <Notice tone="danger">
-                    <strong>Anyone can read any buyer's name and address.</strong> Buyers are not
-                    authenticated, and other machines can reach this cluster. Set <code>auth.buyers</code> to{" "}
-                    <code>"jwt"</code> or <code>"service"</code>.
-                </Notice>
-            )}
-            {data?.paused && (
-                <Notice tone="warning">
-                    Sales and payments are paused after a restore. Run <code>flashsale reconcile</code>,
-                    correct the stock, then run <code>flashsale cluster resume</code>.
-                </Notice>
-            )}
-        </>
     );
 }
 

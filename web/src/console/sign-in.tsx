@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import icon from "../icon.svg";
 import { Button, Field, Notice } from "../shared/controls";
+import { OtherConsoles } from "./health/other-consoles";
 import { client, errorMessage, navigate, sessionStore, statusOf, Store, useStore } from "./kit";
 
 const UNKNOWN_TOKEN =
@@ -67,6 +68,7 @@ export function SignIn({ state }: { state: "unknown" | "signed_out" | "ended" })
     }
 
     const rejected = [400, 401].includes(statusOf(error));
+    const isUnavailable = statusOf(error) === 0 || statusOf(error) >= 500;
     return (
         <main class="sign-in">
             <p class="brand">
@@ -87,7 +89,10 @@ export function SignIn({ state }: { state: "unknown" | "signed_out" | "ended" })
                         <Notice tone="info">Your session has ended. Sign in to continue.</Notice>
                     )}
                     {!!error && (
-                        <Notice tone="danger">{rejected ? UNKNOWN_TOKEN : errorMessage(error)}</Notice>
+                        <Notice tone="danger">
+                            {rejected ? UNKNOWN_TOKEN : errorMessage(error)}
+                            {isUnavailable && <OtherConsoles />}
+                        </Notice>
                     )}
                     <Field label="Token" hint="Changes are recorded under the name of your token.">
                         {(attributes) => (

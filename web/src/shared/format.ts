@@ -39,6 +39,11 @@ export function dateTime(time: string | number): string {
     return new Date(time).toLocaleString(locale, { dateStyle: "medium", timeStyle: "short" });
 }
 
+/** Like `dateTime`, with the seconds. */
+export function exactTime(time: string): string {
+    return new Date(time).toLocaleString(locale, { dateStyle: "medium", timeStyle: "medium" });
+}
+
 /** Turns an API value such as `sold_out` into "Sold out". */
 export function label(value: string): string {
     return value.charAt(0).toUpperCase() + value.slice(1).replaceAll("_", " ");

@@ -10,6 +10,7 @@ import {
     Details,
     Empty,
     href,
+    IfCurrent,
     Loaded,
     PageHeader,
     type Route,
@@ -84,10 +85,12 @@ function GateList(): JSX.Element {
                             rowHref={({ name }) => href(["gates", name])}
                         />
                     ) : (
-                        <Empty title="No gates yet">
-                            A gate puts a waiting room in front of any site. It limits the load, but does not
-                            stop that site from overselling.
-                        </Empty>
+                        <IfCurrent>
+                            <Empty title="No gates yet">
+                                A gate puts a waiting room in front of any site. It limits the load, but does
+                                not stop that site from overselling.
+                            </Empty>
+                        </IfCurrent>
                     )
                 }
             </Loaded>

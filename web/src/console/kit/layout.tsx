@@ -1,9 +1,10 @@
 // The parts of a page: header, sections, details, and the loading, empty and error states.
 
 import type { ComponentChildren, JSX } from "preact";
-import { useEffect } from "preact/hooks";
+import { useContext, useEffect } from "preact/hooks";
 import { Badge, Button, Notice, type Tone } from "../../shared/controls";
 import { label } from "../../shared/format";
+import { FreshnessContext } from "./freshness";
 import type { Load } from "./load";
 import { errorMessage, statusOf } from "./session";
 
@@ -18,6 +19,7 @@ type PageHeaderProps = {
 };
 
 export function PageHeader({ title, back, badge, description, children }: PageHeaderProps): JSX.Element {
+    const isStale = useContext(FreshnessContext) === "stale";
     useEffect(() => {
         document.title = `${title} · flashsale`;
     }, [title]);
@@ -32,6 +34,7 @@ export function PageHeader({ title, back, badge, description, children }: PageHe
                 <div class="row">
                     <h1>{title}</h1>
                     {badge}
+                    {isStale && <Badge tone="warning">May be out of date</Badge>}
                 </div>
                 {description && <p class="muted">{description}</p>}
             </div>
@@ -109,6 +112,18 @@ export function Empty({ title, action, children }: EmptyProps): JSX.Element {
             {children && <p class="muted">{children}</p>}
             {action && <div class="row">{action}</div>}
         </div>
+    );
+}
+
+/** Wraps a claim that there is nothing, such as "No open alarms", which only current data can support. */
+export function IfCurrent({ children }: { children: ComponentChildren }): JSX.Element {
+    const freshness = useContext(FreshnessContext);
+    if (freshness === "unknown") return <Skeleton rows={2} />;
+    if (freshness === "current") return <>{children}</>;
+    return (
+        <Empty title="Cannot tell right now">
+            The console has found nothing, but its data may be out of date or incomplete.
+        </Empty>
     );
 }
 

@@ -1,6 +1,7 @@
 // Loads and polls data for a page.
 
-import { useCallback, useEffect, useRef, useState } from "preact/hooks";
+import { useCallback, useContext, useEffect, useRef, useState } from "preact/hooks";
+import { FreshnessContext } from "./freshness";
 import { checkSession } from "./session";
 
 const HIDDEN_POLL_MS = 15_000;
@@ -85,10 +86,18 @@ export function usePages<T>(
     const cursors = position.key === key ? position.cursors : [];
     const after = cursors.at(-1);
     const load = useLoad(JSON.stringify([key, after]), (signal) => request(after, signal), options);
+    useReloadAfterOutage(load.reload);
+
     const cursor = load.data?.has_more && load.data.next_cursor;
     return {
         ...load,
         previous: after ? () => setPosition({ key, cursors: cursors.slice(0, -1) }) : undefined,
         next: cursor ? () => setPosition({ key, cursors: [...cursors, cursor] }) : undefined,
     };
+}
+
+/** A list that was read during an outage would otherwise look current once the warnings are gone. */
+function useReloadAfterOutage(reload: () => void): void {
+    const isStale = useContext(FreshnessContext) === "stale";
+    useEffect(() => (isStale ? reload : undefined), [isStale, reload]);
 }

@@ -34,7 +34,10 @@ export function combine<T extends { id: string }>(sources: Source<T>[]): Source<
     };
 }
 
-/** Reads a page that includes the operator's latest change. Without a quorum, it reads the node's replica. */
+/**
+ * Reads a page that includes the operator's latest change. Without a quorum, or with a `stock` token, which may not ask
+ * for that, it reads the node's replica.
+ */
 export async function readPage<T>(
     source: Source<T>,
     after: string | undefined,
@@ -44,7 +47,7 @@ export async function readPage<T>(
     try {
         return await source({ ...query, consistent: true }, { signal, maxRetries: 0 });
     } catch (error) {
-        if (signal.aborted || [400, 401, 403, 404].includes(statusOf(error))) throw error;
+        if (signal.aborted || [400, 401, 404].includes(statusOf(error))) throw error;
         return source({ ...query, consistent: false }, { signal });
     }
 }

@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, JSX } from "preact";
 import { Button } from "../../shared/controls";
-import { Loaded, orDash } from "./layout";
+import { IfCurrent, Loaded, orDash } from "./layout";
 import type { Pages } from "./load";
 import { navigate } from "./router";
 
@@ -85,7 +85,9 @@ export function PagedTable<T>({ pages, empty, ...table }: PagedTableProps<T>): J
     return (
         <>
             <Loaded load={pages}>
-                {({ data }) => (data.length ? <Table {...table} rows={data} /> : empty)}
+                {({ data }) =>
+                    data.length ? <Table {...table} rows={data} /> : <IfCurrent>{empty}</IfCurrent>
+                }
             </Loaded>
             {(pages.previous ?? pages.next) && (
                 <nav class="row pager" aria-label={`Pages of ${table.label}`}>

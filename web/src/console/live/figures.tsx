@@ -2,7 +2,7 @@
 
 import type { SaleReport, SaleStats } from "@flashsale/client";
 import type { JSX } from "preact";
-import { count, money } from "../../shared/format";
+import { count, money, plural } from "../../shared/format";
 import { type Tile, Tiles } from "../kit";
 import { quotaNote } from "../products/available";
 import { sum } from "./history";
@@ -15,7 +15,7 @@ function percent(part: number, whole: number): string {
 
 /** Returns a function that adds up one figure of the reports' funnels. */
 function totals(reports: SaleReport[]): (name: keyof SaleReport["funnel"]) => number {
-    return (name) => sum(reports.map(({ funnel }) => funnel[name]));
+    return (name) => sum(reports.map(({ funnel }) => funnel[name] ?? 0));
 }
 
 export function revenueTiles(revenue: { currency: string; amount: number; refunded: number }[]): Tile[] {
@@ -89,8 +89,11 @@ function steps(reports: SaleReport[], sale: SaleStats | undefined): Step[] {
         value: total("held"),
         note: `${count(total("open"))} open, ${count(total("expired"))} expired, ${count(total("cancelled"))} cancelled`,
     });
-    // A product without payment has no such step.
-    if (total("checkouts") > 0) result.push({ name: "Started paying", value: total("checkouts") });
+
+    // A product without payment has no such step, and a node of an earlier release does not report it.
+    const paying = total("started_paying");
+    if (paying > 0)
+        result.push({ name: "Started paying", value: paying, note: plural(total("checkouts"), "attempt") });
     return [...result, { name: "Ordered", value: total("ordered") }];
 }
 

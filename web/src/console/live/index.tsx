@@ -8,18 +8,19 @@ import { useState } from "preact/hooks";
 import { Badge, Notice } from "../../shared/controls";
 import { count, label } from "../../shared/format";
 import { nodeNames } from "../audit";
+import { Placement } from "../health/placement";
 import {
     client,
     Empty,
     errorMessage,
     ErrorState,
     href,
+    IfCurrent,
     navigate,
     PageHeader,
     Section,
     Skeleton,
     StatusBadge,
-    statusOf,
     Table,
     useLoad,
     useSession,
@@ -46,7 +47,11 @@ export function LivePage({ feed }: { feed: Feed }): JSX.Element {
     const linked = !group && groups.length === 1 ? groups[0] : selected;
     return (
         <>
-            <PageHeader title="Live" badge={selected && <StatusBadge status={selected.status} />}>
+            <PageHeader
+                title="Live"
+                badge={selected && <StatusBadge status={selected.status} />}
+                description={linked && <Placement group={linked.group} />}
+            >
                 {selected && (
                     <>
                         <a class="button" href={href(["products", "report", group])}>
@@ -88,34 +93,24 @@ export function LivePage({ feed }: { feed: Feed }): JSX.Element {
                 </select>
             </PageHeader>
             {linked && <SaleLink key={linked.group} group={linked.group} />}
-            {load.data && <Problems stats={load.data} error={load.error} />}
+            {load.data && <Coverage stats={load.data} error={load.error} />}
             <Content feed={feed} seconds={minutes * 60} />
         </>
     );
 }
 
-function Problems({ stats, error }: { stats: Stats; error: unknown }): JSX.Element | null {
+/** Says what the figures leave out. The banner explains why. */
+function Coverage({ stats, error }: { stats: Stats; error: unknown }): JSX.Element | null {
     if (error) {
         return (
-            <Notice tone="danger">
-                <b>Reconnecting.</b> These figures are from {clock(Date.parse(stats.now) / 1000)}.{" "}
-                {statusOf(error) ? errorMessage(error) : "The server is not responding."}
+            <Notice>
+                These figures are from {clock(Date.parse(stats.now) / 1000)}. {errorMessage(error)}
             </Notice>
         );
     }
     if (!stats.not_reached.length) return null;
-    const one = stats.not_reached.length === 1;
-    // The statistics do not include the placement. With three replicas, any two nodes may hold a shard's majority.
     return (
-        <Notice tone={one ? "warning" : "danger"}>
-            <b>
-                {label(nodeNames(stats.not_reached))} {one ? "is" : "are"} not responding.
-            </b>{" "}
-            {one
-                ? "Attempts and latency cover only the other nodes."
-                : "Nothing can be bought from a shard while a majority of its replicas is down."}{" "}
-            <a href={href(["cluster"])}>View the cluster</a>
-        </Notice>
+        <Notice>Attempts and latency leave out {nodeNames(stats.not_reached)}, which did not respond.</Notice>
     );
 }
 
@@ -134,7 +129,12 @@ function Content({ feed: { group, load, samples }, seconds }: { feed: Feed; seco
         );
     }
     if (!stats) return load.error ? <ErrorState load={load} /> : <Placeholder />;
-    if (!stats.sale.products) return <NoProducts />;
+    if (!stats.sale.products)
+        return (
+            <IfCurrent>
+                <NoProducts />
+            </IfCurrent>
+        );
     return <Sale key={group} stats={stats} group={group} period={lastPeriod(samples, seconds)} />;
 }
 

@@ -12,6 +12,7 @@ import {
     Empty,
     FormDialog,
     href,
+    IfCurrent,
     Loaded,
     PageHeader,
     Table,
@@ -141,10 +142,13 @@ export function CodesPage({ group, isGate = false }: { group: string; isGate?: b
                             rowKey={({ name }) => name}
                         />
                     ) : (
-                        <Empty title="No access codes">
-                            A code admits its holder ahead of the queue
-                            {!isGate && ", or unlocks hidden products"}. Codes with the same terms form a set.
-                        </Empty>
+                        <IfCurrent>
+                            <Empty title="No access codes">
+                                A code admits its holder ahead of the queue
+                                {!isGate && ", or unlocks hidden products"}. Codes with the same terms form a
+                                set.
+                            </Empty>
+                        </IfCurrent>
                     )
                 }
             </Loaded>

@@ -5,6 +5,7 @@ import { useState } from "preact/hooks";
 import type { Access, Product } from "@flashsale/client";
 import { Badge, Notice } from "../../shared/controls";
 import { count, plural } from "../../shared/format";
+import { Placement } from "../health/placement";
 import {
     client,
     Details,
@@ -58,6 +59,7 @@ export function GroupPage({ group }: { group: string }): JSX.Element {
                 title={group}
                 back={{ href: href(["products"]), label: "Products" }}
                 badge={<Badge>Group</Badge>}
+                description={<Placement group={group} />}
             >
                 {canEdit && (
                     <a class="button" href={href(["products", "cancellation", group])}>

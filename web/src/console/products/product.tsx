@@ -5,6 +5,7 @@ import { useState } from "preact/hooks";
 import type { Product } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, dateTime, money } from "../../shared/format";
+import { Placement } from "../health/placement";
 import { PhotoEditor } from "../images/photo-editor";
 import {
     client,
@@ -131,6 +132,7 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                             !!product.article && ["Article", product.article],
                             ["Position", product.position],
                             ["Group", <a href={href(["products", "groups", group])}>{group}</a>],
+                            ["Shard", <Placement group={group} lanes={product.lanes} />],
                             ["Orders", <a href={href(["orders"], { product: product.id })}>View orders</a>],
                             ["Created", dateTime(product.created_at)],
                             ["Description", product.description],

@@ -1,0 +1,50 @@
+// What every page shows first when something is wrong with the cluster.
+
+import type { JSX } from "preact";
+import { Notice } from "../../shared/controls";
+import { href } from "../kit";
+import { OtherConsoles } from "./other-consoles";
+import { useHealth } from "./poll";
+import type { Problem } from "./problem";
+
+export function Banner({ section }: { section: string }): JSX.Element | null {
+    const { load, problem } = useHealth();
+    const status = load.data;
+    const hasDetails = !!status && !load.error && section !== "cluster";
+    if (!problem && !status?.open_buyers_exposed && !status?.paused) return null;
+    return (
+        <section class="banner stack" aria-label="Cluster status">
+            {problem && <ProblemNotice key={problem.tone} problem={problem} hasDetails={hasDetails} />}
+            {status?.open_buyers_exposed && (
+                <Notice tone="danger">
+                    <strong>Anyone can read any buyer's name and address.</strong> Buyers are not
+                    authenticated, and other machines can reach this cluster. Set <code>auth.buyers</code> to{" "}
+                    <code>"jwt"</code> or <code>"service"</code>.
+                </Notice>
+            )}
+            {/* Products keep their own status while the cluster is paused. */}
+            {status?.paused && (
+                <Notice tone="warning">
+                    Sales and payments are paused after a restore. Run <code>flashsale reconcile</code>,
+                    correct the stock, then run <code>flashsale cluster resume</code>.
+                </Notice>
+            )}
+        </section>
+    );
+}
+
+function ProblemNotice({ problem, hasDetails }: { problem: Problem; hasDetails: boolean }): JSX.Element {
+    const { tone, title, facts, advice, mayBeCutOff } = problem;
+    return (
+        <Notice tone={tone}>
+            <p class="title">{title}</p>
+            {facts.map((fact) => (
+                <p key={fact}>{fact}</p>
+            ))}
+            <p>
+                <b>What to do:</b> {advice} {hasDetails && <a href={href(["cluster"])}>View the cluster</a>}
+            </p>
+            {mayBeCutOff && <OtherConsoles />}
+        </Notice>
+    );
+}
