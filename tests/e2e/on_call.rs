@@ -146,6 +146,7 @@ async fn commands_do_not_wait_for_a_paused_node() {
     wait_for_preferred_leaders(&cluster).await;
 
     cluster.pause(1);
+    let limit = time_limit(Duration::from_secs(2));
     let id = &product.id;
     let commands = ["cluster status".to_owned(), format!("product pause {id}"), format!("product show {id}")];
     let started_at = Instant::now();
@@ -153,7 +154,14 @@ async fn commands_do_not_wait_for_a_paused_node() {
     for command in running {
         command.wait().await.assert_success();
     }
-    assert!(started_at.elapsed() < time_limit(Duration::from_secs(2)), "{:?}", started_at.elapsed());
+    assert!(started_at.elapsed() < limit, "{:?}", started_at.elapsed());
+
+    // An audit gives a connected node time to recount.
+    let is_disconnected = async || cluster.api.metric_sum(2, "flashsale_peer_connected", "").await == Some(1);
+    wait_until("node 2 has given up on node 1", TIMEOUT, is_disconnected).await;
+    let started_at = Instant::now();
+    cluster.run_cli(&NODE_IDS, "audit").await.assert_success();
+    assert!(started_at.elapsed() < limit, "{:?}", started_at.elapsed());
 }
 
 #[tokio::test]

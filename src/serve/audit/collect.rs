@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{ShardReports, build_report, highest_common_hash_index, lanes};
 
-/// Maximum polls while waiting until the replicas have hashed their state at the same log index.
+/// Maximum polls while waiting until the replicas have applied the same log index.
 const POLLS_MAX: u32 = 20;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of times that one audit recounts a shard's state.
@@ -102,7 +102,9 @@ async fn audit_shards(
 /// an index. An audit is slow, so this first polls the replicas' status until they have caught up.
 async fn audit_shard(node: &Node, shard: ShardId, product: Option<&ProductId>) -> ShardReports {
     for _ in 1..POLLS_MAX {
-        if can_compare_hashes(&fetch_voter_reports(node, shard, false, None).await.reports) {
+        // These reports have no hashes.
+        let reports = fetch_voter_reports(node, shard, false, None).await.reports;
+        if reports.windows(2).all(|pair| pair[0].applied_index == pair[1].applied_index) {
             break;
         }
         sleep(POLL_INTERVAL).await;
