@@ -2,6 +2,7 @@
 //! proxy, so each link can be disconnected, blocked, delayed, throttled or made lossy independently.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -305,9 +306,15 @@ async fn relay(
 ) {
     let (sender, mut chunks) = mpsc::channel::<(Instant, Vec<u8>)>(BUFFERED_CHUNKS_MAX);
     let mut write_shaper = shaper.fork();
-    let read = async {
+    let read = async move {
         let mut buffer = vec![0; CHUNK_BYTES];
         while let Ok(bytes_read) = from.read(&mut buffer).await {
+            // A node may close right after its last message, such as an admission. A healthy link must deliver that.
+            if bytes_read == 0 && *shaper.state.borrow() == LinkState::Healthy {
+                drop(sender);
+                return pending().await;
+            }
+
             let Some(deliver_at) = shaper.delivery_time().filter(|_| bytes_read > 0) else { return };
             if sender.send((deliver_at, buffer[..bytes_read].to_vec())).await.is_err() {
                 return;
@@ -326,5 +333,45 @@ async fn relay(
     tokio::select! {
         () = read => {}
         () = write => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn start() -> (ProxyNetwork, TcpListener, SocketAddr) {
+        let node = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
+        let address = node.local_addr().expect("an address");
+        let network = ProxyNetwork::start(&[(1, address), (2, address)].into(), 0).expect("free ports");
+
+        let proxy = network.links[0].address;
+        (network, node, proxy)
+    }
+
+    #[tokio::test]
+    async fn last_message_before_a_close_is_delivered() {
+        let (_network, node, proxy) = start().await;
+        let mut client = TcpStream::connect(proxy).await.expect("the proxy listens");
+        client.write_all(b"admitted").await.expect("the message is sent");
+        drop(client);
+
+        let mut received = String::new();
+        node.accept().await.expect("a connection").0.read_to_string(&mut received).await.expect("text");
+        assert_eq!(received, "admitted");
+    }
+
+    #[tokio::test]
+    async fn port_refuses_connections_while_its_node_is_gone() {
+        let (network, _node, proxy) = start().await;
+        for is_listening in [false, true] {
+            network.set_listening(2, is_listening);
+            let follows = async {
+                while TcpStream::connect(proxy).await.is_ok() != is_listening {
+                    tokio::task::yield_now().await;
+                }
+            };
+            tokio::time::timeout(Duration::from_secs(10), follows).await.expect("the port follows");
+        }
     }
 }
