@@ -66,10 +66,7 @@ fn production_config(settings: &ClusterSettings, ports: ClusterPorts, nodes: &[u
 /// Returns `command` and its subcommands, if they have a `--url` option.
 fn client_commands(command: &[&str]) -> BTreeSet<String> {
     let help = run_flashsale(&[command, &["-h"]].concat(), &[]).stdout;
-    let listed =
-        help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
-    let names =
-        listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).filter(|name| !name.is_empty());
+    let names = cluster::subcommands_in(&help).into_iter();
     let subcommands = names.flat_map(|name| client_commands(&[command, &[name]].concat()));
     subcommands.chain(help.contains("--url <URL>").then(|| command.join(" "))).collect()
 }

@@ -144,13 +144,8 @@ impl PublicNames {
         let mut unvisited_commands = vec![String::new()];
         while let Some(command) = unvisited_commands.pop() {
             let help = cli_runner::run_cli(cluster, &format!("{command} -h")).await;
-            let subcommands = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-            for line in
-                subcommands.take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "))
-            {
-                unvisited_commands
-                    .extend(line.split_whitespace().next().map(|name| format!("{command} {name}")));
-            }
+            let subcommands = cluster::subcommands_in(&help);
+            unvisited_commands.extend(subcommands.iter().map(|name| format!("{command} {name}")));
             for line in help.lines().filter(|line| line.starts_with("  -") || line.starts_with("      --")) {
                 let flags = line.split([' ', ',', '[']).filter(|word| !word.is_empty());
                 self.0.extend(

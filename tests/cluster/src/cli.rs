@@ -69,6 +69,18 @@ impl CliOutput {
     }
 }
 
+/// Returns the subcommands in the output of `-h`. The top level lists them under several headings.
+pub fn subcommands_in(help: &str) -> Vec<&str> {
+    let is_list = |section: &&str| {
+        ["Commands:", "Try:", "Run:", "Sell:", "Operate:"].iter().any(|heading| section.starts_with(heading))
+    };
+    let lines = help.split("\n\n").filter(is_list).flat_map(str::lines);
+    lines
+        .filter_map(|line| line.strip_prefix("  ")?.split(' ').next())
+        .filter(|name| !name.is_empty())
+        .collect()
+}
+
 pub(crate) fn exit_code(status: ExitStatus) -> i32 {
     status.code().unwrap_or_else(|| 128 + status.signal().expect("a signal ended the process"))
 }

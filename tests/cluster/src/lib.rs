@@ -41,7 +41,7 @@ pub use api::{
 };
 pub use availability_probe::AvailabilityProbe;
 pub use checkout::{CardPaymentFixture, CheckoutClient, Customer, PRODUCT_ID, TestCard};
-pub use cli::{CliOutput, RunningCommand};
+pub use cli::{CliOutput, RunningCommand, subcommands_in};
 pub use client::{ApiRequest, ApiResponse, ClusterClient, RequestFailure, RetryResult, http_client_builder};
 pub use environment::{env_number, flashsale_binary, if_short_run_else, is_full_test_run, time_limit};
 pub use failure_report::{Timeline, assert_no_violations};
