@@ -15,6 +15,8 @@ use crate::admin_client::{ApiClient, ApiRequest};
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// A node needs up to a second to answer while one of its peers hangs.
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
+/// The next node is asked too if one has not named all leaders within this time.
+const HEAD_START: Duration = Duration::from_millis(50);
 /// Each node that is asked asks all the others, so a large cluster is not asked as a whole.
 const ASKED_NODES_MAX: usize = 3;
 /// A replica with a larger lag is still catching up. Under load, some entries are always in flight.
@@ -97,7 +99,12 @@ async fn publish_observations(nodes: &[ApiClient], sender: &watch::Sender<Option
 /// Returns the first status with a leader for every shard, or else the one that reaches the most nodes. A node that is
 /// cut off answers too, and reports all others as down.
 async fn best_status(nodes: impl Iterator<Item = &ApiClient>) -> Option<ClusterStatus> {
-    let mut answers: FuturesUnordered<_> = nodes.map(fetch_status).collect();
+    let ask = |(turn, node)| async move {
+        sleep(HEAD_START * turn).await;
+        fetch_status(node).await
+    };
+    let mut answers: FuturesUnordered<_> = (0..).zip(nodes).map(ask).collect();
+
     let mut incomplete = Vec::new();
     while let Some(answer) = answers.next().await {
         match answer {
