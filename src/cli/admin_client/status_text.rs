@@ -324,8 +324,9 @@ fn unreachable_warning(
 ) -> String {
     let remedy = match recorded_peer {
         Some(recorded) => format!(
-            "that address is from node {observer}'s configuration, but the cluster has recorded {recorded}; correct \
-             the configuration and restart node {observer} or, if node {id} has moved, run `flashsale cluster set-address`"
+            "start it if it is down; if it runs, that address may be wrong, because it is from node {observer}'s \
+             configuration and the cluster has recorded {recorded}; then correct the configuration and restart node \
+             {observer} or, if node {id} has moved, run `flashsale cluster set-address`"
         ),
         None if *role == NodeRole::Gateway => {
             "it is still a member, so start it; if it has moved, run `flashsale cluster set-address`; if it is \
