@@ -196,27 +196,30 @@ impl TimelineRecorder {
 /// Adds the new leader and the buyers' wait. If the fault that caused them `is_dated_late`, moves it to the start of that wait.
 fn add_succession(events: &mut Vec<Event>, succession: Succession, silences: &Silences, is_dated_late: bool) {
     let Succession { mut window, old_leader, new_leader } = succession;
+
+    // The node's clock may be wrong, so its time counts only within the window.
+    let age = new_leader.elected_at.and_then(|at| SystemTime::now().duration_since(at).ok());
+    let elected_at = age.and_then(|age| Instant::now().checked_sub(age)).filter(|at| window.contains(at));
+
     let is_cause = |event: &&mut Event| {
         event.kind == EventKind::Fault && event.node == old_leader && window.contains(&event.at)
     };
     let fault = events.iter_mut().find(is_cause);
     let has_fault = fault.is_some();
 
+    window.end = elected_at.unwrap_or(window.end);
     if let Some(fault) = fault {
         if is_dated_late && let Some(silence) = silences.longest_during(&window) {
             fault.at = fault.at.min(silence.start.max(window.start));
         }
-        window.start = fault.at;
+        window = fault.at..window.end.max(fault.at);
     }
     let silence = silences.longest_during(&window);
     if let Some(silence) = &silence {
         window.end = window.end.min(silence.end).max(window.start);
     }
 
-    // The node's clock may be wrong, so its time counts only within the window.
-    let age = new_leader.elected_at.and_then(|at| SystemTime::now().duration_since(at).ok());
-    let elected_at = age.and_then(|age| Instant::now().checked_sub(age)).filter(|at| window.contains(at));
-    let at = elected_at.unwrap_or(window.end);
+    let at = window.end;
     let cause = new_leader.cause.map(|cause| format!(": {cause}")).unwrap_or_default();
     let text = format!("node {} leads{cause}", new_leader.node);
     events.push(Event { at, kind: EventKind::NewLeader, node: Some(new_leader.node), text });
