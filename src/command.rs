@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use cli::admin_client;
 use cli::backup;
 use cli::certs;
@@ -111,8 +111,9 @@ enum ConfigCommand {
 /// Parses the command line. On `--help`, `--version` or a usage error, prints the text and returns the exit
 /// code as `Err`.
 pub(crate) fn parse() -> Result<CommandLine, ExitCode> {
-    let matches = grouped_help::apply(CommandLine::command()).try_get_matches();
-    matches.and_then(|matches| CommandLine::from_arg_matches(&matches)).map_err(|error| {
+    CommandLine::try_parse().map_err(|error| {
+        // Only a run that may print the help pays for laying it out.
+        let error = grouped_help::apply(CommandLine::command()).try_get_matches().err().unwrap_or(error);
         if !error.use_stderr() {
             output::print_line(error.render().to_string().trim_end());
             return ExitCode::SUCCESS;
