@@ -80,8 +80,6 @@ pub(super) struct FaultRunner<'a> {
     pub(super) progress: &'a LoadProgress,
     pub(super) ration: &'a BuyerRation,
     pub(super) timeline: &'a TimelineRecorder,
-    /// The node that serves the console, and so gets no fault.
-    pub(super) spared_node: Option<u64>,
 }
 
 impl FaultRunner<'_> {
@@ -92,7 +90,7 @@ impl FaultRunner<'_> {
         let half_ration = self.plan.stock / 3 / u32::try_from(steps.len()).unwrap_or(u32::MAX);
 
         for (index, step) in steps.iter().enumerate() {
-            let leader = match self.wait_for_leader_other_than(self.spared_node).await {
+            let leader = match self.wait_for_leader_other_than(None).await {
                 Ok(leader) => leader,
                 Err(reason) => return Ok(Some(reason)),
             };
@@ -120,7 +118,7 @@ impl FaultRunner<'_> {
     async fn wait_for_leader_other_than(&mut self, node: Option<u64>) -> Result<u64, String> {
         let other_leader = |status: &ClusterStatus| {
             let (_, leader) = leader_of_sale(status);
-            leader.filter(|&leader| Some(leader) != node).ok_or_else(|| "no other node took over".to_owned())
+            leader.filter(|&leader| Some(leader) != node).ok_or_else(|| "no node took over".to_owned())
         };
         self.watch.wait_for(WAIT_TIMEOUT, other_leader).await
     }

@@ -289,7 +289,6 @@ async fn run_sale(
                 progress: &progress,
                 ration: &ration,
                 timeline: &timeline,
-                spared_node,
             };
             failed_recovery = runner.run(steps).await?;
         }
