@@ -52,12 +52,6 @@ pub struct Args {
 /// The ledgers of the provider's accounts.
 pub struct Ledger(Provider);
 
-/// The result of [`Ledger::compare`].
-pub struct LedgerComparison {
-    pub order_count: u64,
-    pub differences: Vec<String>,
-}
-
 impl Ledger {
     /// Reads the accounts from the `[payment]` section of a configuration file.
     pub fn open(config_path: &Path) -> Result<Ledger, Error> {
@@ -71,16 +65,15 @@ impl Ledger {
         Ok(Ledger(Provider::new(transport, &payment_config)))
     }
 
-    /// Compares the payments since `since` with the cluster's orders.
-    pub async fn compare(self, api: ApiClient, since: SystemTime) -> Result<LedgerComparison, Error> {
+    /// Compares the payments since `since` with the cluster's orders, and describes each difference.
+    pub async fn compare(self, api: ApiClient, since: SystemTime) -> Result<Vec<String>, Error> {
         let orders = ClusterOrders { api, is_paused: false };
         let result = self.reconcile(&orders, unix_secs(since)).await;
         self.0.shutdown().await;
 
         let (result, currency_by_intent) = result?;
         let describe = |difference| report::describe_difference(difference, &currency_by_intent);
-        let differences = result.differences.iter().map(describe).collect();
-        Ok(LedgerComparison { order_count: result.order_count, differences })
+        Ok(result.differences.iter().map(describe).collect())
     }
 
     /// Also returns the currency of each order's payment.

@@ -169,6 +169,17 @@ fn stock_evidence(&Findings { stock, must_sell_out, totals, stats, .. }: &Findin
 }
 
 fn orders_evidence(stats: &ClientStats, audit: &VerificationReport) -> Evidence {
+    if stats.holds.is_empty() {
+        let mut evidence = Evidence::not_checked("no hold was granted".to_owned());
+        // The product exists, so the buyers have missed the sale altogether.
+        if stats.refusals_by_code.keys().eq(["not_found"]) {
+            let violation =
+                "every attempt got `not_found`; if --url names `admin` listeners, add --buyers-url";
+            evidence.violations.push(violation.to_owned());
+        }
+        return evidence;
+    }
+
     let orders = stats.holds.iter().filter(|hold| matches!(hold.outcome, HoldOutcome::Paid { .. })).count();
     let text = format!("all {orders} orders are on {}, and no hold is lost", count(audit.nodes, "node"));
     Evidence::new(text, Vec::new())
@@ -186,8 +197,11 @@ fn replicas_evidence(audit: &VerificationReport) -> Evidence {
     }
 }
 
-fn count(number: usize, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+fn count(number: impl fmt::Display, noun: &str) -> String {
+    match number.to_string().as_str() {
+        "1" => format!("1 {noun}"),
+        number => format!("{number} {noun}s"),
+    }
 }
 
 fn notes(stats: &ClientStats, audit: &VerificationReport) -> Vec<String> {
@@ -196,27 +210,29 @@ fn notes(stats: &ClientStats, audit: &VerificationReport) -> Vec<String> {
     let explanations = [
         (
             stats.unknown_outcome_count,
-            "attempts have an unknown outcome, because their retries timed out. Each may have left a hold, which \
-             expires unpaid.",
+            "attempt",
+            "ended with an unknown outcome, because the retries timed out. Each may have left a hold, which expires unpaid.",
         ),
         (
             unknown_checkouts as u64,
-            "buyers never learned how their checkout ended. Their holds were looked up, but either end is accepted.",
+            "buyer",
+            "never learned how the checkout ended. The hold must exist, but may be paid or not.",
         ),
         (
             refusal_count("unavailable"),
-            "attempts were refused as unavailable, as during an election. They had no effect, and a client can retry.",
+            "attempt",
+            "got `unavailable`, as during an election. That has no effect, and a client can retry.",
         ),
         (
             refusal_count(NOT_SENT),
-            "attempts were not sent, because too many were waiting on this machine. They reached no node; use a \
-             lower --rate.",
+            "attempt",
+            "never left this machine, because too many were waiting. Use a lower --rate.",
         ),
     ];
 
-    let counted = explanations.into_iter().filter(|(count, _)| *count > 0);
+    let counted = explanations.into_iter().filter(|(number, ..)| *number > 0);
     let unheard = audit.unreachable_errors.iter().map(|reason| format!("A node was not checked: {reason}"));
-    counted.map(|(count, text)| format!("{count} {text}")).chain(unheard).collect()
+    counted.map(|(number, noun, text)| format!("{} {text}", count(number, noun))).chain(unheard).collect()
 }
 
 impl fmt::Display for Verdict {
@@ -269,6 +285,15 @@ mod tests {
     }
 
     #[test]
+    fn buyers_who_never_reach_the_sale_fail_the_run() {
+        let mut stats = ClientStats::new();
+        stats.record_refusal("not_found");
+
+        let verdict = judge(&stats, 10);
+        assert!(!verdict.ok && verdict.to_string().contains("--buyers-url"), "{verdict}");
+    }
+
+    #[test]
     fn unknown_and_unsent_attempts_are_explained_and_fail_nothing() {
         let mut stats = ClientStats::new();
         assert!(judge(&stats, 10).notes.is_empty());
@@ -279,7 +304,8 @@ mod tests {
         let text = verdict.to_string();
         assert!(verdict.ok, "{text}");
         assert!(
-            text.contains("2 attempts have an unknown outcome") && text.contains("1 attempts were not sent")
+            text.contains("2 attempts ended with an unknown outcome")
+                && text.contains("1 attempt never left")
         );
     }
 }

@@ -39,6 +39,9 @@ pub(crate) struct VerificationReport {
     pub(super) replica_hashes: Option<ShardAudit>,
     /// The number of nodes that responded.
     pub(super) nodes: usize,
+    /// Their names.
+    #[serde(skip)]
+    pub(crate) heard_nodes: Vec<String>,
     /// The error for each node that did not respond.
     #[serde(rename = "unheard")]
     pub(crate) unreachable_errors: Vec<String>,
@@ -100,6 +103,7 @@ async fn audit_nodes(
 ) -> Result<(VerificationReport, Vec<NodeToVerify>), Error> {
     let mut report = VerificationReport { ok: true, ..VerificationReport::default() };
     let mut reachable_nodes = Vec::new();
+    let mut has_answer = false;
     for node in nodes {
         let audit = match fetch_settled_audit(&node.api, workload).await {
             Ok(audit) => audit,
@@ -115,6 +119,7 @@ async fn audit_nodes(
         // A node that is cut off says nothing about the sale.
         if !audit.ok && audit.reached.len() <= audit.not_reached.len() {
             report.unreachable_errors.push(format!("{}: reaches no quorum", node.name));
+            has_answer = true;
             continue;
         }
 
@@ -126,9 +131,14 @@ async fn audit_nodes(
     }
 
     if reachable_nodes.is_empty() {
-        return Err(admin_client::Error::NoResponse { reasons: report.unreachable_errors.join("; ") }.into());
+        let reasons = report.unreachable_errors.join("; ");
+        return Err(Error::Client(match has_answer {
+            true => admin_client::Error::Unavailable { reasons },
+            false => admin_client::Error::NoResponse { reasons },
+        }));
     }
     report.nodes = reachable_nodes.len();
+    report.heard_nodes = reachable_nodes.iter().map(|node| node.name.clone()).collect();
     Ok((report, reachable_nodes))
 }
 

@@ -30,11 +30,11 @@ pub(super) struct Rehearsal {
 /// Verifies the results, prints the report, and fails on a violation.
 pub(super) async fn verify_and_report(
     args: &Args,
-    api: &ApiClient,
     rehearsal: Rehearsal,
     buyer_count: u64,
 ) -> Result<(), Error> {
     let Rehearsal { workload, started_at, stats, timeline } = rehearsal;
+    output::print_note("checking the replicas, the holds and the orders");
     let nodes = args.connection.api_client_per_node()?.into_iter();
     let nodes: Vec<_> = nodes.map(|(name, api)| NodeToVerify { name, api: Arc::new(api) }).collect();
     let mut audit = loadgen::verify_nodes(&workload, &nodes, &stats, false).await?;
@@ -42,9 +42,11 @@ pub(super) async fn verify_and_report(
         output::print_note(format_args!("unreachable node excluded from the audit: {failure}"));
     }
 
+    // A node that is cut off would list the orders from its stale copy.
+    let api = args.connection.api_client_for(&audit.heard_nodes)?;
     let stock = workload.initial_stock;
-    let totals = fetch_sales_totals(&workload, api).await?;
-    let charges = check_charges(args, started_at, totals, &mut audit).await?;
+    let totals = fetch_sales_totals(&workload, &api).await?;
+    let charges = check_charges(args, api, started_at, totals, &mut audit).await?;
     let others = Vec::new();
     let verdict = Verdict::new(Findings {
         stock,
@@ -71,6 +73,7 @@ pub(super) async fn verify_and_report(
 /// Compares the orders with the provider's ledger, if the test can read that, and adds the differences to `audit`.
 async fn check_charges(
     args: &Args,
+    api: ApiClient,
     started_at: SystemTime,
     totals: SalesTotals,
     audit: &mut VerificationReport,
@@ -84,12 +87,11 @@ async fn check_charges(
         }));
     };
 
-    let comparison =
-        Ledger::open(path)?.compare(args.connection.api_client()?, started_at - CLOCK_MARGIN).await?;
-    for difference in comparison.differences {
+    for difference in Ledger::open(path)?.compare(api, started_at - CLOCK_MARGIN).await? {
         audit.add_violation(Guarantee::Charges, difference);
     }
-    let text = format!("the provider's ledger agrees with all {} orders", comparison.order_count);
+    let text =
+        format!("the provider's ledger confirms {} charges for {} orders", totals.captured, audit.orders);
     Ok(Evidence::new(text, Vec::new()))
 }
 

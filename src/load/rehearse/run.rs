@@ -232,7 +232,7 @@ async fn run_browsers(
     }
 
     tokio::select! {
-        result = verify_and_report(args, api, rehearsal, count) => result,
+        result = verify_and_report(args, rehearsal, count) => result,
         () = signals.recv() => Err(Error::Interrupted),
     }
 }
@@ -267,7 +267,7 @@ async fn run_load_test(
     let rehearsal = generate_load_with_progress(args, workload, (attempt_count, stop), run, signals).await?;
 
     tokio::select! {
-        result = verify_and_report(args, api, rehearsal, buyer_count) => result,
+        result = verify_and_report(args, rehearsal, buyer_count) => result,
         () = signals.recv() => Err(Error::Interrupted),
     }
 }
