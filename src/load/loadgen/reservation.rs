@@ -59,6 +59,7 @@ pub(super) struct AttemptTiming {
 /// request. Otherwise it gets a task, or joins the backlog if no more requests may be in flight.
 pub(crate) fn start_reservation(generator: &Rc<LoadGenerator>, attempt: BuyerAttempt) {
     generator.increment_in_flight();
+    generator.stats.borrow_mut().silences.record_start(Instant::now);
     if let Some(queue) = &generator.batch_queue {
         return queue.push(attempt);
     }
@@ -115,7 +116,6 @@ pub(super) fn record_result(
     generator.stats.borrow_mut().record_attempt(timing.started_at, timing.done_at, &generator.outage_tracker);
     if matches!(result, Err(_) | Ok(AttemptResult { status: 429 | 500.., .. })) {
         generator.stats.borrow_mut().unserved_attempt_count += 1;
-        generator.stats.borrow_mut().silences.record_failure(timing.started_at);
     } else {
         generator.stats.borrow_mut().silences.record_answer(timing.started_at, timing.done_at);
         generator.outage_tracker.record_response(timing.last_sent_at, timing.done_at);

@@ -29,17 +29,17 @@ const PRINTED_EVENTS_MAX: usize = 200;
 pub(super) struct Silences {
     periods: Vec<Range<Instant>>,
     answered_at: Option<Instant>,
-    /// The start of the first attempt that has failed since then.
-    failing_since: Option<Instant>,
+    /// When the first attempt since then started. It may be stuck at a failed node, while a later one ends the silence.
+    waiting_since: Option<Instant>,
 }
 
 impl Silences {
-    pub(super) fn record_failure(&mut self, started_at: Instant) {
-        self.failing_since.get_or_insert(started_at);
+    pub(super) fn record_start(&mut self, now: impl FnOnce() -> Instant) {
+        self.waiting_since.get_or_insert_with(now);
     }
 
     pub(super) fn record_answer(&mut self, started_at: Instant, now: Instant) {
-        let waiting_since = self.failing_since.take().map_or(started_at, |since| since.min(started_at));
+        let waiting_since = self.waiting_since.take().map_or(started_at, |since| since.min(started_at));
         let start = self.answered_at.replace(now).map_or(waiting_since, |at| at.max(waiting_since));
         if now.saturating_duration_since(start) >= SILENCE_MIN {
             self.periods.push(start..now);
@@ -288,7 +288,7 @@ mod tests {
         }
 
         stats.silences.record_answer(at(249), at(250));
-        stats.silences.record_failure(at(260));
+        stats.silences.record_start(|| at(260));
         stats.silences.record_answer(at(299), at(300));
         stats.silences.record_answer(at(700), at(900));
         stats.last_sale_at = Some(at(950));
