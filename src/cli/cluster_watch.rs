@@ -8,14 +8,16 @@ use api_model::{ClusterStatus, LeaderChangeCause, MemberRole, ShardStatus};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, sleep_until, timeout};
 
+use crate::admin_client::status_history::describe_cause;
 use crate::admin_client::{ApiClient, ApiRequest};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// A node needs up to a second to answer while one of its peers hangs.
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
-/// The next node is asked too if one has not named all leaders within this time.
+/// How long a poll waits for a better answer than a minority's. A node needs a second while one of its peers hangs.
+const MAJORITY_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// The next node is asked too if one has not answered within this time.
 const HEAD_START: Duration = Duration::from_millis(50);
 /// Each node that is asked asks all the others, so a large cluster is not asked as a whole.
 const ASKED_NODES_MAX: usize = 3;
@@ -96,8 +98,8 @@ async fn publish_observations(nodes: &[ApiClient], sender: &watch::Sender<Option
     }
 }
 
-/// Returns the first status with a leader for every shard, or else the one that reaches the most nodes. A node that is
-/// cut off answers too, and reports all others as down.
+/// Returns the first status of a node that reaches a majority. A node that is cut off answers too, and reports all others as
+/// down, so its status counts only if there is no better one.
 async fn best_status(nodes: impl Iterator<Item = &ApiClient>) -> Option<ClusterStatus> {
     let ask = |(turn, node)| async move {
         sleep(HEAD_START * turn).await;
@@ -105,14 +107,23 @@ async fn best_status(nodes: impl Iterator<Item = &ApiClient>) -> Option<ClusterS
     };
     let mut answers: FuturesUnordered<_> = (0..).zip(nodes).map(ask).collect();
 
-    let mut incomplete = Vec::new();
-    while let Some(answer) = answers.next().await {
-        match answer {
-            Some(status) if check_leaders(&status).is_ok() => return Some(status),
-            answer => incomplete.extend(answer),
+    let majority_due_at = Instant::now() + MAJORITY_TIMEOUT;
+    let mut minority_view = None;
+    loop {
+        let status = tokio::select! {
+            answer = answers.next() => match answer {
+                Some(Some(status)) => status,
+                Some(None) => continue,
+                None => return minority_view,
+            },
+            () = sleep_until(majority_due_at.into()), if minority_view.is_some() => return minority_view,
+        };
+
+        if status.nodes.iter().filter(|node| node.reachable).count() * 2 > status.nodes.len() {
+            return Some(status);
         }
+        minority_view = Some(status);
     }
-    incomplete.into_iter().max_by_key(|status| status.nodes.iter().filter(|node| node.reachable).count())
 }
 
 async fn fetch_status(node: &ApiClient) -> Option<ClusterStatus> {
@@ -214,20 +225,7 @@ impl ChangeFinder {
 fn describe_new_leader(status: &ClusterStatus, shard: &ShardStatus, node: u64) -> NewLeader {
     let record =
         status.leader_changes.iter().find(|change| change.shard == shard.id && change.term == shard.term);
-    let cause = record.and_then(|record| {
-        let what = match record.cause.known()? {
-            LeaderChangeCause::Exited => "exited",
-            LeaderChangeCause::Silent => "fell silent",
-            LeaderChangeCause::Shutdown => "handed over before it stopped",
-            LeaderChangeCause::Balance => "handed over to balance the load",
-            LeaderChangeCause::Disk => "handed over because of its disk",
-            LeaderChangeCause::Memory => "handed over for lack of memory",
-            LeaderChangeCause::Links => "handed over because of its links",
-            LeaderChangeCause::Membership => "handed over before its replica moved",
-            LeaderChangeCause::Unknown => return None,
-        };
-        Some(format!("node {} {what}", record.from))
-    });
+    let cause = record.filter(|record| record.cause != LeaderChangeCause::Unknown).map(describe_cause);
     let elected_at = record.and_then(|record| humantime::parse_rfc3339(&record.at).ok());
     NewLeader { shard: shard.id, node, predecessor: record.map(|record| record.from), elected_at, cause }
 }

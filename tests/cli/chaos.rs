@@ -76,6 +76,15 @@ async fn rehearsal_passes_through_every_fault_of_its_leader() {
         assert!(undo.status == 0 && undo.stdout.contains("all 3 nodes are healthy"), "{fault}: {undo:?}");
     }
 
+    // The first URL is now a node whose copy lacks the last orders.
+    playground.chaos("isolate 1").assert_success();
+    let sold = || {
+        playground.json(&format!("product show shoe.41 --url {}", playground.up.node_urls[1]))["current_stock"]["sold"].as_u64()
+    };
+    let sold_before = sold().map(|count| count + 5);
+    cluster::wait_until("the others go on selling", Duration::from_secs(60), || ready(sold() > sold_before))
+        .await;
+
     rehearsal.signal(Signal::INT);
     let run = rehearsal.wait().await;
     run.assert_success();
@@ -83,6 +92,8 @@ async fn rehearsal_passes_through_every_fault_of_its_leader() {
     let results =
         report["verdict"]["guarantees"].as_array().expect("guarantees").iter().map(|it| &it["result"]);
     assert_eq!(json!(Vec::from_iter(results)), json!(["held", "held", "held", "held"]), "{report}");
+
+    assert_eq!(json!([report["sold"], report["audit"]["nodes"]]), json!([report["audit"]["orders"], 2]));
 
     let events = report["timeline"].as_array().expect("events");
     for kind in ["fault", "new_leader", "selling_again", "fault_ended"] {
@@ -96,6 +107,8 @@ fn unsafe_and_mistaken_faults_are_refused_and_ctrl_c_ends_a_broken_cluster() {
     assert_usage_error(&playground.chaos("kill 4"), &["node 4", "highest id is 3"]);
     assert_usage_error(&playground.chaos("kill --leader-of smaple"), &["smaple", "product list"]);
 
+    assert_usage_error(&playground.chaos("kill --leader-of sample.9"), &["sample.9", "product list"]);
+
     playground.chaos("wipe 1").assert_success();
     playground.chaos("wipe 2").assert_one_line_error(1, &["could lose data", "node 1 is unreachable"]);
     playground.chaos("pause 1").assert_one_line_error(1, &["not running", "chaos undo"]);
@@ -104,6 +117,7 @@ fn unsafe_and_mistaken_faults_are_refused_and_ctrl_c_ends_a_broken_cluster() {
     // `up` stays although no node is left.
     playground.chaos("kill 2").assert_success();
     playground.chaos("kill 3").assert_success();
+    playground.chaos("kill --leader-of sample").assert_one_line_error(1, &["no node is running"]);
     assert_eq!(playground.chaos("undo --json").json()["nodes"], json!([1, 2, 3]));
 
     let status = playground.json("cluster status");

@@ -28,7 +28,7 @@ mod reconcile;
 mod replace_node;
 mod sale;
 mod sink;
-mod status_history;
+pub(crate) mod status_history;
 pub(crate) mod status_text;
 mod storefront;
 mod table;

@@ -15,7 +15,7 @@ pub(super) fn format_leader_changes(cluster: &ClusterStatus) -> Option<String> {
     (!cluster.leader_changes.is_empty()).then(|| table.render())
 }
 
-fn describe_cause(change: &LeaderChange) -> String {
+pub(crate) fn describe_cause(change: &LeaderChange) -> String {
     let event = match change.cause.known() {
         Some(LeaderChangeCause::Exited) => "exited",
         Some(LeaderChangeCause::Silent) => "was silent",

@@ -9,7 +9,7 @@ use super::control::{Client, Outcome, Refusal, Request, Target};
 use super::faults::HEALING_TIMEOUT;
 use super::monitor::{Monitor, describe_healed};
 use super::{Error, Fault, LocalCluster};
-use crate::admin_client::ApiRequest;
+use crate::admin_client::{self, ApiRequest, product_path};
 use crate::cluster_watch::{ClusterWatch, check_healthy};
 use crate::output;
 
@@ -52,9 +52,10 @@ impl<'a> ChaosService<'a> {
         target: &Target,
     ) -> Result<Outcome, Error> {
         let mut node = self.resolve(cluster, target).await?;
+        cluster.check_fault(fault, node)?;
+
         let mut messages = Vec::new();
         match fault {
-            Fault::Isolate if cluster.ports.node_count == 1 => return Err(Error::NoPeers),
             Fault::Isolate if !cluster.is_relayed() => {
                 self.check_healthy(None).await.map_err(|reason| Error::CannotRestartNodes { reason })?;
                 output::print_note("chaos: restarting each node in turn, to put a relay between them");
@@ -109,18 +110,33 @@ impl<'a> ChaosService<'a> {
             Target::LeaderOf(id) => id,
         };
 
+        let no_leader = |reason| Error::NoLeader { id: id.clone(), reason };
+        let unknown_sale = || Error::UnknownSale { id: id.clone() };
+        if cluster.nodes.is_empty() {
+            return Err(no_leader("no node is running".to_owned()));
+        }
+
+        let api = cluster.api_client()?;
         let group = id.split_once('.').map_or(id.as_str(), |(group, _)| group);
         let request = ApiRequest::get("/v1/cluster").query("group", Some(group));
-        let status: ClusterStatus = cluster.api_client()?.call(request).await?.json()?;
+        let status: ClusterStatus = api.call(request).await?.json()?;
         let shard = status.sales.first().and_then(|sale| sale.shards.first());
-        let shard = shard.ok_or_else(|| Error::UnknownSale { id: id.clone() })?.id;
+        let shard = shard.ok_or_else(unknown_sale)?.id;
 
         let leader = self.watch.wait_for(SETTLE_TIMEOUT, |status| {
             let leader =
                 status.shards.iter().find(|status| status.id == shard).and_then(|shard| shard.leader);
             leader.ok_or_else(|| format!("shard {shard} has no leader"))
         });
-        check_id(cluster, leader.await.map_err(|reason| Error::NoLeader { id: id.clone(), reason })?)
+        let leader = leader.await.map_err(no_leader)?;
+
+        if group != id
+            && let Err(admin_client::Error::Refused { .. }) =
+                api.call(ApiRequest::get(product_path(id, ""))).await
+        {
+            return Err(unknown_sale());
+        }
+        check_id(cluster, leader)
     }
 
     /// Checks that the cluster can lose a node, and would still have every acknowledged write.

@@ -1,7 +1,6 @@
 //! Breaks the nodes of a local cluster, and undoes that. Only the cluster's own child processes are touched.
 
 use std::collections::BTreeSet;
-use std::io::ErrorKind;
 use std::time::Duration;
 
 use relay::{LinkState, ProxyNetwork};
@@ -53,19 +52,23 @@ pub(super) struct ActiveFaults {
 }
 
 impl LocalCluster {
+    /// Checks that the node is in a state to suffer `fault`.
+    pub(super) fn check_fault(&mut self, fault: Fault, id: u64) -> Result<(), Error> {
+        let path = self.cluster_dir.node_data_path(id);
+        match fault {
+            Fault::Kill | Fault::Stop | Fault::Pause if self.node(id).is_none() => {
+                Err(Error::NodeNotRunning { node: id })
+            }
+            Fault::Isolate if self.ports.node_count == 1 => Err(Error::NoPeers),
+            Fault::Wipe if !path.exists() => Err(Error::NothingToWipe { node: id, path }),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns once the fault has taken effect. An isolation needs the relay, and a wipe does not check that other nodes
     /// have the data.
     pub async fn inject(&mut self, fault: Fault, id: u64) -> Result<(), Error> {
-        let data_dir = self.cluster_dir.node_data_path(id);
-        match fault {
-            Fault::Kill | Fault::Stop | Fault::Pause if self.node(id).is_none() => {
-                return Err(Error::NodeNotRunning { node: id });
-            }
-            Fault::Wipe if !data_dir.exists() => {
-                return Err(Error::NothingToWipe { node: id, path: data_dir });
-            }
-            _ => {}
-        }
+        self.check_fault(fault, id)?;
 
         match fault {
             Fault::Kill => self.kill(id).await,
@@ -80,11 +83,8 @@ impl LocalCluster {
             }
             Fault::Wipe => {
                 self.kill(id).await;
-                if let Err(source) = std::fs::remove_dir_all(&data_dir)
-                    && source.kind() != ErrorKind::NotFound
-                {
-                    return Err(Error::File { path: data_dir, source });
-                }
+                let path = self.cluster_dir.node_data_path(id);
+                std::fs::remove_dir_all(&path).map_err(Error::file(&path))?;
             }
         }
         Ok(())

@@ -1,16 +1,26 @@
 //! Prints how the cluster of `up` reacts to faults: each change of leader, and the time to recover.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::{Duration, Instant, SystemTime};
+
+use api_model::ClusterStatus;
 
 use crate::cluster_watch::{Change, ChangeFinder, ClusterWatch, NewLeader, Observation, check_healthy};
 use crate::output;
 
+/// The times are those of this machine's clock, which the nodes share.
+#[derive(Clone, Copy)]
+struct FaultPeriod {
+    node: u64,
+    started_at: SystemTime,
+    ended_at: Option<SystemTime>,
+}
+
 #[derive(Default)]
 pub(super) struct Monitor {
-    /// The node that failed last, and when, until an undo. The nodes share this machine's clock.
-    last_fault: Cell<Option<(u64, SystemTime)>>,
+    last_fault: Cell<Option<FaultPeriod>>,
     /// When a fault was last undone, until the cluster is healthy.
     undone_at: Cell<Option<Instant>>,
 }
@@ -18,38 +28,37 @@ pub(super) struct Monitor {
 impl Monitor {
     /// Records that `node` fails now.
     pub(super) fn expect_failover(&self, node: u64) {
-        self.last_fault.set(Some((node, SystemTime::now())));
+        self.last_fault.set(Some(FaultPeriod { node, started_at: SystemTime::now(), ended_at: None }));
         self.undone_at.set(None);
     }
 
     /// Records that a fault is undone now.
     pub(super) fn expect_healing(&self) {
-        self.last_fault.set(None);
+        let end = |fault: FaultPeriod| FaultPeriod {
+            ended_at: fault.ended_at.or(Some(SystemTime::now())),
+            ..fault
+        };
+        self.last_fault.set(self.last_fault.get().map(end));
         self.undone_at.set(Some(Instant::now()));
     }
 
     pub(super) async fn run(&self, mut watch: ClusterWatch) -> Infallible {
         let mut finder = ChangeFinder::default();
-        let mut healing_obstacle = None;
+        let mut known_troubles = BTreeSet::new();
         loop {
             let observation = watch.next().await;
             for change in finder.changes_in(&observation.status) {
-                match change {
-                    Change::NodeDown(_) | Change::NodeBack(_) => {}
-                    Change::NoLeader { shard } => {
-                        output::print_note(format_args!("shard {shard} has no leader"))
-                    }
-                    Change::NewLeader(leader) => output::print_note(self.describe(&leader)),
+                if let Change::NewLeader(leader) = change {
+                    output::print_note(self.describe(&leader));
                 }
             }
 
-            let obstacle = observation.status.nodes.iter().find_map(|node| {
-                Some(format!("node {} cannot be healed yet: {}", node.id, node.cannot_heal.as_ref()?))
-            });
-            if let Some(obstacle) = obstacle.as_ref().filter(|_| healing_obstacle.is_none()) {
-                output::print_note(obstacle);
+            let troubles = troubles_in(&observation.status);
+            for (subject, detail) in troubles.iter().filter(|(subject, _)| !known_troubles.contains(subject))
+            {
+                output::print_note(format_args!("{subject}: {detail}"));
             }
-            healing_obstacle = obstacle;
+            known_troubles = troubles.into_iter().map(|(subject, _)| subject).collect();
             self.report_healing(&observation);
         }
     }
@@ -60,9 +69,11 @@ impl Monitor {
             line += &format!(": {cause}");
         }
 
-        if let Some((node, failed_at)) = self.last_fault.get()
-            && leader.predecessor == Some(node)
-            && let Some(Ok(delay)) = leader.elected_at.map(|elected_at| elected_at.duration_since(failed_at))
+        if let Some(fault) = self.last_fault.get()
+            && leader.predecessor == Some(fault.node)
+            && let Some(elected_at) = leader.elected_at
+            && fault.ended_at.is_none_or(|ended_at| elected_at <= ended_at)
+            && let Ok(delay) = elected_at.duration_since(fault.started_at)
         {
             line += &format!("; recovered {} ms after the fault", delay.as_millis());
         }
@@ -76,6 +87,22 @@ impl Monitor {
             output::print_note(describe_healed(observation.status.nodes.len(), undone_at.elapsed()));
         }
     }
+}
+
+/// Returns what the cluster cannot get over by itself. The detail of a trouble can change while its subject stays.
+fn troubles_in(status: &ClusterStatus) -> Vec<(String, &str)> {
+    let mut troubles = Vec::new();
+    for shard in status.shards.iter().filter(|shard| shard.leader.is_none()) {
+        if shard.replicas.len() * 2 <= shard.members.len() {
+            troubles
+                .push((format!("shard {} has no quorum", shard.id), "its sales wait until a node is back"));
+        }
+    }
+    for node in &status.nodes {
+        let subject = format!("node {} cannot be healed yet", node.id);
+        troubles.extend(node.cannot_heal.as_deref().map(|reason| (subject, reason)));
+    }
+    troubles
 }
 
 pub fn describe_healed(node_count: usize, duration: Duration) -> String {
