@@ -44,7 +44,8 @@ impl Server {
         }
 
         if let Some(delay) = link_delay {
-            RUNTIME.block_on(nodes.launcher.install_proxies());
+            let _runtime = RUNTIME.enter();
+            nodes.launcher.install_proxies();
             for from in NODE_IDS {
                 for to in NODE_IDS.into_iter().filter(|&to| to != from) {
                     nodes.launcher.set_link(from, to, LinkState::Delayed(delay));
