@@ -16,6 +16,8 @@ use super::workload::Workload;
 
 /// How long a restarted node may take to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a node may take to find a quorum, as after an election.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 const HOLD_CHECK_CONCURRENCY: usize = 32;
 
@@ -117,7 +119,7 @@ async fn audit_nodes(
         };
 
         // A node that is cut off says nothing about the sale.
-        if !audit.ok && audit.reached.len() <= audit.not_reached.len() {
+        if is_cut_off(&audit) {
             report.unreachable_errors.push(format!("{}: reaches no quorum", node.name));
             has_answer = true;
             continue;
@@ -190,15 +192,20 @@ pub(crate) async fn retry_until_no_violations<V>(
 
 /// Returns the first audit that passes, or else the last.
 async fn fetch_settled_audit(api: &ApiClient, workload: &Workload) -> Result<AuditReport, Error> {
-    let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+    let started_at = Instant::now();
     loop {
         let request = ApiRequest::get("/v1/audit").query("product_id", Some(workload.product.as_str()));
         let audit: AuditReport = api.call(request).await?.json()?;
-        if audit.ok || Instant::now() > deadline {
+        let timeout = if is_cut_off(&audit) { QUORUM_TIMEOUT } else { CATCH_UP_TIMEOUT };
+        if audit.ok || started_at.elapsed() > timeout {
             return Ok(audit);
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }
+}
+
+fn is_cut_off(audit: &AuditReport) -> bool {
+    !audit.ok && audit.reached.len() <= audit.not_reached.len()
 }
 
 fn audit_violations(audit: &AuditReport) -> Vec<Violation> {
