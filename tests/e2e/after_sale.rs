@@ -52,7 +52,10 @@ async fn sale_in_lanes_is_reported_and_cancelled_and_a_token_is_revoked() {
     assert_eq!(export.lines().filter(|row| row.ends_with(",\"0\",\"true\"")).count(), 6, "{export}");
     let list = cluster.run_cli(&NODE_IDS, "order list").await.stdout;
     assert_eq!(list.matches(" 0 (sale cancelled)").count(), 6, "{list}");
-    let funnel = json!({ "refused": 6, "held": 9, "checkouts": 0, "ordered": 6, "expired": 0, "cancelled": 3, "open": 0 });
+    let funnel = json!({
+        "refused": 6, "held": 9, "checkouts": 0, "started_paying": 0, "ordered": 6,
+        "expired": 0, "cancelled": 3, "open": 0,
+    });
     assert_eq!(report().await["funnel"], funnel);
     assert!(cluster.run_cli(&NODE_IDS, "sale report shoe").await.stdout.contains("6 (66.7% of holds)"));
     for number in 0..6 {
