@@ -1,7 +1,9 @@
 //! The cases of the features of rules 6.
 
+use cluster::{ApiResponse, wait_until_some};
 use serde_json::{Value, json};
 
+use super::super::TIMEOUT;
 use super::case::{Case, EMPTY, PINNED_NODE};
 
 pub(super) async fn shared_payments(case: &Case<'_>) {
@@ -52,7 +54,12 @@ pub(super) async fn exact_restocks(case: &Case<'_>) {
 /// While an older node runs, a pinned one must give the same results, and refuse nothing.
 pub(super) async fn pinned_results(case: &Case<'_>) {
     let send_pinned = async |line: &str, body| {
-        let response = case.cluster.api.call(PINNED_NODE, &case.request(line, body)).await;
+        // The usual retry would go on to a node that is not pinned.
+        let request = case.request(line, body);
+        let response = wait_until_some("the pinned node answers", TIMEOUT, async || {
+            case.cluster.api.client.send(PINNED_NODE, &request).await.ok().filter(ApiResponse::is_final)
+        })
+        .await;
         assert!(response.is_success(), "{line}: {response:?}");
         response.body
     };
