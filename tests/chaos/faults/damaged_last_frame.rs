@@ -251,6 +251,14 @@ async fn intact_node_that_an_older_copy_outvotes_says_how_to_list_its_orders() {
         cluster.api.pad_log(2, "shoe").await;
     }
 
+    // The leader's entries contradict what node 1 has committed. In a test build, they would trip an assertion of openraft if
+    // they came before the comparison of the hashes. Node 1 therefore listens where the leader does not look for it.
+    let [listen, advertise] = ["LISTEN", "ADVERTISE"].map(|key| format!("FLASHSALE__NODE__1__PEER__{key}"));
+    let address = cluster.ports.peer_address(1);
+    let unused_address = cluster.ports.peer_address(4);
+    cluster.node(1).set_env(&listen, unused_address);
+    cluster.node(1).set_env(&advertise, address);
+
     for _ in 0..2 {
         let exit = cluster.start_expecting_exit(1).await;
         exit.assert_last_stderr_line(
@@ -258,6 +266,9 @@ async fn intact_node_that_an_older_copy_outvotes_says_how_to_list_its_orders() {
             &["node 1 diverged", "only copy of acknowledged orders", "--from-data"],
         );
     }
+
+    cluster.node(1).remove_env(&listen);
+    cluster.node(1).remove_env(&advertise);
 
     // The steps of the runbook.
     cluster.run_cli(&[], "backup --from-data nodes/node-1 --out salvaged").await.assert_success();

@@ -57,7 +57,7 @@ impl CliOutput {
         assert_eq!(self.status, status, "{}", self.stderr);
         let last_line = self.stderr.lines().last().unwrap_or_default();
         for fragment in expected {
-            assert!(last_line.contains(fragment), "`{fragment}` is not in: {last_line}");
+            assert!(last_line.contains(fragment), "`{fragment}` is not in the last line: {}", self.stderr);
         }
     }
 
