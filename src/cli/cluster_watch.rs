@@ -153,6 +153,12 @@ pub fn check_healthy(status: &ClusterStatus, excepted_node: Option<u64>) -> Resu
     check_leaders(status)?;
 
     for shard in &status.shards {
+        // A rejoin takes the node out of its shards for a while, and a node that has just started may not know of it. Such a
+        // node can only guess the number of replicas, but that is never even.
+        if shard.members.len() < usize::from(status.replicas) || shard.members.len().is_multiple_of(2) {
+            return Err(format!("shard {} lacks a member", shard.id));
+        }
+
         for member in shard.members.iter().filter(|member| Some(member.node) != excepted_node) {
             let replica = shard.replicas.iter().find(|replica| replica.node == member.node);
             let is_current =
@@ -228,4 +234,30 @@ fn describe_new_leader(status: &ClusterStatus, shard: &ShardStatus, node: u64) -
     let cause = record.filter(|record| record.cause != LeaderChangeCause::Unknown).map(describe_cause);
     let elected_at = record.and_then(|record| humantime::parse_rfc3339(&record.at).ok());
     NewLeader { shard: shard.id, node, predecessor: record.map(|record| record.from), elected_at, cause }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn reachable_node_is_not_healthy_until_it_votes_again() {
+        let check = |members: &[(u64, &str)]| {
+            let nodes = [1, 2, 3].map(|id| json!({"id": id, "http": "", "peer": "", "reachable": true}));
+            let replicas = [1, 2, 3].map(|node| json!({"node": node, "applied_index": 7, "lag": 0}));
+            let members =
+                Vec::from_iter(members.iter().map(|(node, role)| json!({"node": node, "role": role})));
+            let status = json!({
+                "name": "shop", "answered_by": 1, "replicas": 3, "nodes": nodes,
+                "shards": [{"id": 0, "leader": 2, "term": 1, "members": members, "replicas": replicas}],
+            });
+            check_healthy(&serde_json::from_value(status).expect("a valid status"), None)
+        };
+
+        assert_eq!(check(&[(2, "voter"), (3, "voter")]), Err("shard 0 lacks a member".to_owned()));
+        assert!(check(&[(1, "learner"), (2, "voter"), (3, "voter")]).is_err());
+        assert_eq!(check(&[(1, "voter"), (2, "voter"), (3, "voter")]), Ok(()));
+    }
 }
