@@ -217,7 +217,11 @@ async fn each_broken_guarantee_fails_the_verdict() {
             }
         }),
         ("one charge each", |path, body| match body.get_mut("data").and_then(Value::as_array_mut) {
-            Some(orders) => orders.iter_mut().for_each(|order| order["captured_amount"] = 1.into()),
+            Some(orders) => {
+                for order in orders {
+                    order["captured_amount"] = 1.into();
+                }
+            }
             None if path.starts_with("/v1/orders/") => body["captured_amount"] = 1.into(),
             None => {}
         }),

@@ -47,12 +47,12 @@ impl Fault {
 pub(super) struct ActiveFaults {
     paused: BTreeSet<u64>,
     isolated: BTreeSet<u64>,
-    /// Carries the traffic between the nodes, once somebody has asked for an isolation.
+    /// Carries the traffic between the nodes. It starts only when an isolation needs it.
     pub(super) relay: Option<ProxyNetwork>,
 }
 
 impl LocalCluster {
-    /// Checks that the node is in a state to suffer `fault`.
+    /// Checks that `fault` is possible in the node's current state.
     pub(super) fn check_fault(&mut self, fault: Fault, id: u64) -> Result<(), Error> {
         let path = self.cluster_dir.node_data_path(id);
         match fault {
@@ -122,7 +122,7 @@ impl LocalCluster {
         self.ports.node_ids().filter(is_faulty).collect()
     }
 
-    /// Lets every running node shut down in good order.
+    /// Resumes and reconnects the running nodes, so that they can shut down gracefully.
     pub(super) fn lift_faults(&mut self) {
         for id in std::mem::take(&mut self.faults.paused) {
             self.signal(id, Signal::CONT);
