@@ -6,6 +6,8 @@
 use std::iter;
 use std::sync::Arc;
 
+use bincode::Encode;
+
 use super::format::{Footer, Header, RecordCounts, SnapshotSection};
 use super::records_to_rows::{self, RankMaps};
 use super::state_snapshot::StateSnapshot;
@@ -19,11 +21,14 @@ use crate::types::{CommandSuccess, Recovery};
 
 /// Initial capacity of a chunk's buffer. It fits nearly all chunks, which avoids repeated reallocation.
 const CHUNK_CAPACITY_BYTES: usize = 96 << 10;
+/// Maximum size of the rows in a chunk of records, unless it has only one. With the largest metadata, a chunk would
+/// otherwise take many megabytes, which a node that is nearly full does not have.
+const ROWS_BYTES_MAX: usize = 256 << 10;
 
 impl StateSnapshot {
     /// Encodes the snapshot in chunks of about 64 KiB, which must be loaded in the same order. Each chunk
     /// covers a fixed number of in-memory pages of records, so it is smaller if those pages are partly empty.
-    /// Each chunk is encoded lazily, in a few hundred microseconds.
+    /// Unusually large records take more chunks. Each chunk is encoded lazily, in a few hundred microseconds.
     pub fn chunks(self) -> impl Iterator<Item = Vec<u8>> + Send {
         let ranks = Arc::new(RankMaps {
             products: self.products.ranks(),
@@ -222,9 +227,9 @@ impl StateSnapshot {
     }
 }
 
-/// Splits the records of one kind into sections of `pages_per_section` storage pages each. `to_row` converts
-/// a record to its stored form, and `to_section` wraps the rows.
-fn record_sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
+/// Splits the records of one kind into sections of at most `pages_per_section` storage pages each. `to_row`
+/// converts a record to its stored form, and `to_section` wraps the rows.
+fn record_sections<T, Row: Encode, F: Fn(&RankMaps, &T) -> Row>(
     records: SlabSnapshot<T>,
     pages_per_section: usize,
     ranks: &Arc<RankMaps>,
@@ -237,10 +242,30 @@ fn record_sections<T, Row, F: Fn(&RankMaps, &T) -> Row>(
         let pages = remaining.by_ref().take(pages_per_section).collect::<Vec<_>>();
         (!pages.is_empty()).then_some(pages)
     })
-    .map(move |pages| {
+    .flat_map(move |pages| {
         let records = pages.iter().flat_map(|page| page.iter());
-        to_section(records.map(|record| to_row(&ranks, record)).collect())
+        split_by_size(records.map(|record| to_row(&ranks, record)).collect())
     })
+    .map(to_section)
+}
+
+/// Splits `rows` into groups that fit [`ROWS_BYTES_MAX`].
+fn split_by_size<Row: Encode>(mut rows: Vec<Row>) -> Vec<Vec<Row>> {
+    let mut groups = Vec::new();
+    let mut group_bytes = 0;
+    // Working from the end moves each row at most once.
+    for index in (0..rows.len()).rev() {
+        let row_bytes = codec::encoded_len(&rows[index]);
+        if group_bytes > 0 && group_bytes + row_bytes > ROWS_BYTES_MAX {
+            groups.push(rows.split_off(index + 1));
+            group_bytes = 0;
+        }
+        group_bytes += row_bytes;
+    }
+
+    groups.push(rows);
+    groups.reverse();
+    groups
 }
 
 /// Like [`record_sections`], for data that only some records have. Omits empty sections.

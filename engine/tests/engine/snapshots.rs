@@ -5,8 +5,8 @@ use engine::command::{InitShard, Reserve, UpgradeStateMachine};
 use engine::record_lists::{self, ListFilter, ShardListIndex};
 use engine::snapshot::Error;
 use engine::{
-    Batch, Command, INITIAL_STATE_MACHINE_VERSION, PaymentMode, Proposal, Query, SaleTerms, Shard, ShardId,
-    ShardResponse, SnapshotLoader, UnixMillis, codec,
+    Batch, Command, INITIAL_STATE_MACHINE_VERSION, Metadata, PaymentMode, Proposal, Query, SaleTerms, Shard,
+    ShardId, ShardResponse, SnapshotLoader, UnixMillis, codec,
 };
 
 use crate::fixtures::{
@@ -39,6 +39,26 @@ fn snapshot_round_trips() {
     assert_eq!(loaded.alarms(), shard.alarms());
     assert!(loaded.payment_tasks(None).eq(shard.payment_tasks(None)));
     assert!(shard.payment_tasks(None).count() > 4);
+}
+
+#[test]
+fn large_metadata_does_not_make_large_chunks() {
+    let metadata =
+        Metadata::new((0..15).map(|key| (key.to_string(), "x".repeat(500))).collect()).expect("metadata");
+    let free = SaleTerms { payment_mode: PaymentMode::None, price: usd(0), ..sale_terms(250, 1) };
+    let setup = [put_product("held", sale_terms(250, 1)), put_product("ordered", free)];
+    let attempts = (0..500).map(|number| {
+        let product = if number < 250 { "held" } else { "ordered" };
+        let attempt = reserve_one_unit(number, product, &number.to_string());
+        let metadata = codec::OmittedIfDefault(metadata.clone());
+        Command::Reserve(Reserve { metadata, order_immediately: number >= 250, ..attempt })
+    });
+    let shard = fixtures::shard_after(engine::MAX_STATE_MACHINE_VERSION, setup.into_iter().chain(attempts));
+
+    let chunks = snapshot_chunks(&shard);
+    assert!(chunks.iter().map(Vec::len).sum::<usize>() > 500 * 7_500);
+    assert!(chunks.iter().all(|chunk| chunk.len() < 300 << 10));
+    assert_eq!(reload_from_snapshot(&shard).state_hash(), shard.state_hash());
 }
 
 #[test]
