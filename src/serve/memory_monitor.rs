@@ -11,6 +11,9 @@ use tracing::{error, info, warn};
 use crate::memory_reserve::{self, MemoryReserve};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Number of recent readings whose highest counts as the usage. mimalloc returns freed memory to the OS once a second,
+/// and the requests that follow take it again, so a low reading does not mean that there is room.
+const READING_COUNT: usize = 20;
 /// Usage at which a shortage starts, as a percentage of the limit. The remaining memory is for existing
 /// reservations, their payments, and the memory pages that are copied during a snapshot.
 const SHORTAGE_PERCENT: u64 = 90;
@@ -64,15 +67,13 @@ impl MemoryMonitor {
     }
 
     async fn poll_usage(&self, node: &Node) {
-        let mut had_shortage = false;
+        let mut usage = Usage::default();
         let mut has_warned = false;
         loop {
             match platform::current().memory_used() {
                 Ok(resident_bytes) => {
                     let used_bytes = resident_bytes.saturating_sub(self.reserve_bytes.get().unsigned_abs());
-                    had_shortage = self.update(used_bytes, had_shortage);
-                    let bytes_max = self.limit_bytes.unwrap_or(u64::MAX) / 100 * ADMISSION_PERCENT;
-                    node.memory_room.set(if had_shortage { 0 } else { bytes_max.saturating_sub(used_bytes) });
+                    node.memory_room.set(self.update(&mut usage, used_bytes));
                 }
                 // Warn only once, and keep polling. The failure can be temporary, such as a lack of file
                 // descriptors.
@@ -85,13 +86,20 @@ impl MemoryMonitor {
         }
     }
 
-    /// Records a reading, and returns whether the node is short of memory.
-    fn update(&self, used_bytes: u64, had_shortage: bool) -> bool {
+    /// Records a reading, and returns how many more bytes the node can store.
+    fn update(&self, usage: &mut Usage, reading: u64) -> u64 {
+        self.used_bytes.set(to_i64(reading));
+        usage.readings.rotate_left(1);
+        usage.readings[READING_COUNT - 1] = reading;
+
+        let used_bytes = usage.readings.into_iter().fold(0, u64::max);
         let limit_bytes = self.limit_bytes.unwrap_or(u64::MAX);
+        let had_shortage = usage.has_shortage;
         let has_shortage =
             used_bytes >= limit_bytes / 100 * if had_shortage { RECOVERY_PERCENT } else { SHORTAGE_PERCENT };
-        self.used_bytes.set(to_i64(used_bytes));
+        usage.has_shortage = has_shortage;
         self.shortage_gauge.set(has_shortage.into());
+
         match (had_shortage, has_shortage) {
             (false, true) => error!(
                 used_bytes,
@@ -103,8 +111,16 @@ impl MemoryMonitor {
             (true, false) => info!(used_bytes, limit_bytes, "this node has enough memory again"),
             _ => {}
         }
-        has_shortage
+
+        if has_shortage { 0 } else { (limit_bytes / 100 * ADMISSION_PERCENT).saturating_sub(used_bytes) }
     }
+}
+
+#[derive(Default)]
+struct Usage {
+    /// In bytes, oldest first.
+    readings: [u64; READING_COUNT],
+    has_shortage: bool,
 }
 
 fn to_i64(bytes: u64) -> i64 {
@@ -115,13 +131,20 @@ fn to_i64(bytes: u64) -> i64 {
 mod tests {
     use super::*;
 
+    /// Returns the room of a node with a limit of 1,000 bytes, after each reading has been made `count` times.
+    fn rooms<const N: usize>(readings: [u64; N], count: usize) -> [u64; N] {
+        let monitor = MemoryMonitor::new(Some(1_000), &mut Registry::default());
+        let mut usage = Usage::default();
+        readings.map(|reading| (0..count).fold(0, |_, _| monitor.update(&mut usage, reading)))
+    }
+
     #[test]
     fn shortage_starts_at_90_percent_and_ends_below_85() {
-        let monitor = MemoryMonitor::new(Some(1_000), &mut Registry::default());
-        let states = [899, 900, 850, 849, 899].into_iter().scan(false, |has_shortage, used_bytes| {
-            *has_shortage = monitor.update(used_bytes, *has_shortage);
-            Some(*has_shortage)
-        });
-        assert_eq!(states.collect::<Vec<_>>(), [false, true, true, false, false]);
+        assert_eq!(rooms([899, 900, 850, 849, 899], READING_COUNT), [21, 0, 0, 71, 21]);
+    }
+
+    #[test]
+    fn brief_fall_in_usage_makes_no_room() {
+        assert_eq!(rooms([880, 780, 900, 800], READING_COUNT - 1), [40, 40, 0, 0]);
     }
 }
