@@ -229,7 +229,7 @@ impl PeerRegistry {
         data
     }
 
-    pub(crate) fn is_evicted(&self) -> bool {
+    pub fn is_evicted(&self) -> bool {
         self.0.eviction.borrow().is_some()
     }
 

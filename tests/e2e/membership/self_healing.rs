@@ -77,6 +77,7 @@ async fn each_node_in_turn_loses_its_volume_during_a_card_sale() {
     let provider = PaymentProviderSimulator::start(&cluster, "").await;
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("phone", 100).with_provider_payment()).await;
+    cluster.set_env("FLASHSALE__CLUSTER__BOOTSTRAP", "false");
 
     let mut attempts = Vec::new();
     for (round, node) in NODE_IDS.into_iter().enumerate() {
@@ -100,6 +101,7 @@ async fn each_node_in_turn_loses_its_volume_during_a_card_sale() {
             ["retire_directory", "admit_directory", "finish_healing"]
         );
         assert!(!cluster.data_dir(node).join("retired").exists(), "an empty directory has nothing to keep");
+        assert_eq!(cluster.node(node).count_in_log("has found no running cluster"), 0);
     }
 
     assert_eq!(unknown_outcome_violations(&attempts), [""; 0]);

@@ -52,7 +52,8 @@ pub(crate) async fn run(config: Config, replicas: Replicas, cluster_view: Cluste
         && bootstrap_groups(&config, &replicas, &cluster_view, &peers, fallback_at).await;
     // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
     sleep_until(fallback_at).await;
-    if !cluster_view.is_member() {
+    // A node that its peers have rejected knows that there is a cluster, and its eviction names the remedy.
+    if !cluster_view.is_member() && !cluster_view.peer_registry.is_evicted() {
         let knows_cluster = replicas.slots().iter().any(|slot| cluster_view.is_raft_group_known(slot.shard));
         log_wait_reason(&config, has_found_cluster || knows_cluster);
     }
