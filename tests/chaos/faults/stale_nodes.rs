@@ -54,6 +54,23 @@ async fn gateway_of_an_earlier_cluster_is_the_only_node_that_exits() {
 
 #[tokio::test]
 #[ignore = "run by .ci/slow-tests"]
+async fn wiped_gateway_exits_although_its_configuration_lists_only_one_voter() {
+    let settings =
+        ClusterSettings { gateway_count: 1, spare_nodes: &[5, 6], ..ClusterSettings::light_load() };
+    let mut cluster = Cluster::start(settings.clone()).await;
+    wait_for_log(&mut cluster, 4, "connected", 3).await;
+    let outdated = cluster.file_path("outdated.toml");
+    std::fs::write(&outdated, settings.to_toml_with_nodes(cluster.ports, &[3, 4, 5, 6]))
+        .expect("the file is written");
+
+    cluster.wipe(&[4]);
+    let exit = cluster.node(4).run_until_exit(&outdated).await;
+
+    exit.assert_last_stderr_line(1, &["node 4 cannot run", "different data directory"]);
+}
+
+#[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
 async fn spare_that_met_a_voter_without_its_volume_does_not_evict_it() {
     let mut cluster =
         Cluster::start(ClusterSettings { spare_nodes: &[4], ..ClusterSettings::light_load() }).await;

@@ -20,16 +20,17 @@ use crate::base::peer_call::call;
 use crate::replica::replicas::ReplicaSlot;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Outlasts a witness's connection to a peer that has just come back with another directory.
-const LEFT_OVER_DELAY: Duration = Duration::from_secs(3);
+/// Outlasts a witness's connection to a peer that has just come back with another directory, and the time that a
+/// gateway needs to find its cluster.
+const SUSPICION_DELAY: Duration = Duration::from_secs(3);
 
 // Tells a node that shard 0's leader knows it by another data directory, which has this id.
 call!(pub(crate) DirectoryRejectedCall = 54: u128 => ());
 
 enum Finding {
     Rejected(Eviction),
-    /// This node seems to be left from an earlier cluster.
-    LeftOver(String),
+    /// Counts only if it lasts for [`SUSPICION_DELAY`].
+    Suspected(Eviction),
 }
 
 pub(crate) async fn run(node: MembershipCoordinator) {
@@ -49,10 +50,10 @@ pub(crate) async fn run(node: MembershipCoordinator) {
         let disputes = peer_registry.disputes();
         match find_retirement(&node).map(Finding::Rejected).or(examine(&node, &disputes).await) {
             Some(Finding::Rejected(eviction)) => return peer_registry.evict_with(eviction),
-            Some(Finding::LeftOver(reason)) if unsuspected_at.elapsed() >= LEFT_OVER_DELAY => {
-                return peer_registry.evict(&reason);
+            Some(Finding::Suspected(eviction)) if unsuspected_at.elapsed() >= SUSPICION_DELAY => {
+                return peer_registry.evict_with(eviction);
             }
-            Some(Finding::LeftOver(_)) => {}
+            Some(Finding::Suspected(_)) => {}
             None => unsuspected_at = Instant::now(),
         }
 
@@ -148,6 +149,15 @@ async fn examine(node: &MembershipCoordinator, disputes: &BTreeMap<NodeId, Dispu
     {
         return Some(Finding::Rejected(eviction.clone()));
     }
+
+    // A wiped gateway knows only the nodes in its configuration. If most have been replaced, no majority can reject it.
+    if let Some(eviction) = rejections.values().next()
+        && !has_log
+        && !cluster_view.is_raft_group_known(engine::ShardId(0))
+    {
+        return Some(Finding::Suspected(eviction.clone()));
+    }
+
     changed_peers.retain(|peer| voters.contains(peer));
     if has_log || changed_peers.is_empty() {
         return None;
@@ -160,11 +170,12 @@ async fn examine(node: &MembershipCoordinator, disputes: &BTreeMap<NodeId, Dispu
         statuses.iter().any(|status| changed_peers.iter().any(|peer| status.connected_peers.contains(peer)))
     };
     is_stale.then(|| {
-        Finding::LeftOver(format!(
+        let reason = format!(
             "it knows nodes {changed_peers:?} with other data directories, so it is probably left from an earlier \
              cluster of this name; check that their volumes are mounted, then empty {}, which holds no shard",
             config.data_dir.display()
-        ))
+        );
+        Finding::Suspected(Eviction { reason, may_rejoin: false })
     })
 }
 
