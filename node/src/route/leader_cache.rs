@@ -73,7 +73,7 @@ pub struct LeaderCache {
     /// The node and time of the last failed fetch. A fetch holds the write lock. Concurrent callers wait for it as readers,
     /// which are all woken together.
     last_fetch_failure: tokio::sync::RwLock<Option<(NodeId, Instant)>>,
-    peers: PeerPool,
+    pub(super) peers: PeerPool,
 }
 
 impl LeaderCache {

@@ -320,6 +320,11 @@ impl ShardRouter {
                     }
                 }
 
+                // The client can try another node at once, and this one can stop or rejoin sooner.
+                if route.leader_cache.peers.is_shut_out() {
+                    break;
+                }
+
                 route.wait_for_retry(deadline.min(Instant::now() + backoff)).await;
                 backoff = (backoff * 2).min(BACKOFF_MAX);
                 times.now = ClockReading::now();

@@ -7,7 +7,8 @@ use std::time::Duration;
 use cluster::invariants::{check_settled_payments, unknown_outcome_violations, wait_until_caught_up};
 use cluster::{
     ApiRequest, BuyerLoad, CheckoutClient, Cluster, ClusterSettings, Customer, HoldState, LoadProfile,
-    NODE_IDS, NodeRole, PaymentProviderSimulator, Product, TestCard, wait_until, wait_until_some,
+    NODE_IDS, NodeRole, PaymentProviderSimulator, Product, ReservationRequest, TestCard, wait_until,
+    wait_until_some,
 };
 use serde_json::Value;
 
@@ -167,6 +168,31 @@ async fn empty_node_rejoins_although_its_configuration_lists_no_member() {
     cluster.wait_for_cluster_change().await;
     assert_eq!(cluster.voters_by_shard().await, vec![NODE_IDS; cluster.shard_count().into()]);
     load.stop_and_check(&cluster).await;
+}
+
+#[tokio::test]
+async fn wiped_node_answers_waiting_buyers_once_it_is_rejected() {
+    let mut cluster = prepare_with_healing(ClusterSettings::default());
+    cluster.start_all().await;
+    cluster.api.put_product(&Product::new("shoe", 10)).await;
+
+    // The node cannot learn of its loss while its peers are paused, so it accepts requests.
+    cluster.wipe(&[2]);
+    [1, 3].into_iter().for_each(|node| cluster.pause(node));
+    cluster.set_env("FLASHSALE__LIMITS__REQUEST_TIMEOUT", "60s");
+    cluster.start_node(2);
+    let in_flight = async || cluster.api.metric_sum(2, "flashsale_http_requests_in_flight", "public").await;
+    let idle = wait_until_some("node 2 listens", HEAL_TIMEOUT, in_flight).await;
+
+    let client = cluster.api.client.with_timeout(Duration::from_secs(20));
+    let request = ReservationRequest::new("shoe", "alice", "first").to_api_request();
+    let attempt = tokio::spawn(async move { client.send(2, &request).await });
+    wait_until("the attempt waits", HEAL_TIMEOUT, async || in_flight().await > Some(idle)).await;
+    [1, 3].into_iter().for_each(|node| cluster.resume(node));
+
+    let response = attempt.await.expect("no panic").expect("an answer before the request's deadline");
+    assert_eq!((response.status, response.str_field("code")), (503, "unavailable"));
+    await_cures(&cluster, 2, 1).await;
 }
 
 #[tokio::test]

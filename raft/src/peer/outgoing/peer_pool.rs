@@ -189,6 +189,11 @@ impl PeerPool {
         lock(&self.inner.peers).iter().filter(|(_, peer)| peer.is_up()).map(|(&node, _)| node).collect()
     }
 
+    /// Returns whether this node is evicted and has no connection left, so that retrying a call is pointless.
+    pub fn is_shut_out(&self) -> bool {
+        self.options().peer_registry.is_evicted() && self.connected_nodes().is_empty()
+    }
+
     /// Returns the round trip to each connected node that has answered a ping.
     pub fn round_trips(&self) -> BTreeMap<NodeId, Duration> {
         lock(&self.inner.peers).iter().filter_map(|(&node, peer)| Some((node, peer.round_trip()?))).collect()
