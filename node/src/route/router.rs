@@ -288,7 +288,12 @@ impl ShardRouter {
             // counting from it would shorten the wait.
             let wait_until_ms = times.now.since_boot_ms + STATE_MACHINE_UPGRADE_WAIT_MS;
             while !route.state_machine_supports(&op) {
-                if times.now.since_boot_ms >= wait_until_ms || Instant::now() >= deadline {
+                let is_overdue = times.now.since_boot_ms >= wait_until_ms || Instant::now() >= deadline;
+                if is_overdue || route.leader_cache.peers.is_shut_out() {
+                    // Without a leader, this node may only have missed the upgrade.
+                    if route.leader.borrow().is_none() {
+                        return Err(SubmitError::Unavailable);
+                    }
                     return Ok(CommandResult::Refused(Refusal::NotReady));
                 }
                 sleep(BACKOFF_MAX).await;

@@ -171,10 +171,11 @@ async fn empty_node_rejoins_although_its_configuration_lists_no_member() {
 }
 
 #[tokio::test]
-async fn wiped_node_answers_waiting_buyers_once_it_is_rejected() {
+async fn wiped_node_claims_nothing_and_answers_waiting_buyers_once_it_is_rejected() {
     let mut cluster = prepare_with_healing(ClusterSettings::default());
     cluster.start_all().await;
     cluster.api.put_product(&Product::new("shoe", 10)).await;
+    let hold = cluster.api.call(1, &ReservationRequest::new("shoe", "bob", "first").to_api_request()).await;
 
     // The node cannot learn of its loss while its peers are paused, so it accepts requests.
     cluster.wipe(&[2]);
@@ -188,8 +189,13 @@ async fn wiped_node_answers_waiting_buyers_once_it_is_rejected() {
     let request = ReservationRequest::new("shoe", "alice", "first").to_api_request();
     let attempt = tokio::spawn(async move { client.send(2, &request).await });
     wait_until("the attempt waits", HEAL_TIMEOUT, async || in_flight().await > Some(idle)).await;
-    [1, 3].into_iter().for_each(|node| cluster.resume(node));
 
+    let activity =
+        ApiRequest::get(format!("/v1/orders/{}/activity", hold.str_field("id"))).with_admin_token();
+    let response = cluster.api.client.send(2, &activity).await.expect("an answer");
+    assert_eq!(response.status, 503, "an empty list would deny what the other nodes have recorded");
+
+    [1, 3].into_iter().for_each(|node| cluster.resume(node));
     let response = attempt.await.expect("no panic").expect("an answer before the request's deadline");
     assert_eq!((response.status, response.str_field("code")), (503, "unavailable"));
     await_cures(&cluster, 2, 1).await;
