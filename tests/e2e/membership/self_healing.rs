@@ -179,7 +179,8 @@ async fn wiped_node_claims_nothing_and_answers_waiting_buyers_once_it_is_rejecte
 
     // The node cannot learn of its loss while its peers are paused, so it accepts requests.
     cluster.wipe(&[2]);
-    [1, 3].into_iter().for_each(|node| cluster.pause(node));
+    cluster.pause(1);
+    cluster.pause(3);
     cluster.set_env("FLASHSALE__LIMITS__REQUEST_TIMEOUT", "60s");
     cluster.start_node(2);
     let in_flight = async || cluster.api.metric_sum(2, "flashsale_http_requests_in_flight", "public").await;
@@ -195,7 +196,8 @@ async fn wiped_node_claims_nothing_and_answers_waiting_buyers_once_it_is_rejecte
     let response = cluster.api.client.send(2, &activity).await.expect("an answer");
     assert_eq!(response.status, 503, "an empty list would deny what the other nodes have recorded");
 
-    [1, 3].into_iter().for_each(|node| cluster.resume(node));
+    cluster.resume(1);
+    cluster.resume(3);
     let response = attempt.await.expect("no panic").expect("an answer before the request's deadline");
     assert_eq!((response.status, response.str_field("code")), (503, "unavailable"));
     await_cures(&cluster, 2, 1).await;
