@@ -170,16 +170,17 @@ impl RequestWithoutPass<'_> {
     fn refusal(&self) -> Option<Response> {
         let method = self.headers.get("x-forwarded-method").map_or(&b"POST"[..], HeaderValue::as_bytes);
         if method != b"OPTIONS" {
-            return self.refusal_for(method);
+            return self.refusal_for(method, Self::admit_guest);
         }
 
         // Anyone can send a preflight's headers, and a site may answer `OPTIONS` with a page, or run the method that
         // a parameter names. So it passes only if a `GET` would.
-        let is_refused = self.refusal_for(b"GET").is_some();
+        let is_refused = self.refusal_for(b"GET", Self::admit_preflight).is_some();
         is_refused.then(|| self.answer_options())
     }
 
-    fn refusal_for(&self, method: &[u8]) -> Option<Response> {
+    /// `admit` counts a request that could pass as a guest, and returns whether it does.
+    fn refusal_for(&self, method: &[u8], admit: fn(&Self) -> bool) -> Option<Response> {
         let Self { gate, headers, uri, .. } = *self;
         let is_read = matches!(method, b"GET" | b"HEAD");
         if is_read && self.admit_well_known() {
@@ -198,7 +199,7 @@ impl RequestWithoutPass<'_> {
             _ if can_redirect && can_take_pass && self.had_pass && follows_redirects(headers) => redirect(),
             // This comes before the other redirects, so that a stale cookie is never worse than none. A WebSocket
             // follows no redirect, and the waiting page can refuse an address that would pass as a guest.
-            _ if self.admit_guest() => return None,
+            _ if admit(self) => return None,
             _ if can_redirect && (can_take_pass || (gate.has_room() && !gate.has_guests())) => redirect(),
             ClientKind::Reader if can_redirect => redirect(),
             _ => refuse_script(gate, headers),
@@ -230,8 +231,21 @@ impl RequestWithoutPass<'_> {
     }
 
     fn admit_guest(&self) -> bool {
-        let rate = self.gate.view.options().guest_requests_per_minute.filter(|&rate| rate > 0);
-        rate.is_some_and(|rate| self.gate.has_room() && self.gate.usage.guests.take(rate, (self.client)()))
+        self.guest_rate().is_some_and(|rate| self.gate.usage.guests.take(rate, (self.client)()))
+    }
+
+    /// Pass holders send preflights too, so these have their own budget, or a busy site would lock out its crawlers. Every
+    /// `OPTIONS` request counts as one: a cheat can add any header, and a proxy may drop those of a real preflight.
+    fn admit_preflight(&self) -> bool {
+        let Some(rate) = self.guest_rate() else { return false };
+
+        let client = (self.client)();
+        self.gate.usage.guests.allows(client) && self.gate.usage.preflights.take(rate, client)
+    }
+
+    /// Returns `None` while the gate admits no guests.
+    fn guest_rate(&self) -> Option<u32> {
+        self.gate.view.options().guest_requests_per_minute.filter(|&rate| rate > 0 && self.gate.has_room())
     }
 }
 

@@ -81,6 +81,7 @@ pub(super) struct Usage {
     /// When the shard was last too busy to be read.
     overloaded_at: Mutex<Option<Instant>>,
     pub(super) guests: RequestBudget,
+    pub(super) preflights: RequestBudget,
     pub(super) well_known_reads: RequestBudget,
     pub(super) failed_open_passes: RequestBudget,
     pub(super) history: History,

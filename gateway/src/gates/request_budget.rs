@@ -37,7 +37,7 @@ impl RequestBudget {
     /// Counts a request, and returns whether it is within the budget. One address gets at most half the rate,
     /// so that a scraper cannot lock out the others.
     pub(super) fn take(&self, per_minute: u32, client: Option<IpAddr>) -> bool {
-        let now_us = u64::try_from(self.started_at.elapsed().as_micros()).unwrap_or(u64::MAX);
+        let now_us = self.now_us();
         let interval_us = 60_000_000 / u64::from(per_minute.max(1));
         let take = |bucket: &AtomicU64, interval_us| {
             let spend =
@@ -49,6 +49,17 @@ impl RequestBudget {
         // total.
         client.is_none_or(|client| take(self.bucket_of(client), 2 * interval_us))
             && take(&self.total, interval_us)
+    }
+
+    /// Returns whether [`RequestBudget::take`] would succeed, without counting a request.
+    pub(super) fn allows(&self, client: Option<IpAddr>) -> bool {
+        let now_us = self.now_us();
+        let has_token = |bucket: &AtomicU64| bucket.load(Relaxed) < now_us + BURST_US;
+        client.is_none_or(|client| has_token(self.bucket_of(client))) && has_token(&self.total)
+    }
+
+    fn now_us(&self) -> u64 {
+        u64::try_from(self.started_at.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
     #[expect(clippy::cast_possible_truncation, reason = "any bits of a hash will do")]

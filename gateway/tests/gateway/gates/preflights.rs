@@ -12,6 +12,7 @@ const PREFLIGHT: &[(&str, &str)] = &[
     ("Access-Control-Request-Method", "PUT"),
     ("Access-Control-Request-Headers", "content-type,x-cart"),
 ];
+const CRAWLER: &[(&str, &str)] = &[("Accept", "text/html,*/*")];
 /// The queries of the proxy configurations of 0.4.0 and 0.5.0.
 const RELEASED_QUERIES: [&str; 4] = ["", "status=401", "headers=forwarded", "status=401&headers=forwarded"];
 const QUERY: &str = "headers=forwarded&preflight=418";
@@ -99,6 +100,51 @@ async fn preflights_reach_the_site_only_at_the_rate_of_guests_and_are_all_answer
     let count = |status| statuses.iter().filter(|&&it| it == status).count();
     assert_eq!((count(204), count(418)), (5, 495));
     assert_eq!(state_hashes(node), before);
+}
+
+/// Sends a request from each of `hosts` in 192.0.2.0/24, and returns how many reach the site.
+async fn passed_count(
+    node: &GatewayFixture,
+    (query, method): (&str, &str),
+    headers: &[(&'static str, &'static str)],
+    hosts: impl IntoIterator<Item = u8>,
+) -> usize {
+    let mut count = 0;
+    for host in hosts {
+        let request = check(node, query, method, "/").header("X-Forwarded-For", &format!("192.0.2.{host}"));
+        count += usize::from(Browser::with(headers).send(request).await.status == 204);
+    }
+    count
+}
+
+#[tokio::test(start_paused = true)]
+async fn preflights_have_their_own_bound_and_take_nothing_from_guests() {
+    for query in RELEASED_QUERIES.into_iter().chain([QUERY]) {
+        // The second is what a cheat sends, or what is left of a preflight behind a proxy that drops headers.
+        for headers in [PREFLIGHT, &PREFLIGHT[..1]] {
+            let node = &gate_with_app(json!({ "guest_requests_per_minute": 600 })).await;
+
+            let preflights = passed_count(node, (query, "OPTIONS"), headers, (0..100).chain(0..100)).await;
+            let crawlers = passed_count(node, (query, "GET"), CRAWLER, 100..120).await;
+            assert_eq!((preflights, crawlers), (100, 20), "?{query} with {headers:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn preflight_does_not_pass_once_guests_have_used_their_rate() {
+    let node = &gate_with_app(json!({ "guest_requests_per_minute": 60 })).await;
+    let preflights = async |hosts| passed_count(node, (QUERY, "OPTIONS"), PREFLIGHT, hosts).await;
+
+    assert_eq!(passed_count(node, (QUERY, "GET"), CRAWLER, [1; 20]).await, 5);
+    assert_eq!(preflights(1..2).await, 0, "the address has used its half");
+
+    assert_eq!(passed_count(node, (QUERY, "GET"), CRAWLER, 2..50).await, 5);
+    assert_eq!(preflights(50..100).await, 0, "the guests have used the whole rate");
+
+    tokio::time::advance(Duration::from_secs(1)).await;
+    sync(node).await;
+    assert_eq!(preflights(50..100).await, 10);
 }
 
 #[tokio::test(start_paused = true)]
