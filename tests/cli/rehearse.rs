@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use axum::routing::{get, post};
 use axum::{Json, Router};
@@ -100,6 +100,80 @@ async fn rehearsal_without_payments_cancels_all_holds() {
     let with_pay = rehearse(&cluster, "--product shoe --pay").await;
     assert_usage_error(&with_pay, &["--pay", "shoe", "external"]);
     rehearse(&cluster, "--product boot").await.assert_fails(1, "boot");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rehearsal_passes_however_the_product_refuses_its_buyers() {
+    let limits_toml = "challenge_always = [\"challenge\"]\n";
+    let settings = ClusterSettings { storage_node_count: 1, limits_toml, ..ClusterSettings::light_load() };
+    let cluster = &Cluster::start(settings).await;
+    let tomorrow =
+        humantime::format_rfc3339_seconds(SystemTime::now() + Duration::from_secs(86_400)).to_string();
+
+    let cases = [
+        ("code", json!({ "requires_code": true }), "", "not_found"),
+        ("batched-code", json!({ "requires_code": true }), "--batch 4", "not_found"),
+        ("copied-code", json!({ "requires_code": true }), "--copy", "sold_out"),
+        ("scheduled-code", json!({ "requires_code": true, "opens_at": tomorrow }), "", "not_found"),
+        ("queue", json!({}), "", "not_admitted"),
+        ("draw", json!({}), "", "not_admitted"),
+        ("waitlist", json!({ "waitlist": true }), "", "sold_out"),
+        ("challenge", json!({}), "", "challenge_required"),
+        ("scheduled", json!({ "opens_at": tomorrow }), "", "sale_not_started"),
+        ("paused", json!({ "paused": true }), "", "sale_paused"),
+        ("archived", json!({}), "", "sale_ended"),
+        ("lanes", json!({ "lanes": 3 }), "", "sold_out"),
+        ("quota.seat", json!({ "stock": STOCK }), "", "sold_out"),
+    ];
+    for (product, fields, ..) in &cases {
+        let response = cluster.api.put_product_with_fields(&Product::new(*product, 3), fields.clone()).await;
+        assert!(response.is_success(), "{product}: {response:?}");
+    }
+    for (group, access) in [
+        ("queue", json!({ "mode": "queue", "max_active": 1 })),
+        ("draw", json!({ "mode": "draw", "closes_at": tomorrow })),
+    ] {
+        let request = ApiRequest::new(Method::PUT, format!("/v1/groups/{group}/access")).with_admin_token();
+        let response = cluster.api.call(1, &request.body(access)).await;
+        assert!(response.is_success(), "{group}: {response:?}");
+    }
+    for command in ["product archive archived", "quota set quota room --capacity 2 --products quota.seat"] {
+        cluster.run_cli(&[1], command).await.assert_success();
+    }
+
+    let runs = cases.iter().map(async |(product, _, flags, code)| {
+        let args = format!("--product {product} --rate 10 --duration 1 --json {flags}");
+        let report = parse_report(&rehearse(cluster, args.trim_end()).await);
+        assert!(report["refused"][code].is_u64() && report["verdict"]["ok"] == true, "{product}: {report}");
+    });
+    join_all(runs).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rehearsal_against_an_admin_listener_fails_even_if_the_product_is_hidden() {
+    let mut cluster =
+        Cluster::prepare(ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() });
+    let admin = cluster.ports.http_address(1);
+    let buyers = cluster.ports.http_address(2);
+    let config = std::fs::read_to_string(cluster.config_path()).expect("the configuration is readable");
+    let listeners = format!("admin = {{ listen = \"{admin}\" }}\nhttp = {{ listen = \"{buyers}\" }}");
+    let config = config.replace(&format!("http = {{ listen = \"{admin}\" }}"), &listeners);
+    std::fs::write(cluster.config_path(), config).expect("the configuration is written");
+    cluster.start_all().await;
+
+    for (product, requires_code) in [("shoe", false), ("boot", true)] {
+        let fields = json!({ "requires_code": requires_code });
+        assert!(
+            cluster.api.put_product_with_fields(&Product::new(product, STOCK), fields).await.is_success()
+        );
+
+        let args = format!("--product {product} --rate 10 --duration 1");
+        rehearse(&cluster, &args).await.assert_fails(1, "add --buyers-url");
+
+        let run = rehearse(&cluster, &format!("{args} --buyers-url http://{buyers}")).await;
+        run.assert_success();
+        assert_eq!(run.stderr.contains("requires a code"), requires_code, "{}", run.stderr);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

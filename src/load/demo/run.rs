@@ -169,8 +169,16 @@ async fn verify_and_report(
     others.extend(recovery_evidence(plan, steps, &sale).map(|evidence| (Guarantee::Recovery, evidence)));
     let charges = Evidence::new(ledger.describe(audit.orders), Vec::new());
     let stats = &sale.stats;
-    let verdict =
-        Verdict::new(Findings { stock, must_sell_out: true, totals, stats, audit: &audit, charges, others });
+    let verdict = Verdict::new(Findings {
+        stock,
+        must_sell_out: true,
+        is_product_hidden: false,
+        totals,
+        stats,
+        audit: &audit,
+        charges,
+        others,
+    });
 
     let conditions = RunConditions {
         buyer_count: plan.buyer_count.into(),

@@ -254,6 +254,7 @@ impl DemoPlan {
 
     pub(super) fn workload(&self) -> Workload {
         Workload {
+            is_product_hidden: false,
             product: DemoPlan::PRODUCT_ID.to_owned(),
             initial_stock: self.stock.into(),
             hold_duration: self.hold_duration(),

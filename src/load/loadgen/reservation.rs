@@ -27,6 +27,9 @@ pub(super) struct AttemptResult<'a> {
     /// Seconds to wait before a retry. Set only in the results of a batch.
     #[serde(default)]
     pub(super) retry_after: u64,
+    /// Whether a `not_found` is about the route instead of the product.
+    #[serde(skip)]
+    pub(super) is_route_missing: bool,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -42,6 +45,8 @@ impl<'a> AttemptResult<'a> {
         } else {
             result.code = response.str_field("code");
             result.may_return = result.code == Some("sold_out") && response.is_field_true("may_return");
+            result.is_route_missing =
+                response.status == 404 && response.str_field("reason") == Some("no_route");
         }
         result
     }
@@ -128,8 +133,9 @@ pub(super) fn record_result(
             start_checkout(generator, attempt, reservation.map_or("", |granted| granted.id));
         }
         Ok(AttemptResult { status, code: None, .. }) => record_refusal(generator, &format!("http_{status}")),
-        Ok(AttemptResult { code: Some(code), may_return, .. }) => {
+        Ok(AttemptResult { code: Some(code), may_return, is_route_missing, .. }) => {
             record_refusal(generator, code);
+            generator.stats.borrow_mut().no_route_count += u64::from(is_route_missing);
             if may_return {
                 queue_returning_buyer(generator, attempt);
             }

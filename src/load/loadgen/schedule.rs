@@ -159,6 +159,7 @@ mod tests {
     #[tokio::test]
     async fn latency_includes_time_queued_before_send() {
         let workload = Workload {
+            is_product_hidden: false,
             product: "shoe".to_owned(),
             initial_stock: 0,
             hold_duration: Duration::from_secs(60),

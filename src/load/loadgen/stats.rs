@@ -29,6 +29,8 @@ pub(crate) struct ClientStats {
     attempts_by_second: Vec<u64>,
     /// Refusal counts by the error code in the response.
     pub(super) refusals_by_code: BTreeMap<String, u64>,
+    /// The `not_found` refusals from a listener that has no route for attempts.
+    pub(super) no_route_count: u64,
     pub(super) unknown_outcome_count: u64,
     /// Reservation requests that were not sent, or that ended with no response, a 429 or a 5xx.
     pub(super) unserved_attempt_count: u64,
@@ -68,6 +70,7 @@ impl ClientStats {
             grants_after_leader_kill: 0,
             attempts_by_second: Vec::new(),
             refusals_by_code: BTreeMap::new(),
+            no_route_count: 0,
             unknown_outcome_count: 0,
             unserved_attempt_count: 0,
             batch_count: 0,

@@ -75,6 +75,8 @@ pub(crate) struct Findings<'a> {
     pub(crate) stock: u64,
     /// Whether the run fails unless every unit was sold.
     pub(crate) must_sell_out: bool,
+    /// Whether `not_found` is the product's proper answer to the buyers.
+    pub(crate) is_product_hidden: bool,
     pub(crate) totals: SalesTotals,
     pub(crate) stats: &'a ClientStats,
     pub(crate) audit: &'a VerificationReport,
@@ -87,10 +89,11 @@ impl Verdict {
     pub(crate) fn new(findings: Findings<'_>) -> Verdict {
         let is_exact = findings.must_sell_out || findings.totals.sold == findings.stock;
         let stock = stock_evidence(&findings);
+        let orders = orders_evidence(&findings);
         let Findings { stats, audit, charges, others, .. } = findings;
         let always = [
             (Guarantee::Stock, stock),
-            (Guarantee::Orders, orders_evidence(stats, audit)),
+            (Guarantee::Orders, orders),
             (Guarantee::Charges, charges),
             (Guarantee::Replicas, replicas_evidence(audit)),
         ];
@@ -168,11 +171,13 @@ fn stock_evidence(&Findings { stock, must_sell_out, totals, stats, .. }: &Findin
     Evidence::new(text, violations)
 }
 
-fn orders_evidence(stats: &ClientStats, audit: &VerificationReport) -> Evidence {
+fn orders_evidence(&Findings { is_product_hidden, stats, audit, .. }: &Findings<'_>) -> Evidence {
     if stats.holds.is_empty() {
         let mut evidence = Evidence::not_checked("no hold was granted".to_owned());
-        // The product exists, so the buyers have missed the sale altogether.
-        if stats.refusals_by_code.keys().eq(["not_found"]) {
+        // The product exists, so unless it hides from them, the buyers have missed the sale altogether.
+        if stats.refusals_by_code.keys().eq(["not_found"])
+            && (!is_product_hidden || stats.refusals_by_code["not_found"] == stats.no_route_count)
+        {
             let violation =
                 "every attempt got `not_found`; if --url names `admin` listeners, add --buyers-url";
             evidence.violations.push(violation.to_owned());
@@ -269,6 +274,7 @@ mod tests {
         Verdict::new(Findings {
             stock: 10,
             must_sell_out: true,
+            is_product_hidden: false,
             totals: SalesTotals { sold, ..SalesTotals::default() },
             stats,
             audit: &VerificationReport::default(),

@@ -11,6 +11,8 @@ pub(crate) const DEFAULT_THINK_TIME_MAX: Duration = Duration::from_millis(60);
 #[derive(Clone, Debug)]
 pub(crate) struct Workload {
     pub(crate) product: String,
+    /// Whether the product requires an access code. The buyers have none, so they get `not_found`.
+    pub(crate) is_product_hidden: bool,
     /// Units available at the start.
     pub(crate) initial_stock: u64,
     pub(crate) hold_duration: Duration,

@@ -51,6 +51,7 @@ pub(super) async fn verify_and_report(
     let verdict = Verdict::new(Findings {
         stock,
         must_sell_out: false,
+        is_product_hidden: workload.is_product_hidden,
         totals,
         stats: &stats,
         audit: &audit,

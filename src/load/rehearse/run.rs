@@ -287,7 +287,12 @@ async fn prepare_workload(
     if args.pay && product.payment != PaymentMode::Provider {
         return Err(Error::NotPayable { product: product.id, payment_mode: product.payment.to_string() });
     }
-    if matches!(
+    if product.requires_code {
+        output::print_note(format_args!(
+            "{id} requires a code, so attempts will be refused with `not_found`; add --copy to test a copy that \
+             needs none"
+        ));
+    } else if matches!(
         product.status.known(),
         Some(ProductStatus::Scheduled | ProductStatus::Paused | ProductStatus::Closed)
     ) {
@@ -324,6 +329,7 @@ fn build_workload(args: &Args, product: &ProductJson) -> Result<Workload, Error>
     let seed = RandomState::new().hash_one(&args.product) % 1_000_000_000;
     Ok(Workload {
         product: product.id.clone(),
+        is_product_hidden: product.requires_code,
         initial_stock: product.current_stock.available,
         hold_duration: Duration::from_secs(product.hold_seconds),
         think_time_max: loadgen::DEFAULT_THINK_TIME_MAX,
