@@ -34,6 +34,7 @@ pub use cluster::membership::change_requests::{ChangeError, ChangeProgress, Shar
 pub use cluster::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove};
 pub use cluster::membership::replace::{NodeReplacement, ReplaceError, ReplaceProgress};
 pub use cluster::membership::replica_change::ReplicaChangeStage;
+pub use cluster::membership::state_machine_upgrade::UpgradeProgress;
 pub use cluster::membership::status::ClusterTopology;
 pub use cluster::view::leader_changes::LeaderChange;
 pub use jobs::lanes::LaneClient;

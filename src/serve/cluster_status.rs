@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use api_model::{
     ClusterChange, ClusterChangeStatus, ClusterStatus, LeaderChange, LeaderChangeCause, LogTime, MemberRole,
-    MemberStatus, MoveStage, NewNode, NodeRole, NodeStatus, ReplicaStatus, RoundTrip, ShardMove, ShardStatus,
-    ShardTime, TimeStep, time_text,
+    MemberStatus, MoveStage, NewNode, NodeRole, NodeStatus, ReplicaStatus, RoundTrip, RulesStatus, ShardMove,
+    ShardStatus, ShardTime, TimeStep, time_text,
 };
 use engine::{CommandResult, Query, ShardId, ShardResponse};
 use futures_util::future::join_all;
@@ -37,7 +37,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         let responding_nodes = topology.http_addresses.keys().copied().collect();
         (topology, node.cluster_view.replicas_in_doubt_on(responding_nodes, AbsentVoters::Wait).await)
     };
-    let (reports, (topology, doubts), layout, paused_shards, health, history, log_times, obstacles) = tokio::join!(
+    let (reports, (topology, doubts), layout, paused_shards, health, history, log_times, obstacles, rules) = tokio::join!(
         join_all(report_fetches),
         topology_and_doubts,
         layout,
@@ -45,7 +45,8 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         node.health.fetch_reports(),
         node.health.fetch_history(),
         node.cluster_view.log_times(LogTimeAction::Compare),
-        node.membership.fetch_healing_obstacles()
+        node.membership.fetch_healing_obstacles(),
+        rules_status(node)
     );
     let (layout, progress) = layout.ok().and_then(Result::ok).unzip();
     let pids: BTreeMap<u64, u32> = reports
@@ -154,7 +155,18 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         sales: Vec::new(),
         sale_count: 0,
         leader_changes: history.leader_changes.iter().map(leader_change).collect(),
+        rules,
     }
+}
+
+async fn rules_status(node: &Node) -> Option<RulesStatus> {
+    let progress = node.membership.upgrade_progress().await?;
+    Some(RulesStatus {
+        active: progress.active_version,
+        newest: progress.newest_version,
+        held_back_by: Vec::from_iter(progress.awaited_nodes),
+        outdated_nodes: Vec::from_iter(progress.outdated_nodes),
+    })
 }
 
 fn leader_change(change: &node::LeaderChange) -> LeaderChange {

@@ -65,6 +65,21 @@ pub struct ClusterStatus {
     #[serde(default)]
     #[schema(required)]
     pub leader_changes: Vec<LeaderChange>,
+    /// The rules version and the progress of an upgrade. Null if the responding node has not heard of any shard.
+    pub rules: Option<RulesStatus>,
+}
+
+/// The rules version of the cluster, and the nodes that are behind.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RulesStatus {
+    /// The lowest version that a shard runs.
+    pub active: u16,
+    /// The highest version that a reachable node supports.
+    pub newest: u16,
+    /// The IDs of the nodes that keep `newest` from being activated, because they run an older release or are unreachable.
+    pub held_back_by: Vec<u64>,
+    /// The IDs of the reachable nodes that do not support a version that a shard already runs.
+    pub outdated_nodes: Vec<u64>,
 }
 
 /// Where a product group is sold.

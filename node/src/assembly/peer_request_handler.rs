@@ -128,7 +128,7 @@ impl NodePeerRequestHandler {
             PollProductChangesCall::KIND
             | LocalQueriesCall::KIND
             | AccessViewsCall::KIND
-            | DrawProofCall::KIND => self.remote_cache.handle_call(shard, kind, &body).await,
+            | DrawProofCall::KIND => self.remote_cache.handle_call(from, shard, kind, &body).await,
             NodeReportCall::KIND => NodeReportCall::respond(&coordinator.local_report()),
             AdvanceReplicaMoveCall::KIND => {
                 AdvanceReplicaMoveCall::respond(&coordinator.advance_move_locally(shard).await)

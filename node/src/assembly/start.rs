@@ -390,7 +390,7 @@ impl Node {
 
         self.spawn(consistency_check::run(replicas(), peers(), divergence_marker()));
         self.spawn(log_loss_check::run_log_loss_checks(replicas(), peers(), divergence_marker()));
-        self.spawn(state_machine_upgrade::run(replicas(), peers(), config.max_state_machine_version));
+        self.spawn(state_machine_upgrade::run(self.membership.clone()));
 
         let archive_jobs = ArchiveContext {
             archive: self.archive.clone(),

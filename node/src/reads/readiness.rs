@@ -3,6 +3,8 @@
 //! Reads freeze if a replica hears from no leader, if it stops applying its log, or if no replica answers the
 //! polls of a node that has none. A shard without a quorum is frozen on every node. That must not fail the
 //! check, or one lost shard would stop the sales of all others.
+//!
+//! Reads can also freeze if a shard runs newer rules than this node supports.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -19,7 +21,7 @@ use crate::cluster::health::Health;
 use crate::cluster::membership::status::PeerStatus;
 use crate::cluster::membership::{bootstrap, eviction, status};
 use crate::cluster::view::{ClusterView, Inner};
-use crate::reads::remote_cache::{RemoteShardCache, RemoteShardState};
+use crate::reads::remote_cache::RemoteShardCache;
 use crate::replica::inspect::raft_group_status;
 use crate::replica::replicas::ReplicaSlot;
 
@@ -42,6 +44,10 @@ impl Readiness {
     /// Returns why this node's reads do not follow the cluster, unless it only waits to be added.
     pub fn stale_reads_reason(&self) -> Option<String> {
         let Inner { config, replicas, peer_registry, .. } = &*self.cluster_view;
+        if let Some(reason) = self.describe_unsupported_rules() {
+            return Some(reason);
+        }
+
         let reason = self.reason.borrow().clone()?;
         if let Some((peer, dispute)) = peer_registry.disputes().pop_first() {
             return Some(format!("{reason}; {}", eviction::describe(peer, &dispute)));
@@ -50,6 +56,21 @@ impl Readiness {
             return self.cluster_view.is_member().then_some(reason);
         }
         Some(if config.is_bootstrap_allowed { reason } else { bootstrap::FORBIDDEN.to_owned() })
+    }
+
+    /// Under newer rules, the shard's products and gates can get fields that this node cannot decode. Its copies then stop
+    /// changing, which looks like a shard without a quorum and would not fail the check.
+    fn describe_unsupported_rules(&self) -> Option<String> {
+        let supported = self.cluster_view.config.max_state_machine_version;
+        self.cluster_view.replicas.shard_stats().find_map(|(shard, stats)| {
+            let active = stats.active_state_machine_version();
+            (active > supported).then(|| {
+                format!(
+                    "shard {shard} runs rules version {active}, but this node supports only versions 1 to {supported}; \
+                     start this node with a newer flashsale"
+                )
+            })
+        })
     }
 }
 
@@ -150,7 +171,7 @@ impl ReadMonitor {
                 || raft_group_status(&replica.raft).is_leader;
             (is_in_contact, committed > applied && progress.applied_index == previous_index)
         } else {
-            (self.remote_cache.shard(slot.shard).is_some_and(RemoteShardState::is_following), false)
+            (self.remote_cache.is_following(slot.shard), false)
         };
 
         progress.silent_for = if is_in_contact {

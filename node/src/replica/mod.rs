@@ -22,7 +22,7 @@ use std::io;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
-use engine::ShardId;
+use engine::{Feature, ShardId};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::storage::RaftLogStorage;
@@ -95,6 +95,9 @@ pub(crate) struct Replica {
     pub(crate) local_read_state: LocalReadState,
     /// `Some` if this node has deleted an earlier replica of the shard.
     pub(crate) tombstone: Option<Tombstone>,
+    /// The state machine version with which a restored shard starts. `Some` only in the replica's first run after the
+    /// restore.
+    pub(crate) restored_version: Option<u16>,
     closed: CancellationToken,
     /// Tracks the futures that run in [`Replica::while_open`], so that stopping can wait for them.
     active_tasks: TaskTracker,
@@ -175,10 +178,9 @@ impl Replica {
         let snapshot_bytes = snapshot.as_ref().map_or(0, SnapshotFile::file_size);
 
         let mut shard_log = slot.log.clone();
-        let last_purged_log_id =
-            shard_log.get_log_state().await.map_err(Error::InvalidShardState)?.last_purged_log_id;
+        let log_state = shard_log.get_log_state().await.map_err(Error::InvalidShardState)?;
         let snapshot_end = snapshot_meta.as_ref().and_then(|meta| meta.last_log_id);
-        if let Some(last_purged_log_id) = last_purged_log_id.filter(|last_purged_log_id| {
+        if let Some(last_purged_log_id) = log_state.last_purged_log_id.filter(|last_purged_log_id| {
             snapshot_end.is_none_or(|snapshot_end| snapshot_end < *last_purged_log_id)
         }) {
             let path = deps.snapshots.dir().to_owned();
@@ -190,6 +192,11 @@ impl Replica {
                 .await
                 .map_err(Error::InvalidShardState)?;
         }
+
+        // The restored snapshot stays the newest for long after the first run, so only the log tells that run apart.
+        let is_restored = engine.hash_key().is_some() && !engine.is_initialized();
+        let restored_version = (is_restored && log_state.last_log_id <= snapshot_end)
+            .then(|| engine.state_machine_version().max(Feature::Recovery.version()));
 
         let core = ShardCore::new(*engine, snapshot_end, generate_random_seeds())
             .with_entry_bytes_max(deps.entry_bytes_max)
@@ -301,6 +308,7 @@ impl Replica {
             access_views: AccessViews::default(),
             local_read_state: LocalReadState::default(),
             tombstone,
+            restored_version,
             closed: CancellationToken::new(),
             active_tasks: TaskTracker::new(),
             state_machine_dropped,

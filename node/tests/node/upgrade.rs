@@ -1,6 +1,5 @@
-//! Tests a rolling upgrade from state machine version 1 to 2. Old and new builds are simulated by configuring
-//! the highest version that each node supports. Error messages call the state machine version the "rules
-//! version".
+//! Tests rolling upgrades. Old and new builds are simulated by configuring the highest state machine version that each
+//! node supports. Error messages call the state machine version the "rules version".
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -10,16 +9,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::{PutProduct, Reserve};
-use engine::{Command, CommandResult, OrderId, ReservationId, SaleTerms, ScopedIdempotencyKey};
+use engine::{Command, CommandResult, Feature, OrderId, ReservationId, SaleTerms, ScopedIdempotencyKey};
 use node::replica::shard::leader::payment_admission::AdmitAllPayments;
 use node::replica::shard::request::ShardOp;
-use node::{Error, Node};
+use node::{ClusterChange, Cure, Error, Node, NodeAttributes, Role};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 use crate::cluster::{SHARD, node_config, put_product_command, shard_stats, wait_until};
 
+/// Only in the tests with five nodes. Nodes 1 to 3 hold the shard there.
+const SPARE: u64 = 4;
+const GATEWAY: u64 = 5;
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Environment variable that passes the data directory and the node addresses to [`run_older_node_process`].
 const OLDER_NODE_ENV: &str = "FLASHSALE_TEST_OLDER_NODE";
@@ -40,23 +42,28 @@ async fn start_node(
     data_dir: &Path,
 ) -> Result<Node, Error> {
     let listener = TcpListener::bind(&addresses[&node]).await.unwrap();
-    let config = node::Config { max_state_machine_version, ..node_config(node, addresses.clone(), data_dir) };
+    let mut config = node_config(node, addresses.clone(), data_dir);
+    config.max_state_machine_version = max_state_machine_version;
+    config.replica_count = 3;
+    if addresses.contains_key(&GATEWAY) {
+        config.node_attributes.insert(GATEWAY, NodeAttributes { zone: None, role: Role::Gateway });
+    }
     Node::start(config, listener, Arc::new(AdmitAllPayments)).await
 }
 
 impl UpgradeCluster {
-    /// Starts three nodes that support version 1, and creates a product with ample stock.
-    async fn start() -> UpgradeCluster {
+    /// Starts nodes that support `version`, and creates a product with ample stock.
+    async fn start(node_count: u64, version: u16) -> UpgradeCluster {
         let mut listeners = Vec::new();
-        for _ in 0..3 {
+        for _ in 0..node_count {
             listeners.push(TcpListener::bind("127.0.0.1:0").await.unwrap());
         }
         let address = |listener: TcpListener| listener.local_addr().unwrap().to_string();
         let addresses: NodeAddresses = (1..).zip(listeners.into_iter().map(address)).collect();
         let data_dir = tempfile::tempdir().unwrap();
         let mut nodes = BTreeMap::new();
-        for node in 1..=3 {
-            nodes.insert(node, start_node(node, 1, &addresses, data_dir.path()).await.unwrap());
+        for node in 1..=node_count {
+            nodes.insert(node, start_node(node, version, &addresses, data_dir.path()).await.unwrap());
         }
         let terms = SaleTerms { stock: 1_000_000, ..put_product_command(0).terms };
         let put = Command::PutProduct(Box::new(PutProduct { terms, ..put_product_command(0) }));
@@ -119,6 +126,33 @@ impl UpgradeCluster {
         self.nodes.values().map(|node| shard_stats(node).active_state_machine_version()).collect()
     }
 
+    async fn await_version(&self, version: u16) {
+        wait_until(&format!("version {version} is active on all nodes"), async || {
+            self.active_state_machine_versions().iter().all(|&active| active == version)
+        })
+        .await;
+    }
+
+    /// Waits until the shard's leader has decided to stay at `version`, and the status names `nodes` as the reason.
+    async fn await_held_back(&self, version: u16, nodes: &[u64]) {
+        wait_until(&format!("nodes {nodes:?} hold back the next version"), async || {
+            let progress = self.nodes[&1].membership.upgrade_progress().await.unwrap();
+            assert_eq!(progress.active_version, version);
+            progress.awaited_nodes.iter().eq(nodes)
+                && self.nodes.values().any(|node| {
+                    node.config.max_state_machine_version > version
+                        && shard_stats(node).agreed_state_machine_version() == version
+                })
+        })
+        .await;
+    }
+
+    async fn stop(self) {
+        for node in self.nodes.into_values() {
+            node.stop().await;
+        }
+    }
+
     /// Waits until every node has applied all reservations, and asserts that their state hashes match.
     async fn assert_consistent(&self) {
         let last_index = self.nodes.values().map(|node| shard_stats(node).applied_index()).max().unwrap();
@@ -142,7 +176,7 @@ impl UpgradeCluster {
 
 #[tokio::test(flavor = "local")]
 async fn version_2_activates_once_all_nodes_support_it_and_old_nodes_cannot_rejoin() {
-    let mut cluster = UpgradeCluster::start().await;
+    let mut cluster = UpgradeCluster::start(3, 1).await;
     cluster.upgrade_node(2, 2).await;
     cluster.upgrade_node(1, 2).await;
     // Node 3 supports only version 1, so version 2 must stay inactive. If version 2 became active, node 3
@@ -185,9 +219,74 @@ async fn version_2_activates_once_all_nodes_support_it_and_old_nodes_cannot_rejo
         "{error}"
     );
     cluster.reserve_unit().await;
-    for node in std::mem::take(&mut cluster.nodes).into_values() {
-        node.stop().await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn version_waits_for_nodes_without_a_replica_and_replicas_then_refuse_an_older_gateway() {
+    let mut cluster = UpgradeCluster::start(5, 4).await;
+    cluster.await_version(4).await;
+
+    for node in 1..=3 {
+        cluster.upgrade_node(node, 5).await;
     }
+    cluster.await_held_back(4, &[SPARE, GATEWAY]).await;
+    cluster.upgrade_node(GATEWAY, 5).await;
+    cluster.await_held_back(4, &[SPARE]).await;
+    cluster.upgrade_node(SPARE, 5).await;
+    cluster.await_version(5).await;
+
+    // Releases up to 0.6.0 do not compare versions. They become unready only because their polls are refused.
+    cluster.upgrade_node(GATEWAY, 4).await;
+    let gateway = &cluster.nodes[&GATEWAY].remote_cache;
+    wait_until("the gateway's polls are refused", async || {
+        gateway.is_remote_cache_loaded() && !gateway.is_following(SHARD)
+    })
+    .await;
+    let reason = cluster.nodes[&GATEWAY].readiness.stale_reads_reason().unwrap();
+    assert!(reason.contains("start this node with a newer flashsale"), "{reason}");
+
+    cluster.upgrade_node(GATEWAY, 5).await;
+    wait_until("the gateway is ready", async || {
+        let gateway = &cluster.nodes[&GATEWAY];
+        gateway.remote_cache.is_following(SHARD) && gateway.readiness.stale_reads_reason().is_none()
+    })
+    .await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn cluster_heals_while_a_stopped_gateway_holds_back_the_version_and_then_waits_for_the_evacuated_node()
+{
+    let old_version = Feature::SelfHealing.version();
+    let mut cluster = UpgradeCluster::start(5, old_version).await;
+    cluster.await_version(old_version).await;
+    cluster.nodes.remove(&GATEWAY).unwrap().stop().await;
+    for node in 1..=SPARE {
+        cluster.upgrade_node(node, old_version + 1).await;
+    }
+    cluster.await_held_back(old_version, &[GATEWAY]).await;
+
+    cluster.nodes.remove(&3).unwrap().stop().await;
+    let membership = &cluster.nodes[&1].membership;
+    let change = async |change: ClusterChange| {
+        wait_until(&format!("{change} has started"), async || {
+            membership.change_cluster(&change, false).await.is_ok()
+        })
+        .await;
+        wait_until(&format!("{change} is complete"), async || {
+            membership.cluster_layout().await.is_ok_and(|(_, progress)| progress.is_done)
+        })
+        .await;
+    };
+    change(ClusterChange::Heal { cure: Cure::Evacuate, node: 3 }).await;
+    cluster.await_held_back(old_version, &[3, GATEWAY]).await;
+
+    change(ClusterChange::Remove { node: GATEWAY }).await;
+    cluster.await_held_back(old_version, &[3]).await;
+    change(ClusterChange::Remove { node: 3 }).await;
+    cluster.await_version(old_version + 1).await;
+    cluster.stop().await;
 }
 
 /// Runs node 2 with version 1 in a child process, asserts that it exits with status 1 and returns its output.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_model::{
     ClusterChangeStatus, ClusterChangeType, ClusterStatus, MemberRole, MemberStatus, NodeRole, NodeStatus,
-    ReplicaStatus, RoundTrip, SHARED_ADDRESS_REMEDY, SaleShard, ShardStatus,
+    ReplicaStatus, RoundTrip, RulesStatus, SHARED_ADDRESS_REMEDY, SaleShard, ShardStatus,
 };
 use config::NO_FAILOVER_WARNING;
 
@@ -65,6 +65,7 @@ pub(super) fn format_status(cluster: ClusterStatus) -> String {
 
     let heading = format!("cluster {}, as seen by node {}", cluster.name, cluster.answered_by);
     let mut sections = vec![heading, node_table.render(), shard_table.render()];
+    sections.extend(cluster.rules.as_ref().map(format_rules));
     sections.extend(format_sales(&cluster));
     sections.extend(status_history::format_leader_changes(&cluster));
     sections.extend(status_history::format_node_times(&cluster));
@@ -99,12 +100,34 @@ pub(super) fn format_status(cluster: ClusterStatus) -> String {
 
     sections.extend(accept_loss::describe_wait(&cluster).map(|wait| format!("warning: {wait}")));
     sections.extend(advance_time::status_warnings(&cluster));
+    sections.extend(cluster.rules.as_ref().and_then(outdated_nodes_warning));
     sections.extend(isolation_warning(&cluster));
     sections.extend(memory_warning(&cluster));
     sections.extend(cluster.nodes.iter().filter_map(shared_address_warning));
     sections.extend(cluster_warnings(&cluster));
     sections.extend(cluster.nodes.iter().flat_map(|node| health_warnings(node, &cluster)));
     sections.join("\n\n")
+}
+
+fn format_rules(RulesStatus { active, newest, held_back_by, .. }: &RulesStatus) -> String {
+    if held_back_by.is_empty() {
+        return format!("rules version {active} is active");
+    }
+
+    format!(
+        "rules version {active} is active, and version {newest} waits for {}; start each with the newer release, or \
+         remove it (docs/operate/upgrade.md#nodes-that-hold-back-the-rules)",
+        accept_loss::list("node", held_back_by)
+    )
+}
+
+fn outdated_nodes_warning(rules: &RulesStatus) -> Option<String> {
+    (!rules.outdated_nodes.is_empty()).then(|| {
+        format!(
+            "warning: the active rules are too new for {}; send no clients there, and install the newer release",
+            accept_loss::list("node", &rules.outdated_nodes)
+        )
+    })
 }
 
 fn format_sales(cluster: &ClusterStatus) -> Option<String> {
@@ -526,6 +549,7 @@ mod tests {
                 sales: Vec::new(),
                 sale_count: 0,
                 leader_changes: Vec::new(),
+                rules: None,
             })
             .concat()
         };

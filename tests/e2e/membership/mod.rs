@@ -10,6 +10,7 @@ mod cluster_loss;
 mod cluster_sizes;
 mod concurrent_replacements;
 mod disaster_recovery;
+mod gateway_upgrades;
 mod interrupted_replacements;
 mod new_node_lost;
 mod node_replacement;

@@ -1415,6 +1415,7 @@ export interface components {
              *     microseconds.
              */
             round_trip_limit_micros: number;
+            rules?: components["schemas"]["RulesStatus"] | null;
             /** @description The number of groups that `sales` would have without its limit. */
             sale_count: number;
             /**
@@ -4707,6 +4708,23 @@ export interface components {
              * @description The ID of the other node.
              */
             node: number;
+        };
+        /** @description The rules version of the cluster, and the nodes that are behind. */
+        RulesStatus: {
+            /**
+             * Format: int32
+             * @description The lowest version that a shard runs.
+             */
+            active: number;
+            /** @description The IDs of the nodes that keep `newest` from being activated, because they run an older release or are unreachable. */
+            held_back_by: number[];
+            /**
+             * Format: int32
+             * @description The highest version that a reachable node supports.
+             */
+            newest: number;
+            /** @description The IDs of the reachable nodes that do not support a version that a shard already runs. */
+            outdated_nodes: number[];
         };
         /** SaleCancellationEvent */
         SaleCancellationEvent: {

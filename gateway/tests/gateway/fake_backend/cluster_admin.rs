@@ -70,6 +70,7 @@ impl ClusterAdmin for FakeBackend {
             sales: Vec::new(),
             sale_count: 0,
             leader_changes: Vec::new(),
+            rules: None,
         }
     }
 

@@ -263,11 +263,11 @@ impl MembershipCoordinator {
                 self.check_nodes_upgraded(&cluster_report, Feature::AddressChanges.version()).await?;
             }
             ClusterChange::Rejoin { .. } => {
-                self.check_upgrade_finished(&cluster_report, Feature::SelfHealing.version()).await?
+                self.check_can_heal(&cluster_report, Feature::SelfHealing.version()).await?
             }
             ClusterChange::Heal { .. } => {
                 let version = self.config.max_state_machine_version.max(Feature::SelfHealing.version());
-                self.check_upgrade_finished(&cluster_report, version).await?;
+                self.check_can_heal(&cluster_report, version).await?;
             }
             _ => {}
         }
@@ -294,20 +294,21 @@ impl MembershipCoordinator {
         }
     }
 
-    /// Checks that rules `version` is active in every shard, and that the running gateways can read its layout. A stopped
-    /// one must not keep the cluster from healing.
-    async fn check_upgrade_finished(&self, report: &ClusterReport, version: u16) -> Result<(), ChangeError> {
+    /// Checks that every shard's rules allow healing, and that every running node supports rules `version_min`. Those
+    /// need not be active: a stopped gateway holds them back, and it must not keep the cluster from healing.
+    async fn check_can_heal(&self, report: &ClusterReport, version_min: u16) -> Result<(), ChangeError> {
+        let version = Feature::SelfHealing.version();
         if self.replicas.slots().iter().any(|slot| slot.stats.active_state_machine_version() < version) {
             return Err(ChangeError::Refused(format!(
                 "rules version {version} is not active yet: finish the upgrade or, if a node that it needs is lost, use \
                  `flashsale cluster replace`"
             )));
         }
-        self.check_nodes_upgraded(report, version).await
+        self.check_nodes_upgraded(report, version_min).await
     }
 
     /// Checks that every responding node supports rules `version_min`. The active version does not
-    /// tell: it ignores gateways, and a lost node keeps it from rising.
+    /// tell: an older gateway can start after the activation, and a lost node keeps it from rising.
     pub(super) async fn check_nodes_upgraded(
         &self,
         report: &ClusterReport,

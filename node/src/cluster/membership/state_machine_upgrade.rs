@@ -1,14 +1,15 @@
-//! Activates a new version of a shard's state machine once every member of the shard supports that version.
+//! Activates a new version of a shard's state machine once every node of the cluster supports that version.
 //!
-//! A leader that supports a newer version queries the other members and commits the activation to the log.
-//! After that, older releases cannot run the shard, because their state would diverge.
+//! A leader that supports a newer version queries the other nodes and commits the activation to the log.
+//! After that, older releases cannot run the shard, because their state would diverge. They cannot serve it from
+//! another node's replica either, because they fail to decode records with new fields.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use engine::command::UpgradeStateMachine;
-use engine::{Command, UnixMillis};
+use engine::{Command, INITIAL_STATE_MACHINE_VERSION, ShardId, UnixMillis};
 use futures_util::future::join_all;
 use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
@@ -16,8 +17,8 @@ use tokio::time::{Instant, sleep};
 use tracing::info;
 
 use crate::base::peer_call::{ANY_SHARD, Call, call};
+use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::replica::Replica;
-use crate::replica::replicas::Replicas;
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::inbox::Origin;
 use crate::replica::shard::reply::ReplyTo;
@@ -32,57 +33,151 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 // Fetches the newest version of the state machine's logic that the node supports.
 call!(pub(crate) StateMachineVersionCall = 8: () => u16);
 
-/// Upgrades every shard that this node leads as soon as possible.
-/// `max_state_machine_version` is the newest version that this node supports. No requests are sent for a
-/// shard that already runs that version.
-pub(crate) async fn run(replicas: Replicas, peers: PeerPool, max_state_machine_version: u16) {
-    replicas.run_for_each(|replica| upgrade_shard(replica, &peers, max_state_machine_version)).await;
+/// The state machine versions that the shards run, and the nodes that are behind.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UpgradeProgress {
+    /// The lowest version that a shard runs.
+    pub active_version: u16,
+    /// The highest version that a responding node supports.
+    pub newest_version: u16,
+    /// The nodes for which a shard waits before it activates `newest_version`.
+    pub awaited_nodes: BTreeSet<NodeId>,
+    /// The responding nodes that do not support a version that a shard already runs.
+    pub outdated_nodes: BTreeSet<NodeId>,
 }
 
-/// Tries to activate `max_state_machine_version` whenever this node leads the shard. Returns once the shard
-/// runs that version.
-async fn upgrade_shard(replica: Arc<Replica>, peers: &PeerPool, max_state_machine_version: u16) {
-    let mut leader_info = replica.leader_info.clone();
-    let mut backoff = BACKOFF_MIN;
-    while leader_info.wait_for(Option::is_some).await.is_ok()
-        && replica.stats.active_state_machine_version() < max_state_machine_version
-    {
-        try_upgrade(&replica, peers, max_state_machine_version).await;
-        sleep(backoff).await;
-        backoff = (backoff * 2).min(BACKOFF_MAX);
-    }
+/// Upgrades every shard that this node leads as soon as possible. No requests are sent for a shard that already
+/// runs the newest version that this node supports.
+pub(crate) async fn run(coordinator: MembershipCoordinator) {
+    coordinator.replicas.run_for_each(|replica| coordinator.upgrade_shard(replica)).await;
 }
 
-async fn try_upgrade(replica: &Replica, peers: &PeerPool, max_state_machine_version: u16) {
-    let own_id = *replica.raft.node_id();
-    let members = replica.membership.get();
-    if members.log_index.is_none() {
-        return;
+impl MembershipCoordinator {
+    /// Asks every node which version it supports. Returns `None` if this node has not heard of any shard.
+    pub async fn upgrade_progress(&self) -> Option<UpgradeProgress> {
+        let nodes = self.listed_nodes();
+        let supported = self.fetch_supported_versions(&nodes).await;
+        let newest_version = supported.values().copied().max()?;
+
+        let mut active_versions = BTreeSet::new();
+        let mut awaited_nodes = BTreeSet::new();
+        for slot in self.replicas.slots() {
+            let members = self.cluster_view.members(slot.shard);
+            if members.log_index.is_none() {
+                continue;
+            }
+
+            let active_version = slot.stats.active_state_machine_version();
+            active_versions.insert(active_version);
+            if active_version >= newest_version {
+                continue;
+            }
+            if self.is_first_activation(slot.shard, active_version) {
+                awaited_nodes.extend(members.nodes());
+            } else {
+                awaited_nodes.extend(&nodes);
+            }
+        }
+        awaited_nodes.retain(|node| supported.get(node) != Some(&newest_version));
+
+        let highest_active = *active_versions.last()?;
+        let outdated = supported.iter().filter(|&(_, &version)| version < highest_active);
+        Some(UpgradeProgress {
+            active_version: *active_versions.first()?,
+            newest_version,
+            awaited_nodes,
+            outdated_nodes: outdated.map(|(&node, _)| node).collect(),
+        })
     }
-    let deadline = Instant::now() + REQUEST_TIMEOUT;
-    let peer_ids = members.nodes().filter(|&node| node != own_id);
-    let requests = peer_ids
-        .map(|node| async move { Some((node, fetch_supported_version(peers, node, deadline).await?)) });
-    // Every member must respond, because an unreachable member may come back with an older release.
-    let Some(peer_versions) = join_all(requests).await.into_iter().collect::<Option<BTreeMap<_, _>>>() else {
-        return;
-    };
-    let agreed_version = peer_versions.values().copied().fold(max_state_machine_version, u16::min);
-    let shard = replica.shard;
-    let active_version = replica.stats.active_state_machine_version();
-    if agreed_version > active_version {
-        activate_version(replica, agreed_version).await;
-    } else if replica.stats.set_agreed_state_machine_version(agreed_version) {
-        info!(
-            %shard,
-            "this node supports rules version {max_state_machine_version}, but version {active_version} stays active until all nodes \
-             support a newer one; peer versions by node: {peer_versions:?}"
-        );
+
+    /// Tries to activate the newest version that this node supports whenever it leads the shard. Returns once the
+    /// shard runs that version.
+    async fn upgrade_shard(&self, replica: Arc<Replica>) {
+        let mut leader_info = replica.leader_info.clone();
+        let mut backoff = BACKOFF_MIN;
+        while leader_info.wait_for(Option::is_some).await.is_ok()
+            && replica.stats.active_state_machine_version() < self.config.max_state_machine_version
+        {
+            self.try_upgrade(&replica).await;
+            sleep(backoff).await;
+            backoff = (backoff * 2).min(BACKOFF_MAX);
+        }
+    }
+
+    async fn try_upgrade(&self, replica: &Replica) {
+        let shard = replica.shard;
+        let members = replica.membership.get();
+        if members.log_index.is_none() {
+            return;
+        }
+        // The stats follow the state. Just after a start, they could make an old shard look like a new one.
+        let read_version = replica.inbox.inspect(|core| core.engine().state_machine_version());
+        let Some(active_version) = read_version.await else { return };
+
+        let mut nodes = BTreeSet::from_iter(members.nodes());
+        if !self.is_first_activation(shard, active_version) {
+            // This node's copy of the layout can lack a gateway that was added while it was down.
+            if self.read_layout().await.is_err() {
+                return;
+            }
+            nodes.extend(self.listed_nodes());
+        }
+
+        // A node that does not respond holds the version back too, because it may return with an older release.
+        let supported = self.fetch_supported_versions(&nodes).await;
+        let version_of = |node: &NodeId| supported.get(node).copied().unwrap_or(active_version);
+        let own_version = self.config.max_state_machine_version;
+        let agreed_version = nodes.iter().map(version_of).fold(own_version, u16::min);
+
+        if agreed_version > active_version {
+            debug_assert_eq!(supported.len(), nodes.len(), "every awaited node has responded");
+            activate_version(replica, agreed_version).await;
+        } else if replica.stats.set_agreed_state_machine_version(agreed_version)
+            && active_version < own_version
+        {
+            info!(
+                %shard,
+                "this node supports rules version {own_version}, but version {active_version} stays active until all nodes \
+                 support a newer one; `flashsale cluster status` names the nodes that hold it back"
+            );
+        }
+    }
+
+    /// Returns whether `shard` still has the version with which it was created or restored. It then waits only for its
+    /// members, so that a gateway which has yet to start does not leave a new cluster without most features.
+    fn is_first_activation(&self, shard: ShardId, active_version: u16) -> bool {
+        let restored_version = self.replicas.get(shard).and_then(|replica| replica.restored_version);
+        active_version <= restored_version.unwrap_or(INITIAL_STATE_MACHINE_VERSION)
+    }
+
+    /// Returns the nodes that the status lists and `remove-node` accepts, so that an operator can end every wait.
+    fn listed_nodes(&self) -> BTreeSet<NodeId> {
+        let memberships = self.known_shard_memberships();
+        let layout = self.cluster_view.layout().unwrap_or_else(|| Arc::new(self.derive_layout(&memberships)));
+
+        let mut nodes =
+            &BTreeSet::from_iter(layout.nodes.keys().copied()) - &self.peer_registry.retired_nodes();
+        for members in &memberships {
+            nodes.extend(members.nodes());
+        }
+        nodes
+    }
+
+    /// Returns the newest version that each of `nodes` supports, without those that do not respond.
+    async fn fetch_supported_versions(&self, nodes: &BTreeSet<NodeId>) -> BTreeMap<NodeId, u16> {
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let fetches = Vec::from_iter(nodes.iter().map(|&node| async move {
+            if node == self.config.node {
+                return Some((node, self.config.max_state_machine_version));
+            }
+            Some((node, fetch_supported_version(&self.peers, node, deadline).await?))
+        }));
+        join_all(fetches).await.into_iter().flatten().collect()
     }
 }
 
 /// Returns the newest state machine version that `node` supports, or `None` if it does not respond.
-pub(super) async fn fetch_supported_version(
+pub(crate) async fn fetch_supported_version(
     peers: &PeerPool,
     node: NodeId,
     deadline: Instant,

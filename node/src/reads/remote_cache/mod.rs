@@ -2,11 +2,13 @@
 //! for such data from the voting replicas that this node does have.
 //!
 //! - `poller`: keeps the product cache current by polling a replica.
+//! - `outdated_callers`: refuses the polls of a node whose release is too old for the cluster.
 //! - `queries`: sends buyers' queries about their place in a queue or waitlist to a replica, in batches.
 //!
 //! The state of queues, waitlists and draws, and the proofs of draw results, are fetched on demand.
 
 pub(crate) mod access_views;
+mod outdated_callers;
 pub(crate) mod poller;
 pub(crate) mod queries;
 
@@ -19,10 +21,12 @@ use engine::{Query, Refusal, ShardId, ShardResponse, codec};
 use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use raft::peer::{CallKind, PeerPool, PeerRefusal};
+use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tracing::debug;
 
+use self::outdated_callers::OutdatedCallers;
 use self::queries::RemoteQueryQueue;
 use crate::base::config::Config;
 use crate::base::peer_call::Call;
@@ -46,6 +50,7 @@ pub struct RemoteShardCache {
     pub(crate) product_cache: Arc<ProductCache>,
     shards: Arc<[RemoteShardState]>,
     pub(crate) draw_proofs: Arc<ProofCache>,
+    outdated_callers: Arc<OutdatedCallers>,
 }
 
 #[derive(Default)]
@@ -59,13 +64,6 @@ pub(crate) struct RemoteShardState {
     awaited_sequence: watch::Sender<u64>,
     pub(crate) queries: RemoteQueryQueue,
     pub(crate) access_views: RemoteAccessViews,
-}
-
-impl RemoteShardState {
-    /// Returns whether the cache is loaded and its last poll was answered.
-    pub(crate) fn is_following(&self) -> bool {
-        self.is_loaded.load(Ordering::Relaxed) && !self.is_unavailable.load(Ordering::Relaxed)
-    }
 }
 
 impl RemoteShardCache {
@@ -84,6 +82,7 @@ impl RemoteShardCache {
             product_cache,
             shards: (0..config.shard_count).map(|_| RemoteShardState::default()).collect(),
             draw_proofs: Arc::default(),
+            outdated_callers: Arc::default(),
         }
     }
 
@@ -102,6 +101,13 @@ impl RemoteShardCache {
 
     pub(crate) fn shard(&self, shard: ShardId) -> Option<&RemoteShardState> {
         self.shards.get(usize::from(shard.0))
+    }
+
+    /// Returns whether the cache of `shard` is loaded and its last poll was answered.
+    pub fn is_following(&self, shard: ShardId) -> bool {
+        self.shard(shard).is_some_and(|state| {
+            state.is_loaded.load(Ordering::Relaxed) && !state.is_unavailable.load(Ordering::Relaxed)
+        })
     }
 
     /// Calls a replica on another node. Returns `None` if none answers within `timeout`.
@@ -123,6 +129,7 @@ impl RemoteShardCache {
     /// Handles the calls that [`RemoteShardCache::call_replica`] sends.
     pub(crate) async fn handle_call(
         &self,
+        from: NodeId,
         shard: ShardId,
         kind: CallKind,
         body: &[u8],
@@ -131,7 +138,10 @@ impl RemoteShardCache {
         let replica = self.up_to_date_replica(shard).ok_or(PeerRefusal::UnknownShard)?;
         let respond = async {
             match kind {
-                PollProductChangesCall::KIND => poller::handle_poll(&self.product_cache, shard, body).await,
+                PollProductChangesCall::KIND => {
+                    self.outdated_callers.check(from, &self.replicas, &self.peers).await?;
+                    poller::handle_poll(&self.product_cache, shard, body).await
+                }
                 LocalQueriesCall::KIND => queries::handle_queries(&replica, body).await,
                 AccessViewsCall::KIND => {
                     access_views::handle_views_request(&replica, &self.product_cache, self.shard_count, body)
