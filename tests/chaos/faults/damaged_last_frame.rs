@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const PAGE_BYTES: usize = 4_096;
 
 #[derive(Clone, Copy)]
-enum Damage {
+pub(super) enum Damage {
     FlippedBit,
     Zeros,
 }
@@ -59,7 +59,7 @@ async fn assert_sold_out(cluster: &Cluster, node: u64) {
 }
 
 /// Damages the log of a killed node from the frame that contains `text` on, or only its last frame.
-fn damage_log(cluster: &Cluster, node: u64, text: Option<&str>, damage: Damage) {
+pub(super) fn damage_log(cluster: &Cluster, node: u64, text: Option<&str>, damage: Damage) {
     cluster.timeline.record(format!("damage the log of {node}"));
     let path = cluster.data_dir(node).join("log/00000000000000000001.log");
     let bytes = std::fs::read(&path).expect("the first segment exists");
@@ -89,14 +89,14 @@ async fn shard_status(cluster: &Cluster, node: u64) -> Value {
     status.map_or(Value::Null, |mut status| status["shards"][0].take())
 }
 
-async fn wait_until_awaited(cluster: &Cluster, observer: u64, absent: u64) {
+pub(super) async fn wait_until_awaited(cluster: &Cluster, observer: u64, absent: u64) {
     wait_until("the shard waits for the absent voter", TIMEOUT, async || {
         shard_status(cluster, observer).await["awaited_voters"] == Value::from(vec![absent])
     })
     .await;
 }
 
-async fn wait_until_settled(cluster: &Cluster, nodes: &[u64]) {
+pub(super) async fn wait_until_settled(cluster: &Cluster, nodes: &[u64]) {
     for &node in nodes {
         wait_until("no replica is in doubt", TIMEOUT, async || {
             cluster.api.metric_sum(node, "flashsale_replicas_in_doubt", "").await == Some(0)
@@ -224,7 +224,7 @@ async fn nodes_that_all_dropped_a_frame_recover_unaided() {
     }
 }
 
-fn copy_dir(from: &Path, to: &Path) {
+pub(super) fn copy_dir(from: &Path, to: &Path) {
     let status = std::process::Command::new("cp").arg("-a").args([from, to]).status();
     assert!(status.expect("cp runs").success());
 }
