@@ -16,3 +16,12 @@ pub mod store;
 
 pub use error::Error;
 pub use manifest::Manifest;
+
+/// Reads the same wall clock as the rest of the node.
+fn wall_time() -> std::time::SystemTime {
+    to_system_time(engine::UnixMillis(node::replica::shard::clock::ClockReading::now().wall_ms))
+}
+
+fn to_system_time(time: engine::UnixMillis) -> std::time::SystemTime {
+    std::time::UNIX_EPOCH + std::time::Duration::from_millis(time.0)
+}

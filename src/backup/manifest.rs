@@ -7,8 +7,8 @@ use std::fs::OpenOptions;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-use engine::ShardId;
 use engine::archive::ArchiveFileId;
+use engine::{ShardId, UnixMillis};
 use node::backup::restore::{self, BackupFiles, VerifiedSnapshot};
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +46,9 @@ pub struct Manifest {
     pub shards: Vec<ManifestShard>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
+    /// Shard 0's log time at the start of a scheduled backup. Releases up to 0.6.0 did not record it.
+    #[serde(skip)]
+    pub(crate) log_time: Option<UnixMillis>,
 }
 
 /// A node of the source cluster.
@@ -184,6 +187,10 @@ struct ManifestFile {
     manifest: Manifest,
     /// CRC-32C of the manifest as compact JSON.
     crc32c: u32,
+    /// [`Manifest::log_time`]. Within the manifest, it would change the checksum, and releases up to 0.6.0 would
+    /// reject the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    log_time_ms: Option<u64>,
 }
 
 impl Manifest {
@@ -192,9 +199,9 @@ impl Manifest {
             shards.iter().flat_map(ManifestShard::journal_and_archive_files).next().is_some();
         let format =
             if has_journal_or_archive_files { JOURNAL_AND_ARCHIVE_FORMAT } else { SNAPSHOTS_ONLY_FORMAT };
-        let taken_at = humantime::format_rfc3339_millis(std::time::SystemTime::now()).to_string();
+        let taken_at = humantime::format_rfc3339_millis(crate::wall_time()).to_string();
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        Manifest { format, cluster, taken_at, version, nodes, shards, origin: None }
+        Manifest { format, cluster, taken_at, version, nodes, shards, origin: None, log_time: None }
     }
 
     #[must_use]
@@ -223,12 +230,13 @@ impl Manifest {
 
     pub(crate) fn encode(self) -> Vec<u8> {
         let crc32c = self.crc32c();
-        serde_json::to_vec_pretty(&ManifestFile { manifest: self, crc32c })
+        let log_time_ms = self.log_time.map(|time| time.0);
+        serde_json::to_vec_pretty(&ManifestFile { manifest: self, crc32c, log_time_ms })
             .expect("a manifest serializes to JSON")
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Manifest, String> {
-        let ManifestFile { manifest, crc32c } =
+        let ManifestFile { manifest, crc32c, log_time_ms } =
             serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         // Check the format before the checksum. A newer format's checksum covers fields that this version
         // ignores, so it would not match.
@@ -242,7 +250,7 @@ impl Manifest {
             return Err("checksum mismatch".to_owned());
         }
         (0..=u16::MAX).zip(&manifest.shards).try_for_each(|(id, shard)| shard.check_paths(id))?;
-        Ok(manifest)
+        Ok(Manifest { log_time: log_time_ms.map(UnixMillis), ..manifest })
     }
 
     /// Returns whether `dir` holds an interrupted backup: shard files without a manifest.

@@ -1,11 +1,13 @@
 //! Deletes a series' expired backups, and the files that no backup lists.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 pub use config::backup::Retention;
 
-use crate::Error;
 use crate::series::{BackupId, Series, Writer, parts_of};
+use crate::store::Listing;
+use crate::{Error, to_system_time, wall_time};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const DAY: Duration = Duration::from_secs(86_400);
@@ -46,6 +48,45 @@ pub fn expired<'a>(
     Ok(candidates)
 }
 
+/// Returns the backups that have [`expired`] both by this node's wall clock and by log time. A wrong wall clock thus
+/// deletes nothing, whether it is wrong now or was when it named a backup.
+fn expired_by_both_clocks<'a>(
+    series: &Series<'_>,
+    ids: &'a [BackupId],
+    parts: &Listing,
+    retention: Retention,
+    log_time: SystemTime,
+) -> Result<Vec<&'a BackupId>, Error> {
+    let mut complete = BTreeSet::new();
+    let mut by_wall_clock = Vec::new();
+    let mut by_log_time = Vec::new();
+    let mut earliest_later_start = None;
+    for id in ids.iter().rev() {
+        let manifest = series.manifest(id)?.ok();
+        if manifest.as_ref().is_some_and(|manifest| series.check_complete(manifest, parts).is_ok()) {
+            complete.insert(&id.text);
+        }
+
+        // No backup began after its successors. A name from the future would keep its predecessor until then.
+        let started_at = earliest_later_start.map_or(id.started_at, |later| id.started_at.min(later));
+        earliest_later_start = Some(started_at);
+        by_wall_clock.push(BackupId { started_at, ..id.clone() });
+
+        let logged_at = manifest.and_then(|manifest| manifest.log_time);
+        by_log_time
+            .push(BackupId { started_at: logged_at.map_or(id.started_at, to_system_time), ..id.clone() });
+    }
+
+    let mut due = Vec::from_iter(ids);
+    for (mut timed_ids, now) in [(by_wall_clock, wall_time()), (by_log_time, log_time)] {
+        timed_ids.sort();
+        let expired = expired(&timed_ids, retention, now, |id| Ok(complete.contains(&id.text)))?;
+        let names = BTreeSet::from_iter(expired.iter().map(|id| &id.text));
+        due.retain(|id| names.contains(&id.text));
+    }
+    Ok(due)
+}
+
 /// Must not run during a backup by the same `writer`.
 pub fn prune(series: &Series<'_>, writer: &dyn Writer, retention: Retention) -> Result<(), Error> {
     let mut parts = series.parts()?;
@@ -54,9 +95,8 @@ pub fn prune(series: &Series<'_>, writer: &dyn Writer, retention: Retention) -> 
     // them, which stays. So the deletions are safe however long they are delayed.
     writer.confirm_leadership()?;
 
-    let is_complete =
-        |id| Ok(series.manifest(id)?.is_ok_and(|manifest| series.check_complete(&manifest, &parts).is_ok()));
-    let mut expired = expired(&ids, retention, SystemTime::now(), is_complete)?;
+    let log_time = to_system_time(writer.log_time()?);
+    let mut expired = expired_by_both_clocks(series, &ids, &parts, retention, log_time)?;
     if let [.., fallback, newest] = &ids[..] {
         let is_newest_good = match series.manifest(newest)? {
             // Sizes are not proof enough to give up the backup just before the newest.

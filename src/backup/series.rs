@@ -11,6 +11,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::time::SystemTime;
 
+use engine::UnixMillis;
 use node::backup::restore::BackupFiles;
 
 use crate::download::{self, Source};
@@ -50,6 +51,8 @@ pub trait Writer: Source {
     fn confirm_leadership(&self) -> Result<(), Error>;
     /// Returns an index for each shard that covers all of its acknowledged writes.
     fn log_indexes(&self) -> Result<Vec<u64>, Error>;
+    /// Returns the log time of shard 0.
+    fn log_time(&self) -> Result<UnixMillis, Error>;
     fn cluster_name_and_nodes(&self) -> Result<(String, Vec<ManifestNode>), Error>;
 }
 
@@ -186,7 +189,8 @@ impl<'a> Series<'a> {
             return Ok(None);
         }
 
-        let time = humantime::format_rfc3339_millis(SystemTime::now()).to_string().replace(['-', ':'], "");
+        let log_time = Some(writer.log_time()?);
+        let time = humantime::format_rfc3339_millis(crate::wall_time()).to_string().replace(['-', ':'], "");
         let id = format!("{:08}-{time}", newest_id.map_or(1, |id| id.number.saturating_add(1)));
         let upload = Upload { series: self, id: &id, previous, parts };
         let shards = download::run(
@@ -198,7 +202,8 @@ impl<'a> Series<'a> {
         drop(upload);
 
         let (cluster, nodes) = writer.cluster_name_and_nodes()?;
-        let manifest = Manifest::new(cluster, nodes, shards).with_origin(Origin::Schedule);
+        let manifest =
+            Manifest { log_time, ..Manifest::new(cluster, nodes, shards).with_origin(Origin::Schedule) };
         self.check_complete(&manifest, &self.parts()?).map_err(Error::UploadLost)?;
         writer.confirm_leadership()?;
         self.store.put(&self.manifest_key(&id), manifest.encode())?;

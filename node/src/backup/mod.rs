@@ -30,6 +30,7 @@ use crate::reads::remote::{FileReply, RemoteRead, RemoteReadState};
 use crate::replica::lane_requests::LanesHandle;
 use crate::replica::product_cache::ProductCache;
 use crate::replica::replicas::Replicas;
+use crate::replica::shard::clock::ClockReading;
 use crate::route::ShardRouter;
 use crate::storage::event_journal::JournalReadError;
 use crate::storage::event_journal::backup_files::{acknowledged_sequence, redact_blocks};
@@ -277,6 +278,12 @@ impl Backups {
     /// Returns the term in which this node leads shard 0, and so takes the scheduled backups.
     pub fn backup_term(&self) -> Option<u64> {
         self.replicas.watch_leader_info(ShardId(0))?.borrow().as_ref().map(|info| info.leader_term.term)
+    }
+
+    /// Returns the log time of shard 0, if this node leads it.
+    pub fn log_time(&self) -> Option<engine::UnixMillis> {
+        let leader_info = self.replicas.watch_leader_info(ShardId(0))?;
+        leader_info.borrow().as_ref().map(|info| info.clock.now(ClockReading::now()))
     }
 
     /// Confirms with a quorum that this node still leads shard 0 in `term`.

@@ -15,10 +15,11 @@ use tracing::warn;
 
 use crate::base::config::Config;
 use crate::cluster::journal_repair;
+use crate::replica::Replica;
 use crate::replica::replicas::Replicas;
 use crate::replica::shard::clock::ClockReading;
 use crate::storage::event_journal::Journal;
-use crate::storage::event_journal::retention::plan_retention;
+use crate::storage::event_journal::retention::{expired_through, plan_retention};
 
 /// Maximum number of shards that fetch events from peers at once. The limit leaves room for forwarded client
 /// requests, which use the same connections.
@@ -82,9 +83,13 @@ async fn enforce_retention(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &C
 
     loop {
         sleep(CHECK_INTERVAL).await;
-        let journals =
-            Vec::from_iter(replicas.open_replicas().iter().map(|replica| replica.event_journal.clone()));
-        let journal_bytes: u64 = journals.iter().map(|journal| journal.store.index().stats().bytes).sum();
+        let mut journals = Vec::new();
+        for replica in replicas.open_replicas() {
+            let now = retention_time(&replica, config.journal_retention.max_age).await;
+            journals.push((replica.event_journal.clone(), now));
+        }
+        let journal_bytes: u64 =
+            journals.iter().map(|(journal, _)| journal.store.index().stats().bytes).sum();
 
         let mut shortage_bytes = 0;
         if journal_bytes > 0 && (journal_bytes != previous_bytes || Instant::now() >= next_space_check) {
@@ -94,19 +99,14 @@ async fn enforce_retention(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &C
             next_space_check = Instant::now() + IDLE_SPACE_CHECK_INTERVAL;
         }
 
-        let plan = plan_retention(
-            &journals,
-            config.journal_retention,
-            UnixMillis(ClockReading::now().wall_ms),
-            shortage_bytes,
-        );
+        let plan = plan_retention(&journals, config.journal_retention, shortage_bytes);
         if let Some(warning) = plan.warning.filter(|_| Instant::now() >= next_warning) {
             warn!("{warning}");
             next_warning = Instant::now() + WARNING_INTERVAL;
         }
 
         for (position, last_sequence) in plan.drop_through {
-            let journal = &journals[position];
+            let (journal, _) = &journals[position];
             if let Err(error) =
                 journal.run_blocking(move |store| store.drop_through(last_sequence)).await.flatten()
             {
@@ -114,6 +114,16 @@ async fn enforce_retention(replicas: &Replicas, disk: &Arc<dyn Disk>, config: &C
             }
         }
     }
+}
+
+/// Returns [`Replica::agreed_time`]. While no event has expired even by the wall clock, returns 0 instead, so that an
+/// idle shard's actor is not woken.
+async fn retention_time(replica: &Replica, max_age: Duration) -> UnixMillis {
+    let wall_time = UnixMillis(ClockReading::now().wall_ms);
+    if expired_through(&replica.event_journal.store.index(), max_age, wall_time) == 0 {
+        return UnixMillis(0);
+    }
+    replica.while_open(replica.agreed_time()).await.unwrap_or_default()
 }
 
 async fn available_space(disk: Arc<dyn Disk>, dir: PathBuf) -> Option<u64> {

@@ -13,7 +13,6 @@ use crate::cluster::journal_repair;
 use crate::reads::remote::{JournalReply, REMOTE_READ_TIMEOUT, RemoteRead, RemoteReadState};
 use crate::replica::Replica;
 use crate::replica::replicas::Replicas;
-use crate::replica::shard::clock::ClockReading;
 use crate::storage::event_journal::index::EventWatermarks;
 use crate::storage::event_journal::{JournalReadError, retention};
 
@@ -148,8 +147,8 @@ impl EventReader {
     /// which are about to be deleted.
     pub async fn oldest_event_cursor(&self, shard: ShardId) -> Result<u64, JournalReadError> {
         let replica = self.require_open_replica(shard)?;
+        let now = replica.agreed_time().await;
         let index = replica.event_journal.store.index();
-        let now = UnixMillis(ClockReading::now().wall_ms);
         Ok(index.skip_missed(retention::expired_through(&index, self.max_age, now)))
     }
 
@@ -161,7 +160,7 @@ impl EventReader {
             return self.read_remote_journal(shard, RemoteRead::OldestEventCursor).await;
         };
         let max_age_ms = u64::try_from(self.max_age.as_millis()).unwrap_or(u64::MAX);
-        let expired_before = UnixMillis(ClockReading::now().wall_ms.saturating_sub(max_age_ms));
+        let expired_before = UnixMillis(replica.agreed_time().await.0.saturating_sub(max_age_ms));
         let unexpired_cursor = self.event_cursor_at(shard, expired_before).await?;
         let peer_deleted_through = journal_repair::highest_peer_retention_floor(&replica, &self.peers).await;
         let index = replica.event_journal.store.index();

@@ -10,6 +10,7 @@ use raft::members::Members;
 use raft::types::NodeId;
 use tokio::sync::watch;
 
+use crate::replica::Replica;
 use crate::replica::replicas::{ReplicaSlot, Replicas};
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::leader::info::LeaderInfo;
@@ -17,7 +18,37 @@ use crate::replica::shard::state_machine::Raft;
 use crate::replica::shard::stats::ShardStats;
 use crate::storage::event_journal::JournalStats;
 
+impl Replica {
+    /// Returns the latest time that both log time and this node's wall clock have reached. Whatever is deleted by its
+    /// age goes by this time, so that one wrong clock deletes nothing.
+    pub(crate) async fn agreed_time(&self) -> UnixMillis {
+        let agreed = self.inbox.inspect(|core| {
+            let clocks = core.node_time(ClockReading::now());
+            // Without a leader, only the last batch says how far log time has got.
+            let log_time = clocks.estimate.map_or(core.engine().now(), |estimate| estimate.log_time);
+            log_time.min(clocks.wall)
+        });
+        agreed.await.unwrap_or_default()
+    }
+}
+
 impl Replicas {
+    /// Returns whether `time` has passed, both by this node's wall clock and by the log time of one of its replicas.
+    /// A node without replicas has only its wall clock.
+    pub async fn has_passed(&self, time: UnixMillis) -> bool {
+        if ClockReading::now().wall_ms < time.0 {
+            return false;
+        }
+
+        let replicas = self.open_replicas();
+        for replica in &replicas {
+            if replica.agreed_time().await >= time {
+                return true;
+            }
+        }
+        replicas.is_empty()
+    }
+
     /// Runs `f` on a shard's state. The shard is blocked meanwhile, so `f` must be fast. Returns `None` if
     /// this node has no replica of the shard or is shutting down.
     pub async fn inspect_shard<T: Send + 'static>(

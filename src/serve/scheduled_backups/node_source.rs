@@ -12,8 +12,8 @@ use backups::manifest::ManifestNode;
 use backups::series::Writer;
 use backups::{Error, private_files};
 use bytes::Bytes;
-use engine::ShardId;
 use engine::archive::ArchiveFileId;
+use engine::{ShardId, UnixMillis};
 use futures_util::future::{BoxFuture, try_join_all};
 use futures_util::{FutureExt, StreamExt};
 use node::backup::restore::{self, BackupReadError, VerifiedSnapshot};
@@ -167,6 +167,10 @@ impl Writer for NodeSource {
             };
             try_join_all((0..node.config.shard_count).map(index)).boxed()
         })?
+    }
+
+    fn log_time(&self) -> Result<UnixMillis, Error> {
+        self.call(|node| async { node.backups.log_time() }.boxed())?.ok_or_else(not_leader)
     }
 
     fn cluster_name_and_nodes(&self) -> Result<(String, Vec<ManifestNode>), Error> {

@@ -1,13 +1,16 @@
 //! Tests that holds expire on time, and never early, when one node's wall clock is wrong. The clock is off by
-//! an hour or a day, or keeps jumping. Meanwhile a shard leader is killed.
+//! an hour or a day, or keeps jumping. Meanwhile a shard leader is killed. Also tests that such a clock deletes
+//! no backup and no event.
 
 use std::time::{Duration, Instant, SystemTime};
 
+use backups::series::BackupId;
 use cluster::invariants::wait_until_caught_up;
 use cluster::{
-    AvailabilityProbe, BackgroundTask, Cluster, ClusterSettings, NODE_IDS, NodeClock, Product,
-    assert_no_violations, if_short_run_else, let_time_pass, wait_until,
+    ApiRequest, AvailabilityProbe, BackgroundTask, Cluster, ClusterSettings, NODE_IDS, NodeClock, Product,
+    assert_no_violations, if_short_run_else, let_time_pass, wait_until, wait_until_some,
 };
+use serde_json::Value;
 
 use super::hold_polling::{GrantedHold, assert_expire_on_time, poll_until_expired, reserve_for_buyers};
 
@@ -29,6 +32,10 @@ const JUMP_INTERVAL: Duration = Duration::from_millis(15);
 const ID_TIMESTAMP_TOLERANCE_MS: i64 = 2_000;
 /// Time allowed for the preferred leader to take over on a loaded machine.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Backups and events are checked for their age once a second, and this many backups take longer.
+const BACKUPS_PER_RETENTION_CHECK: u64 = 15;
+const BACKUPS_TIMEOUT: Duration = Duration::from_secs(60);
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -215,4 +222,76 @@ fn start_skewing(clock: NodeClock, ClockOffsetsMs(skew_ms): ClockOffsetsMs) -> B
             let_time_pass(JUMP_INTERVAL).await;
         }
     })
+}
+
+/// Starts a cluster with one shard, whose leader is node 1 and takes a backup after each write.
+async fn start_with_backups(retention: &str) -> Cluster {
+    let mut cluster = Cluster::prepare(ClusterSettings { shard_count: 1, ..ClusterSettings::light_load() });
+    std::fs::create_dir(cluster.file_path("backups")).expect("the directory is created");
+    let config = std::fs::read_to_string(cluster.config_path()).expect("the file is readable");
+    let config = format!("{config}\n[backup]\nurl = 'backups'\ninterval = '100ms'\n{retention}");
+    std::fs::write(cluster.config_path(), config).expect("the file is written");
+
+    cluster.install_clocks();
+    cluster.start_all().await;
+    cluster.leader_among(0, &[1]).await;
+    cluster
+}
+
+async fn list_backups(cluster: &Cluster) -> Vec<BackupId> {
+    let output = cluster.run_cli(&[], "backup list --config cluster.toml --json").await;
+    // The command fails while there is no backup, or if one is deleted meanwhile.
+    let output: Value = serde_json::from_str(&output.stdout).unwrap_or_default();
+    let backups = output["backups"].as_array().into_iter().flatten();
+    backups.map(|backup| backup["id"].as_str().and_then(BackupId::parse).expect("an id")).collect()
+}
+
+/// Writes until the cluster has taken `count` more backups, and returns the newest one.
+async fn take_backups(cluster: &Cluster, count: u64) -> BackupId {
+    let first_number = list_backups(cluster).await.last().map_or(0, |newest| newest.number);
+    wait_until_some("the backups are taken", BACKUPS_TIMEOUT, async || {
+        cluster.api.put_product(&Product::new(uuid::Uuid::new_v4().to_string(), 1)).await;
+        list_backups(cluster).await.pop().filter(|newest| newest.number >= first_number + count)
+    })
+    .await
+}
+
+async fn oldest_event(cluster: &Cluster, node: u64) -> Value {
+    let request = ApiRequest::get("/v1/events?limit=1").with_admin_token();
+    cluster.api.call(node, &request).await.body["data"][0].take()
+}
+
+#[tokio::test]
+async fn wrong_clock_deletes_no_backup_and_no_event() {
+    let cluster = start_with_backups("").await;
+    take_backups(&cluster, 2).await;
+    let first_event = oldest_event(&cluster, 1).await;
+    assert!(first_event.is_object());
+
+    // The backups that are named while the clock is behind look old once it is right again.
+    for offset_ms in [8 * DAY_MS, -8 * DAY_MS, 0] {
+        cluster.clock(1).set_offset_ms(offset_ms);
+        let newest = take_backups(&cluster, BACKUPS_PER_RETENTION_CHECK).await;
+
+        assert_eq!(oldest_event(&cluster, 1).await, first_event, "at an offset of {offset_ms} ms");
+        let numbers = Vec::from_iter(list_backups(&cluster).await.iter().map(|backup| backup.number));
+        assert!(numbers.starts_with(&Vec::from_iter(1..=newest.number)), "{offset_ms} ms: {numbers:?}");
+        assert_eq!(newest.started_at > SystemTime::now(), offset_ms > 0, "{newest:?} has the node's time");
+    }
+}
+
+#[tokio::test]
+async fn backups_from_the_future_expire_like_any_other() {
+    let cluster = start_with_backups("keep = '1s'").await;
+    take_backups(&cluster, 1).await;
+    cluster.clock(1).set_offset_ms(400 * DAY_MS);
+    let from_the_future = take_backups(&cluster, 3).await;
+    assert!(from_the_future.started_at > SystemTime::now());
+
+    cluster.clock(1).set_offset_ms(0);
+    take_backups(&cluster, 3).await;
+    wait_until("only later backups are left", BACKUPS_TIMEOUT, async || {
+        list_backups(&cluster).await.first().is_some_and(|oldest| oldest.number > from_the_future.number)
+    })
+    .await;
 }

@@ -43,19 +43,19 @@ pub(crate) struct RetentionPlan {
     pub(crate) warning: Option<&'static str>,
 }
 
-/// Selects the segments to drop. `shortage_bytes` is the disk space that should be freed.
+/// Selects the segments to drop. Each journal comes with the time at which the age of its events is measured.
+/// `shortage_bytes` is the disk space that should be freed.
 pub(crate) fn plan_retention(
-    journals: &[Journal],
+    journals: &[(Journal, UnixMillis)],
     retention: JournalRetention,
-    now: UnixMillis,
     shortage_bytes: u64,
 ) -> RetentionPlan {
     let mut plan = RetentionPlan::default();
     let mut candidates = Vec::new();
     let mut freed_bytes = 0;
-    for (position, journal) in journals.iter().enumerate() {
+    for (position, (journal, now)) in journals.iter().enumerate() {
         let index = journal.store.index();
-        let expired_through = expired_through(&index, retention.max_age, now);
+        let expired_through = expired_through(&index, retention.max_age, *now);
 
         // A journal must drop its segments in sequence order, but the candidates are sorted by time. To make
         // the two orders agree, never give a segment a later time than any segment that follows it.

@@ -363,20 +363,15 @@ fn retention_drops_acknowledged_segments_first() {
             journal_start_cursor: 100,
             acknowledged_through: 100 + acknowledged,
         };
-        Journal::new(store, 2)
+        (Journal::new(store, 2), UnixMillis(300_000))
     });
-    let segment_bytes = journals[0].store.index().stats().bytes / 5;
+    let segment_bytes = journals[0].0.store.index().stats().bytes / 5;
     let planned_drops = |max_age_secs, segments_max: u64, shortage_segments: u64| {
         let retention = JournalRetention {
             max_age: Duration::from_secs(max_age_secs),
             max_bytes: segments_max * segment_bytes,
         };
-        let plan = retention::plan_retention(
-            &journals,
-            retention,
-            UnixMillis(300_000),
-            shortage_segments * segment_bytes,
-        );
+        let plan = retention::plan_retention(&journals, retention, shortage_segments * segment_bytes);
         plan.drop_through.into_iter().collect::<Vec<_>>()
     };
     assert_eq!(planned_drops(999, 10, 0), []);
@@ -390,6 +385,6 @@ fn retention_drops_acknowledged_segments_first() {
         [(1, 190)],
         "a shortage keeps the newest and unacknowledged segments"
     );
-    let stats = journals[1].store.index().stats();
+    let stats = journals[1].0.store.index().stats();
     assert_eq!(stats.unacknowledged_bytes, segment_bytes * 20 / 30);
 }
