@@ -408,3 +408,20 @@ async fn mail_about_an_expired_cart_has_all_products_and_the_new_color() {
         shop.smtp.wait_for_mail("ann@", text).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clock_that_is_ahead_drops_no_mail_as_late() {
+    let mut shop = Shop::prepare(false).await;
+    let clock = shop.cluster.install_clock(1);
+    clock.set_offset_ms(0);
+    shop.cluster.start_all().await;
+    let created =
+        shop.cluster.api.put_product_with_fields(&Product::new("gig", 0), json!({ "waitlist": true })).await;
+    assert!(created.is_success(), "{created:?}");
+    let join = ApiRequest::post("/v1/products/gig/waitlist").with_service_token();
+    shop.call(join.buyer("email:ann@example.org").body(json!({ "quantity": 1 }))).await;
+
+    clock.set_offset_ms(8 * 86_400_000);
+    shop.cluster.run_cli(&[1], "product adjust gig --total 1 --reason found").await.assert_success();
+    shop.smtp.wait_for_mail("ann@", "Message-ID: <offer.").await;
+}

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use engine::{BuyerId, DurationMillis, Event, EventPayload, Metadata, ShardId, UnixMillis};
 use raft::disk::RealDisk;
@@ -36,12 +37,15 @@ pub(super) struct Entry {
     /// `None` in an entry that release 0.3.0 wrote.
     pub(super) event: Option<Event>,
     added_at: UnixMillis,
-    due_at: UnixMillis,
+    /// `None` during a retry.
+    due_at: Option<Instant>,
 }
 
 impl Entry {
-    pub(super) fn is_last_try(&self) -> bool {
-        now().since(self.added_at) >= AGE_MAX
+    pub(super) fn gives_up_at(&self) -> UnixMillis {
+        // The entry cannot be older than its event, whatever the wall clock said when it was added.
+        let occurred_at = self.event.as_ref().map(|event| event.occurred_at).unwrap_or_default();
+        self.added_at.max(occurred_at).after(AGE_MAX)
     }
 }
 
@@ -76,7 +80,7 @@ impl Deferred {
 
         let entry = |(shard, sequence, added_at)| {
             let event = events.remove(&(shard, sequence));
-            Entry { shard, sequence, event, added_at, due_at: UnixMillis(0) }
+            Entry { shard, sequence, event, added_at, due_at: Some(Instant::now()) }
         };
         Deferred {
             files: Arc::new(files),
@@ -101,7 +105,7 @@ impl Deferred {
         }
         let sequence = event.sequence;
         let event = Some(without_contact_details(event.clone()));
-        entries.push(Entry { shard, sequence, event, added_at: now(), due_at: now().after(delay) });
+        entries.push(Entry { shard, sequence, event, added_at: now(), due_at: Some(after(delay)) });
         let is_saved = self.save(&entries).await;
         if !is_saved {
             entries.pop();
@@ -112,8 +116,9 @@ impl Deferred {
     /// Returns an entry that is due, for the caller to remove or to [retry later](Deferred::retry_later).
     pub(super) async fn next_due(&self) -> Option<Entry> {
         let mut entries = self.entries.lock().await;
-        let entry = entries.iter_mut().find(|entry| entry.due_at <= now())?;
-        entry.due_at = UnixMillis::NEVER;
+        let entry =
+            entries.iter_mut().find(|entry| entry.due_at.is_some_and(|time| time <= Instant::now()))?;
+        entry.due_at = None;
         Some(entry.clone())
     }
 
@@ -121,7 +126,7 @@ impl Deferred {
     pub(super) async fn retry_later(&self, shard: ShardId, sequence: u64) {
         let mut entries = self.entries.lock().await;
         for entry in entries.iter_mut().filter(|entry| (entry.shard, entry.sequence) == (shard, sequence)) {
-            entry.due_at = now().after(now().since(entry.added_at).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX));
+            entry.due_at = Some(after(now().since(entry.added_at).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX)));
         }
     }
 
@@ -146,6 +151,10 @@ impl Deferred {
         };
         matches!(tokio::task::spawn_blocking(write).await, Ok(Ok(())))
     }
+}
+
+fn after(delay: DurationMillis) -> Instant {
+    Instant::now() + Duration::from_millis(delay.0)
 }
 
 fn without_contact_details(mut event: Event) -> Event {

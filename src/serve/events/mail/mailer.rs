@@ -102,6 +102,12 @@ impl Mailer {
         self.counts.get_or_create(&[("kind", kind.name()), ("outcome", outcome)]).inc();
     }
 
+    /// Returns whether log time and the wall clock have both passed `time`, so that one wrong clock drops no mail.
+    pub(super) async fn has_passed(&self, time: UnixMillis) -> bool {
+        let Some(replicas) = self.node.upgrade().map(|node| node.replicas.clone()) else { return false };
+        replicas.has_passed(time).await
+    }
+
     /// Records a mail that waited until it was useless.
     pub(super) fn report_late(&self, kind: Kind) {
         let late = self.counts.get_or_create(&[("kind", kind.name()), ("outcome", "late")]).inc() + 1;
@@ -118,7 +124,9 @@ impl Mailer {
     pub(super) async fn send(&self, letter: &Letter, on_slow_reply: impl FnOnce()) -> Result<(), SendError> {
         let channel = Channel::of(letter.kind);
         self.pacer.wait(channel.priority(), || self.share_of_rate()).await;
-        if letter.useless_after.is_some_and(|time| time <= now()) {
+        if let Some(time) = letter.useless_after
+            && self.has_passed(time).await
+        {
             self.report_late(letter.kind);
             return Ok(());
         }

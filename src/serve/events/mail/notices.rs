@@ -21,7 +21,6 @@ use tracing::warn;
 use super::compose::{Composer, Notice};
 use super::deferred::{Deferred, Entry, RETRY_DELAY_MIN, Recipient};
 use super::mailer::{Channel, Letter, Mailer};
-use super::now;
 use super::shard_reader::{ShardReader, unavailable};
 
 /// Bounds the memory for mailing a buyer with several entries only once.
@@ -122,7 +121,9 @@ impl Notifier {
             EventPayload::Access(change) if kind != Kind::DrawLoss => change.entry.expires_at,
             _ => None,
         };
-        if deadline.is_some_and(|deadline| deadline <= now()) {
+        if let Some(deadline) = deadline
+            && self.mailer.has_passed(deadline).await
+        {
             self.mailer.report_late(kind);
             return Ok(None);
         }
@@ -224,8 +225,9 @@ impl Notifier {
     }
 
     async fn retry_and_record(self: Arc<Self>, entry: Entry, slow_sender: oneshot::Sender<()>) {
+        let is_last_try = self.mailer.has_passed(entry.gives_up_at()).await;
         match self.retry(&entry, || _ = slow_sender.send(())).await {
-            Err(error) if !entry.is_last_try() => {
+            Err(error) if !is_last_try => {
                 warn!(%error, "a deferred mail failed again");
                 return self.deferred.retry_later(entry.shard, entry.sequence).await;
             }

@@ -14,7 +14,6 @@ use sinks::mail::{Kind, SendError};
 use tokio::time::Instant;
 
 use super::compose::Notice;
-use super::now;
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// A hold that was found expired this much too late comes from a backup, or outlasted an outage of the cluster.
@@ -64,10 +63,11 @@ impl ShardReader<'_> {
                 })
             }
             EventPayload::Reservation(hold) => {
-                let is_recent =
-                    event.occurred_at.since(hold.pay_by.unwrap_or(hold.expires_at).max(hold.expires_at))
-                        < EXPIRY_DELAY_MAX
-                        && now().since(event.occurred_at) < EXPIRED_NOTICE_AGE_MAX;
+                let is_recent = event
+                    .occurred_at
+                    .since(hold.pay_by.unwrap_or(hold.expires_at).max(hold.expires_at))
+                    < EXPIRY_DELAY_MAX
+                    && !self.node.replicas.has_passed(event.occurred_at.after(EXPIRED_NOTICE_AGE_MAX)).await;
                 (is_recent && !self.has_units(&hold.buyer, &hold.product).await?).then(|| Notice::Step {
                     id: hold.id.to_string(),
                     buyer: hold.buyer.clone(),
