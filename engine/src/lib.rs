@@ -31,7 +31,7 @@ pub use types::{
     ConsumerName, Country, Currency, CustomerId, DisputeCode, DisputeId, DurationMillis, EditReservation,
     EmailAddress, Event, EventBlock, EventId, EventPayload, ExtraChargeKind, ExtraChargeLine, Feature,
     GroupFeature, GroupId, INITIAL_STATE_MACHINE_VERSION, IdempotencyFingerprint, ImageUrl, IntentId,
-    InvalidField, InvalidMetadata, KeyScope, KeyedAttempt, Language, LineRefusal, LongText,
+    InvalidField, InvalidMetadata, KeyForCommand, KeyScope, KeyedAttempt, Language, LineRefusal, LongText,
     MAX_STATE_MACHINE_VERSION, MerchantReference, MessageToBuyers, Metadata, MetadataPatch, Money,
     NextAction, OrderId, OrderNote, PaymentMethod, PaymentMode, PaymentReference, ProductDetails,
     ProductFilter, ProductId, ProductName, ProductStatus, Proposal, ProviderErrorCode, ProviderEventId,

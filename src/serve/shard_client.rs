@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use engine::operator::Revocation;
 use engine::view::ProductView;
 use engine::{
-    BuyerId, CommandResult, KeyedAttempt, ProductFilter, ProductId, Query, Refusal, ShardId, ShardResponse,
-    SubmitError,
+    BuyerId, CommandResult, KeyForCommand, KeyScope, KeyedAttempt, ProductFilter, ProductId, Query, Refusal,
+    ShardId, ShardResponse, SubmitError,
 };
 use futures_util::future::BoxFuture;
 use gateway::backend_api::{
@@ -31,6 +31,16 @@ pub(super) struct NodeShardClient {
 }
 
 impl NodeShardClient {
+    fn route(
+        &self,
+        submission: CommandSubmission<impl KeyScope>,
+    ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
+        let CommandSubmission { shard, command, scoped_key, date_us, arrived_at, deadline } = submission;
+        self.node.replicas.record_gateway_latency(shard, arrived_at.elapsed(), 1);
+        let op = ShardOp::Command(command, scoped_key);
+        self.node.router.request_without_timeout(shard, op, Some(date_us), deadline.into())
+    }
+
     fn start_attempts(&self, submission: AttemptSubmission, count: usize) -> AttemptOptions {
         let AttemptSubmission { shard, date_us, arrived_at, deadline, is_minimal } = submission;
         self.node.replicas.record_gateway_latency(shard, arrived_at.elapsed(), count);
@@ -45,10 +55,14 @@ impl ShardClient for NodeShardClient {
     }
 
     fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
-        let CommandSubmission { shard, command, scoped_key, date_us, arrived_at, deadline } = submission;
-        self.node.replicas.record_gateway_latency(shard, arrived_at.elapsed(), 1);
-        let op = ShardOp::Command(command, scoped_key);
-        Box::pin(self.node.router.request_without_timeout(shard, op, Some(date_us), deadline.into()))
+        Box::pin(self.route(submission))
+    }
+
+    async fn submit_as(
+        &self,
+        submission: CommandSubmission<KeyForCommand>,
+    ) -> Result<CommandResult, SubmitError> {
+        self.route(submission).await
     }
 
     fn submit_attempt(

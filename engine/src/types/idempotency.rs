@@ -22,6 +22,14 @@ pub struct ScopedIdempotencyKey {
     pub key: String,
 }
 
+/// A key whose fingerprint covers `command`, instead of the command that is sent with it. Releases can make different
+/// commands from one request, and a retry is recognized only by the command of the release that stored its key.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyForCommand {
+    pub key: ScopedIdempotencyKey,
+    pub command: Box<Command>,
+}
+
 /// The idempotency key of an attempt. Its principal and route follow from the command, so they need no copies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AttemptKey(pub SmolStr);
@@ -50,11 +58,27 @@ impl KeyedAttempt {
 pub trait KeyScope: Clone {
     /// Returns the [`IdempotencyFingerprint::scope_hash`] of this key when it is sent with `command`.
     fn scope_hash(&self, hash_key: &[u8; 16], command: &Command) -> [u8; 16];
+
+    /// Returns the command that the fingerprint covers when this key is sent with `command`.
+    #[inline(always)]
+    fn fingerprinted_command<'a>(&'a self, command: &'a Command) -> &'a Command {
+        command
+    }
 }
 
 impl KeyScope for ScopedIdempotencyKey {
     fn scope_hash(&self, hash_key: &[u8; 16], _: &Command) -> [u8; 16] {
         hash_scope(hash_key, &self.principal, [&self.route, "", ""], &self.key)
+    }
+}
+
+impl KeyScope for KeyForCommand {
+    fn scope_hash(&self, hash_key: &[u8; 16], command: &Command) -> [u8; 16] {
+        self.key.scope_hash(hash_key, command)
+    }
+
+    fn fingerprinted_command<'a>(&'a self, _: &'a Command) -> &'a Command {
+        &self.command
     }
 }
 
@@ -135,7 +159,7 @@ impl IdempotencyFingerprint {
     pub fn new(hash_key: &[u8; 16], key: &impl KeyScope, command: &Command) -> IdempotencyFingerprint {
         IdempotencyFingerprint {
             scope_hash: key.scope_hash(hash_key, command),
-            request_hash: hash_request(hash_key, command),
+            request_hash: hash_request(hash_key, key.fingerprinted_command(command)),
         }
     }
 }

@@ -48,7 +48,9 @@ pub use feature::{Feature, INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERS
 pub use id::{
     ActivityId, AdjustmentId, EventId, OrderId, RefundId, ReservationId, ReturnId, ShardId, SignInId,
 };
-pub use idempotency::{AttemptKey, IdempotencyFingerprint, KeyScope, KeyedAttempt, ScopedIdempotencyKey};
+pub use idempotency::{
+    AttemptKey, IdempotencyFingerprint, KeyForCommand, KeyScope, KeyedAttempt, ScopedIdempotencyKey,
+};
 pub use metadata::{InvalidMetadata, Metadata};
 pub use money::{AmountLimits, Currency, Money};
 pub use outcome::{ApplyOutcome, CommandResult, CommandSuccess, SubmitError};

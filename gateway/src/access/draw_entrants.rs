@@ -8,11 +8,12 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::access::{AccessCommand, AccessListName, EntryStatus, ExclusionExtension};
 use engine::limits::ADMIT_BUYERS_MAX;
-use engine::{BuyerId, Feature, GroupId, ProductId, Query};
+use engine::{BuyerId, Command, Feature, GroupId, ProductId, Query};
 
 use super::entry_lists::{EXPORT_PAGE_SIZE, read_page};
-use super::mode::{BUYER_LIST_BYTES_MAX, submit_access_command};
+use super::mode::{BUYER_LIST_BYTES_MAX, access_command_response};
 use super::mode_body::{Exclusion, ExclusionBody};
+use crate::groups::changes::{group_command_key, reject_preconditions};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::download::page_deadline;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, get, post};
@@ -57,17 +58,43 @@ async fn exclude_entrants(
     let Exclusion { buyers, other_spellings, domains } =
         request.parse_body::<ExclusionBody>().await?.validate(&request.unchecked_context().authenticator)?;
     let context = request.authorize()?;
+    reject_preconditions(&request.headers)?;
+    let key = group_command_key(&group, &request.headers, "exclude")?;
 
-    let mut buyers = context.resolve_buyers(buyers, request.deadline).await?;
-    let named = BTreeSet::from_iter(buyers.iter().cloned());
-    buyers.extend(other_spellings.into_iter().filter(|id| !named.contains(id)));
-    if !context.has(Feature::DrawMailboxes, context.shard_of(&ProductId::from(&group))) {
-        buyers.truncate(ADMIT_BUYERS_MAX);
+    let shard = context.shard_of(&ProductId::from(&group));
+    if !context.has(Feature::DrawMailboxes, shard) {
+        // A node that has just started learns the shard's rules only with its leader.
+        _ = context.query_or_refusal(shard, Query::Access(group.clone()), request.deadline).await?;
     }
+    let is_held_back = !context.has(Feature::DrawMailboxes, shard) && domains.is_empty();
 
-    let extension = ExclusionExtension { domains };
-    let command = AccessCommand::ExcludeEntrants { group: group.clone(), extension, buyers };
-    submit_access_command(&group, request, "exclude", command).await
+    let named = context.resolve_buyers(buyers, request.deadline).await?;
+    let is_named = BTreeSet::from_iter(&named);
+    let mut all = named.clone();
+    all.extend(other_spellings.into_iter().filter(|id| !is_named.contains(id)));
+
+    let command_for = |buyers: &[BuyerId]| {
+        let extension = ExclusionExtension { domains: domains.clone() };
+        let command =
+            AccessCommand::ExcludeEntrants { group: group.clone(), extension, buyers: buyers.to_vec() };
+        Command::Access(Box::new(command))
+    };
+    let under_rules_6 = command_for(&all);
+    let under_rules_5 = command_for(&all[..all.len().min(ADMIT_BUYERS_MAX)]);
+    let of_release_0_5 = command_for(&named);
+
+    // A retry can reach an older node, which knows only its own form. Until rules 6, that node can run 0.5.0.
+    let (command, mut forms) = if is_held_back {
+        (under_rules_5.clone(), vec![of_release_0_5, under_rules_5])
+    } else if domains.is_empty() {
+        (under_rules_6.clone(), vec![under_rules_6, under_rules_5, of_release_0_5])
+    } else {
+        (under_rules_6.clone(), vec![under_rules_6, under_rules_5])
+    };
+    forms.dedup();
+
+    let result = context.submit_in_forms(shard, command, forms, key, request.deadline).await;
+    access_command_response(&context, result)
 }
 
 async fn get_clusters(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {

@@ -13,7 +13,7 @@ use super::entries;
 use super::mode_body::{AccessModeBody, AdmissionBody, QueuePatchBody};
 use crate::groups::changes::{explain_group_not_found, submit_group_command};
 use crate::handler::api_request::ApiRequest;
-use crate::handler::context::HandlerContext;
+use crate::handler::context::{CommandOutput, HandlerContext};
 use crate::handler::openapi::{AuthRequirement, delete, get, patch, post, put};
 use crate::handler::responses::{self, json_response};
 use crate::handler::route_table::{RouteCategory, RouteTable};
@@ -137,7 +137,7 @@ async fn remove_buyer(
     .await
 }
 
-pub(super) async fn submit_access_command(
+async fn submit_access_command(
     group: &GroupId,
     request: ApiRequest,
     action: &str,
@@ -146,6 +146,13 @@ pub(super) async fn submit_access_command(
     // Only for the response. The submission authorizes.
     let context = &request.unchecked_context();
     let result = submit_group_command(group, request, action, Command::Access(Box::new(command))).await;
+    access_command_response(context, result)
+}
+
+pub(super) fn access_command_response(
+    context: &HandlerContext,
+    result: Result<CommandOutput, Problem>,
+) -> Result<Response, Problem> {
     let is_replayed = result.as_ref().is_ok_and(|output| output.replayed);
     Ok(responses::with_replayed_header(
         access_mode_response(context, result.map(|output| output.response))?,

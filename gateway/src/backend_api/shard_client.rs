@@ -10,8 +10,8 @@ use async_trait::async_trait;
 use engine::operator::Revocation;
 use engine::view::ProductView;
 use engine::{
-    BuyerId, Command, CommandResult, Event, KeyedAttempt, ProductFilter, ProductId, Query, Refusal,
-    ReservationId, ScopedIdempotencyKey, ShardId, ShardResponse, SubmitError,
+    BuyerId, Command, CommandResult, Event, KeyForCommand, KeyedAttempt, ProductFilter, ProductId, Query,
+    Refusal, ReservationId, ScopedIdempotencyKey, ShardId, ShardResponse, SubmitError,
 };
 use futures_util::future::BoxFuture;
 
@@ -20,12 +20,12 @@ pub const OPERATOR_SHARD: ShardId = ShardId(0);
 
 /// A command addressed to a shard.
 #[derive(Clone, Debug)]
-pub struct CommandSubmission {
+pub struct CommandSubmission<K = ScopedIdempotencyKey> {
     /// The shard that owns the affected object.
     pub shard: ShardId,
     pub command: Command,
     /// The request's idempotency key, if it has one, together with its caller and route.
-    pub scoped_key: Option<ScopedIdempotencyKey>,
+    pub scoped_key: Option<K>,
     /// When the request may have reached this machine, as [`platform::micros_since_boot`]. If the leader has
     /// refused the same idempotency key since, the client has seen its retry refused, so the command must
     /// not take effect.
@@ -63,6 +63,12 @@ pub trait ShardClient: Send + Sync + 'static {
     ///
     /// Not an `async fn`: the generated future would hold two copies of the command.
     fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>>;
+
+    /// Like [`ShardClient::submit`], with the fingerprint of another command.
+    async fn submit_as(
+        &self,
+        submission: CommandSubmission<KeyForCommand>,
+    ) -> Result<CommandResult, SubmitError>;
 
     /// Like [`ShardClient::submit`], for an attempt without ids. Most refusals need none, so the backend calls
     /// [`assign_ids`](super::assign_ids) before it proposes the attempt. One that reaches another lane than the

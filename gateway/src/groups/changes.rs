@@ -7,7 +7,7 @@ use axum::response::Response;
 use engine::access::AccessView;
 use engine::command::{ChangeGroup, GroupChange};
 use engine::view::GroupSummary;
-use engine::{Command, GroupId, ProductId, ShardResponse, UnixMillis};
+use engine::{Command, GroupId, ProductId, ScopedIdempotencyKey, ShardResponse, UnixMillis};
 
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::CommandOutput;
@@ -127,7 +127,7 @@ fn schedule_warnings(access: &AccessView, opens_at: UnixMillis) -> Vec<String> {
     warnings
 }
 
-pub(super) fn reject_preconditions(headers: &HeaderMap) -> Result<(), Problem> {
+pub(crate) fn reject_preconditions(headers: &HeaderMap) -> Result<(), Problem> {
     if Precondition::from_headers(headers)? == Precondition::None {
         return Ok(());
     }
@@ -156,12 +156,17 @@ pub(crate) async fn submit_group_command(
 ) -> Result<CommandOutput, Problem> {
     reject_preconditions(&request.headers)?;
     let context = request.authorize()?;
-    let key = IdempotencyKey::scoped_from_optional_header(
-        &request.headers,
-        Role::Admin.idempotency_namespace(),
-        format_args!("{action} {group}"),
-    )?;
+    let key = group_command_key(group, &request.headers, action)?;
     context.submit(context.shard_of(&ProductId::from(group)), command, key, request.deadline).await
+}
+
+pub(crate) fn group_command_key(
+    group: &GroupId,
+    headers: &HeaderMap,
+    action: &str,
+) -> Result<Option<ScopedIdempotencyKey>, Problem> {
+    let principal = Role::Admin.idempotency_namespace();
+    IdempotencyKey::scoped_from_optional_header(headers, principal, format_args!("{action} {group}"))
 }
 
 fn explain_group_change_error(problem: Problem) -> Problem {

@@ -9,8 +9,8 @@ use axum::http::HeaderMap;
 use engine::lanes::lane_shard;
 use engine::limits::PRODUCTS_PER_SHARD;
 use engine::{
-    Command, Feature, KeyedAttempt, Language, ProductFilter, ProductId, Query, Refusal, ScopedIdempotencyKey,
-    ShardId, ShardResponse,
+    Command, Feature, KeyForCommand, KeyedAttempt, Language, ProductFilter, ProductId, Query, Refusal,
+    ScopedIdempotencyKey, ShardId, ShardResponse,
 };
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, try_join_all};
@@ -33,7 +33,7 @@ use crate::http::assets::Assets;
 use crate::http::identity::{Authenticator, Credential, Role};
 use crate::http::limits::{BatchCapacity, Limiter, ShardPermit, SignInLimit, WrongCodeLimit};
 use crate::http::metrics::Metrics;
-use crate::http::problem::Problem;
+use crate::http::problem::{ErrorCode, Problem};
 use crate::http::server::request_date_us;
 use crate::http::{lazy_timer, time};
 
@@ -163,6 +163,32 @@ impl HandlerContext {
         self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission), None)
     }
 
+    /// Like [`HandlerContext::submit`], for a request from which releases make different commands, its `forms`. A new
+    /// key is stored with the fingerprint of the first form, and a stored key can have that of any.
+    pub(crate) async fn submit_in_forms(
+        &self,
+        shard: ShardId,
+        command: Command,
+        forms: Vec<Command>,
+        scoped_key: Option<ScopedIdempotencyKey>,
+        deadline: Instant,
+    ) -> Result<CommandOutput, Problem> {
+        debug_assert!(!forms.is_empty(), "without a form, a new key would count as reused");
+        let Some(key) = scoped_key else { return self.submit(shard, command, None, deadline).await };
+
+        // Each submission has the whole command, because the other request's key can be gone by the next one.
+        for form in forms {
+            let key = KeyForCommand { key: key.clone(), command: Box::new(form) };
+            let submission = self.build_submission(shard, command.clone(), Some(key), deadline);
+            let result = self.backend.shard_client.submit_as(submission);
+            match self.await_command_output(shard, deadline, result, None).await {
+                Err(problem) if problem.code() == ErrorCode::IdempotencyKeyReused => {}
+                output => return output,
+            }
+        }
+        Err(Refusal::KeyReused.into())
+    }
+
     /// Like [`HandlerContext::submit`], for a caller that needs no response but must tell refusals apart.
     pub(crate) async fn submit_or_refusal(
         &self,
@@ -240,13 +266,13 @@ impl HandlerContext {
         )
     }
 
-    fn build_submission(
+    fn build_submission<K>(
         &self,
         shard: ShardId,
         command: Command,
-        scoped_key: Option<ScopedIdempotencyKey>,
+        scoped_key: Option<K>,
         deadline: Instant,
-    ) -> CommandSubmission {
+    ) -> CommandSubmission<K> {
         CommandSubmission {
             shard,
             command: operator_change::record(command),

@@ -1,10 +1,14 @@
 //! Tests how buyers enter a draw, leave it and read their result.
 
+use engine::access::AccessCommand;
+use engine::{Command, CommandResult, ProductId, ScopedIdempotencyKey};
+use gateway::BuyerAuth;
 use serde_json::{Value, json};
 
 use crate::access_mode::{set_access_mode, timestamp_after_secs};
 use crate::client::TestRequest;
-use crate::fixture::{ADMIN_TOKEN, GatewayFixture, gateway_without_buyer_auth};
+use crate::fake_backend::{FakeBackend, SHARD_COUNT};
+use crate::fixture::{ADMIN_TOKEN, GatewayFixture, gateway_without_buyer_auth, test_config};
 
 const DRAW_ENTRIES_PATH: &str = "/v1/groups/shoe/draw/entries";
 
@@ -138,6 +142,101 @@ async fn operator_excludes_a_cluster_only_until_entries_close() {
 
     fixture.backend.advance_secs(50);
     exclude(&json!(["fan0@fans.example"])).await.assert_problem_detail(409, "conflict", &["closed"]);
+}
+
+const ANN: &str = "ann@mail.example";
+const SIGNED_IN_ANN: &str = "email:ann@mail.example";
+
+async fn gateway_with_open_draw(rules: u16) -> GatewayFixture {
+    let backend = FakeBackend::with_rules(rules);
+    let gateway = backend.clone().into_gateway(test_config(BuyerAuth::Open));
+    let fixture = GatewayFixture { app: gateway.public_app(), backend, gateway };
+
+    fixture.create_product("shoe.42", json!({})).await;
+    let settings = json!({ "mode": "draw", "closes_at": timestamp_after_secs(&fixture, 60) });
+    set_access_mode(&fixture, &settings).await.assert_status(200);
+    fixture
+}
+
+fn exclude_with_key(fixture: &GatewayFixture, key: &str, body: &Value) -> TestRequest {
+    fixture.post("/v1/groups/shoe/draw/exclusions").bearer_token(ADMIN_TOKEN).idempotency_key(key).json(body)
+}
+
+/// Submits an exclusion as a node of an older release does, and returns whether it was replayed. Release 0.5.0 lists the
+/// named ids, and 0.6.0 adds their other spellings.
+fn exclude_on_older_node(fixture: &GatewayFixture, key: &str, ids: &[impl AsRef<str>]) -> bool {
+    let group = "shoe".parse().expect("an id");
+    let shard = ProductId::from(&group).shard(SHARD_COUNT);
+    let buyers = ids.iter().map(|id| id.as_ref().parse().expect("an id")).collect();
+    let command = AccessCommand::ExcludeEntrants { group, extension: Default::default(), buyers };
+    let key = ScopedIdempotencyKey {
+        principal: "role admin".into(),
+        route: "exclude shoe".into(),
+        key: key.into(),
+    };
+
+    match fixture.backend.apply_command(shard, Command::Access(Box::new(command)), Some(key)) {
+        CommandResult::Done { replayed, .. } => replayed,
+        CommandResult::Refused(refusal) => panic!("{refusal:?}"),
+    }
+}
+
+#[tokio::test]
+async fn exclusion_of_an_older_release_replays_during_and_after_the_upgrade() {
+    let fixture = gateway_with_open_draw(5).await;
+    enter_draw(&fixture, ANN, "shoe.42", None).await.assert_status(200);
+    let bots = Vec::from_iter((0..600).map(|number| format!("{number}@bot.example")));
+    let signed_in_bots = bots.iter().map(|bot| format!("email:{bot}"));
+    let bots_under_rules_5 = Vec::from_iter(bots.iter().cloned().chain(signed_in_bots).take(1000));
+
+    exclude_on_older_node(&fixture, "0.5.0", &[ANN]);
+    exclude_on_older_node(&fixture, "0.6.0", &[ANN, SIGNED_IN_ANN]);
+    exclude_on_older_node(&fixture, "0.5.0 long", &bots);
+    exclude_on_older_node(&fixture, "0.6.0 long", &bots_under_rules_5);
+    enter_draw(&fixture, "bo", "shoe.42", None).await.assert_status(200);
+
+    for is_upgraded in [false, true] {
+        if is_upgraded {
+            fixture.backend.activate_rules(6);
+        }
+
+        for (key, ids) in [
+            ("0.5.0", json!([ANN])),
+            ("0.6.0", json!([ANN])),
+            ("0.5.0 long", json!(bots)),
+            ("0.6.0 long", json!(bots)),
+        ] {
+            let retry = exclude_with_key(&fixture, key, &json!({ "buyer_ids": ids })).await;
+            assert_eq!(
+                retry.assert_status(200)["draw"]["entries"],
+                0,
+                "{key}: the first response predates bo"
+            );
+            assert_eq!(retry.header("idempotent-replayed"), Some("true"), "{key}");
+
+            for other in [json!(["bo"]), json!([ANN, "bo"]), json!([SIGNED_IN_ANN])] {
+                let reuse = exclude_with_key(&fixture, key, &json!({ "buyer_ids": other })).await;
+                reuse.assert_problem(422, "idempotency_key_reused");
+            }
+        }
+    }
+
+    let with_domain = json!({ "buyer_ids": [ANN], "domains": ["bot.example"] });
+    exclude_with_key(&fixture, "0.5.0", &with_domain).await.assert_problem(422, "idempotency_key_reused");
+    assert_eq!(fixture.get(DRAW_ENTRIES_PATH).buyer("bo").await.assert_status(200)["status"], "entered");
+}
+
+#[tokio::test]
+async fn exclusion_replays_on_the_oldest_release_that_the_rules_allow() {
+    for (rules, ids_of_that_release) in [(5, &[ANN][..]), (6, &[ANN, SIGNED_IN_ANN])] {
+        let fixture = gateway_with_open_draw(rules).await;
+        enter_draw(&fixture, SIGNED_IN_ANN, "shoe.42", None).await.assert_status(200);
+        fixture.backend.forget_rules();
+
+        let response = exclude_with_key(&fixture, "key", &json!({ "buyer_ids": [ANN] })).await;
+        assert_eq!(response.assert_status(200)["draw"]["excluded"], 1, "the other spelling is excluded too");
+        assert!(exclude_on_older_node(&fixture, "key", ids_of_that_release), "rules {rules}");
+    }
 }
 
 #[tokio::test]

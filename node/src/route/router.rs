@@ -183,7 +183,7 @@ impl ShardRouter {
     pub fn request_without_timeout(
         &self,
         shard: ShardId,
-        op: ShardOp,
+        op: ShardOp<impl KeyScope>,
         date_us: Option<u64>,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {

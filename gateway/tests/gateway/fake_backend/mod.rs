@@ -76,6 +76,10 @@ struct BackendState {
 impl FakeBackend {
     /// Returns a backend with initialized, empty shards.
     pub(crate) fn new() -> Arc<FakeBackend> {
+        FakeBackend::with_rules(MAX_STATE_MACHINE_VERSION)
+    }
+
+    pub(crate) fn with_rules(version: u16) -> Arc<FakeBackend> {
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).expect("clock is after 1970");
         let state = BackendState {
             shards: (0..SHARD_COUNT).map(|id| Shard::new(ShardId(id))).collect(),
@@ -86,14 +90,18 @@ impl FakeBackend {
         let backend = FakeBackend { state: Mutex::new(state), change_notify: Notify::new() };
         for shard in 0..SHARD_COUNT {
             let subscribe = Command::Subscribe("events".parse().expect("valid name"));
-            let init = [
-                Command::InitShard(InitShard { secret: SHARD_SECRET }),
-                subscribe,
-                Command::UpgradeStateMachine(UpgradeStateMachine { version: MAX_STATE_MACHINE_VERSION }),
-            ];
+            let init = [Command::InitShard(InitShard { secret: SHARD_SECRET }), subscribe];
             backend.apply(ShardId(shard), init.into_iter().map(Proposal::new).collect());
         }
+        backend.activate_rules(version);
         Arc::new(backend)
+    }
+
+    pub(crate) fn activate_rules(&self, version: u16) {
+        for shard in 0..SHARD_COUNT {
+            let upgrade = Command::UpgradeStateMachine(UpgradeStateMachine { version });
+            self.apply(ShardId(shard), vec![Proposal::new(upgrade)]);
+        }
     }
 
     pub(crate) fn forget_rules(&self) {

@@ -9,8 +9,8 @@ use engine::lane::{LaneTransfer, SyncLane};
 use engine::lanes::{lane_shard, merge_lane_views};
 use engine::view::ProductView;
 use engine::{
-    ApplyOutcome, BuyerId, Command, Event, IdempotencyFingerprint, KeyScope, KeyedAttempt, ProductFilter,
-    ProductId, Proposal, Query, Refusal, ShardId, ShardResponse, UnixMillis,
+    ApplyOutcome, BuyerId, Command, Event, IdempotencyFingerprint, KeyForCommand, KeyScope, KeyedAttempt,
+    ProductFilter, ProductId, Proposal, Query, Refusal, ShardId, ShardResponse, UnixMillis,
 };
 use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
@@ -44,6 +44,13 @@ impl ShardClient for FakeBackend {
             }
             Ok(result)
         })
+    }
+
+    async fn submit_as(
+        &self,
+        submission: CommandSubmission<KeyForCommand>,
+    ) -> Result<CommandResult, SubmitError> {
+        self.execute(submission.shard, submission.command, submission.scoped_key).await
     }
 
     fn submit_attempt(
@@ -279,7 +286,7 @@ impl FakeBackend {
         })
     }
 
-    fn apply_command(
+    pub(crate) fn apply_command(
         &self,
         shard: ShardId,
         command: Command,
