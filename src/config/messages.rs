@@ -243,8 +243,12 @@ mod tests {
 
     #[test]
     fn upgrade_puts_no_english_into_a_complete_translation() {
-        let keys_of_0_5 = include_str!("../../web/messages/released/0.5.0.txt");
-        assert_eq!(english_keys_after_translating(keys_of_0_5), [""; 0], "give each new text a stand-in");
+        for keys in [
+            include_str!("../../web/messages/released/0.6.0.txt"),
+            include_str!("../../web/messages/released/0.5.0.txt"),
+        ] {
+            assert_eq!(english_keys_after_translating(keys), [""; 0], "give each new text a stand-in");
+        }
 
         // Only a shop that turns on a feature of 0.5.0 shows these.
         assert_eq!(
