@@ -20,7 +20,8 @@ DEPLOY = Path(__file__).parents[2]
 CHART = DEPLOY / "helm/flashsale"
 RELEASE_BEFORE_CHART = "06e13bc5"
 FIRST_CHART_RELEASE = "0e699cee"
-LATEST_RELEASE = "a1abcd26"
+RELEASE_BEFORE_TRAFFIC_POLICY = "a1abcd26"
+LATEST_RELEASE = "5937b501"
 STORAGE = ["flashsale-1", "flashsale-2", "flashsale-3"]
 GATEWAY = "flashsale-gateway-1"
 
@@ -183,6 +184,10 @@ class ClusterTest(unittest.TestCase):
     def test_upgrade_first_chart(self) -> None:
         self.kubernetes.enter_namespace("first-chart")
         self.upgrade_chart(FIRST_CHART_RELEASE)
+
+    def test_upgrade_chart_without_traffic_policy(self) -> None:
+        self.kubernetes.enter_namespace("no-traffic-policy")
+        self.upgrade_chart(RELEASE_BEFORE_TRAFFIC_POLICY)
 
     def test_upgrade_latest_chart(self) -> None:
         self.kubernetes.enter_namespace("latest-chart")
