@@ -69,7 +69,7 @@ test.afterEach(async () => {
     await servers.stop();
 });
 
-for (const release of [undefined, RELEASES.at(-1)])
+for (const release of [undefined, ...RELEASES.slice(1)])
     test(`the check shows a visitor's address with the configuration of ${release?.version ?? "today"}`, async () => {
         const visitor = visitorAt(await startGate({}, release), "127.0.0.7");
         visitor.agent = new http.Agent({ localAddress: "127.0.0.7" });
@@ -103,8 +103,9 @@ test.describe("with nodes in another zone", () => {
         expect(JSON.parse(body)).toMatchObject({ address: WORKERS_ADDRESS, source: "wrong_secret" });
     });
 
-    test("the released Worker still admits visitors, and the node warns that they share an address", async () => {
-        const gate = await startGate({ nodes: [await startOtherZone()] }, RELEASES.at(-1));
+    test("the Worker of 0.5.0 still admits visitors, and the node warns that they share an address", async () => {
+        const release = RELEASES.find(({ version }) => version === "0.5.0");
+        const gate = await startGate({ nodes: [await startOtherZone()] }, release);
         await visitorAt(gate, "198.51.100.200").enter("/");
 
         for (let number = 0; number < 40; number++) {

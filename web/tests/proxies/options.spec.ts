@@ -80,7 +80,8 @@ function testConfiguration(release?: Release): void {
             resetGate(shop);
             close();
 
-            expect((await sendPreflight(shop, CHECKOUT)).status).toBe(release ? 429 : 204);
+            const isRelayed = release?.relaysPreflights ?? true;
+            expect((await sendPreflight(shop, CHECKOUT)).status).toBe(isRelayed ? 204 : 429);
             const stranger = await sendPreflight(shop, CHECKOUT, { Origin: "https://other.example" });
             expect(stranger.status).toBe(429);
             expect(stranger.headers["access-control-allow-origin"]).toBeUndefined();

@@ -4,11 +4,12 @@ import { execFileSync } from "node:child_process";
 import { Environment } from "minijinja-js";
 import type { Gate } from "./proxies";
 
-export type Release = { version: string; commit: string };
+export type Release = { version: string; commit: string; relaysPreflights: boolean };
 
 export const RELEASES: Release[] = [
-    { version: "0.4.0", commit: "0e699cee" },
-    { version: "0.5.0", commit: "a1abcd26" },
+    { version: "0.4.0", commit: "0e699cee", relaysPreflights: false },
+    { version: "0.5.0", commit: "a1abcd26", relaysPreflights: false },
+    { version: "0.6.0", commit: "5937b501", relaysPreflights: true },
 ];
 
 const TEMPLATES: Record<string, string> = {
@@ -27,6 +28,10 @@ export function releasedConfig(release: Release, proxy: string, gate: Gate): str
     const template = releasedFile(release, `src/cli/admin_client/gate/${TEMPLATES[proxy]}`);
     const config = new Environment().renderStr(template, {
         gate: gate.name,
+        names: [gate.name],
+        is_shared: false,
+        title: `gate ${gate.name}`,
+        check_path: `/v1/gates/${gate.name}/check`,
         fail_open: gate.failsOpen,
         origins: gate.origins.map(address),
         site: address(gate.site),
