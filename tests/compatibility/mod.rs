@@ -3,6 +3,7 @@
 mod cli_runner;
 mod declared_names;
 mod features;
+mod idempotency_keys;
 mod new_objects;
 mod openapi;
 mod public_names;

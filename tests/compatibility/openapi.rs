@@ -30,6 +30,41 @@ pub(crate) fn breaking_changes(release: Release, current: &Value) -> Vec<String>
         .collect()
 }
 
+/// An operation that takes an idempotency key.
+pub(crate) struct KeyedRoute {
+    pub(crate) method: String,
+    pub(crate) path: String,
+    /// The optional fields of its body, its query parameters and `If-Match`.
+    pub(crate) options: Vec<String>,
+}
+
+pub(crate) fn keyed_routes(release: Release) -> Vec<KeyedRoute> {
+    let document = &released_document(release);
+    let mut routes = Vec::new();
+    for (path, operations) in object_members(&document["paths"]) {
+        for (method, operation) in object_members(operations) {
+            let parameters = json_array(&operation["parameters"]).iter().map(|it| resolve_ref(document, it));
+            if !parameters.clone().any(|parameter| parameter["name"] == "Idempotency-Key") {
+                continue;
+            }
+
+            let parameters = parameters.filter(|it| it["in"] == "query" || it["name"] == "If-Match");
+            let mut options = Vec::from_iter(parameters.map(|it| json_str(&it["name"]).to_owned()));
+            let body =
+                resolve_ref(document, &operation["requestBody"]["content"]["application/json"]["schema"]);
+            let fields = object_members(&body["properties"]).map(|(name, _)| name.clone());
+            options.extend(fields.filter(|name| !json_array(&body["required"]).contains(&json!(name))));
+
+            routes.push(KeyedRoute { method: method.clone(), path: path.clone(), options });
+        }
+    }
+    routes
+}
+
+fn resolve_ref<'a>(document: &'a Value, value: &'a Value) -> &'a Value {
+    value["$ref"].as_str().map_or(value, |target| document.pointer(&target[1..]).expect("a local reference"))
+}
+
 fn released_document(release: Release) -> Value {
     serde_json::from_str(&release.read("openapi.json")).expect("valid JSON")
 }
@@ -44,7 +79,7 @@ fn flatten_document(document: &Value) -> BTreeSet<String> {
             let request = format!("{method} {path} request");
             flattener.add_request_or_response(&request, &operation["requestBody"]);
             for parameter in json_array(&operation["parameters"]) {
-                let parameter = flattener.resolve_ref(parameter);
+                let parameter = resolve_ref(document, parameter);
                 let location =
                     format!("{request}.{} {}", json_str(&parameter["in"]), json_str(&parameter["name"]));
                 flattener.add_schema(&location, &parameter["schema"]);
@@ -64,22 +99,16 @@ struct DocumentFlattener<'a> {
 }
 
 impl<'a> DocumentFlattener<'a> {
-    fn resolve_ref(&self, value: &'a Value) -> &'a Value {
-        value["$ref"]
-            .as_str()
-            .map_or(value, |target| self.document.pointer(&target[1..]).expect("a local reference"))
-    }
-
     fn add_request_or_response(&mut self, location: &str, message: &'a Value) {
-        let message = self.resolve_ref(message);
+        let message = resolve_ref(self.document, message);
         self.facts.insert(location.to_owned());
         for (name, part) in object_members(&message["headers"]).chain(object_members(&message["content"])) {
-            self.add_schema(&format!("{location} {name}"), &self.resolve_ref(part)["schema"]);
+            self.add_schema(&format!("{location} {name}"), &resolve_ref(self.document, part)["schema"]);
         }
     }
 
     fn add_schema(&mut self, location: &str, schema: &'a Value) {
-        let schema = self.resolve_ref(schema);
+        let schema = resolve_ref(self.document, schema);
         self.facts.insert(location.to_owned());
         for allowed in ["type", "enum", "const"].iter().filter_map(|keyword| schema.get(keyword)) {
             let allowed =

@@ -84,6 +84,9 @@ async fn collect_public_names(release: Release, source: &Path) -> (PublicNames, 
     if release.rules >= 5 {
         names.add_rules_5_output(&cluster).await;
     }
+    if release.rules >= 6 {
+        names.add_rules_6_output(&cluster).await;
+    }
     names.add_exit_codes(&cluster).await;
     for node in NODE_IDS {
         names.add_metrics(&get_text(&cluster, node, "/metrics").await);
@@ -342,6 +345,32 @@ impl PublicNames {
                 "0 sale-counted.item --expected-sold 0 --deduct-sales --allow-shortfall --reason count",
             ),
             ("token create", "Warehouse --role stock"),
+        ] {
+            self.add_command_output(cluster, command, args).await;
+        }
+    }
+
+    /// Adds the output of the commands that 0.6.0 introduced.
+    async fn add_rules_6_output(&mut self, cluster: &Cluster) {
+        let order = rules_4::find_order(&cluster.api, "sale", "shares").await;
+        std::fs::write(cluster.file_path("count.csv"), "id,stock\nsale-exact.item,7\n").expect("writable");
+
+        for (command, args) in [
+            ("gate show", "sale-turns"),
+            ("gate preview", "--config cluster.toml"),
+            ("draw exclude --domain", "bot.example sale-mailboxes"),
+            ("draw clusters", "sale-mailboxes"),
+            ("order refund --restock-line", &format!("sale-shared.item=1 --line sale-shared.item=1 {order}")),
+            ("product import --only-stock", "count.csv"),
+            (
+                "product adjust --protect-payments",
+                "sale-protected.item --on-hand 2 --expected-sold 0 --allow-shortfall --reason count",
+            ),
+            ("sale report", "sale-protected"),
+            ("cluster can-stop", "1 --within 1m"),
+            ("cluster rejoin", "2 --dry-run"),
+            ("cluster accept-loss", "--yes"),
+            ("cluster advance-time", "--yes"),
         ] {
             self.add_command_output(cluster, command, args).await;
         }

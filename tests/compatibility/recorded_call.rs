@@ -14,6 +14,8 @@ pub(crate) struct RecordedCall {
     buyer: Option<String>,
     #[serde(rename = "key")]
     idempotency_key: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    if_match: Option<u64>,
     body: Option<Value>,
     status: u16,
     pub(crate) response: Value,
@@ -23,38 +25,99 @@ impl RecordedCall {
     /// Sends a request with the admin token, and records it with its response. The request must succeed.
     pub(crate) async fn record(api: &Api, node: u64, request: ApiRequest) -> RecordedCall {
         let ApiResponse { status, body: response, .. } = send_as_admin(api, node, request.clone()).await;
-        let ApiRequest { method, path, buyer, idempotency_key, body, .. } = request;
+        let ApiRequest { method, path, buyer, idempotency_key, if_match, body, .. } = request;
         assert!(status < 300, "{method} {path}: {response}");
-        RecordedCall { method: method.to_string(), path, buyer, idempotency_key, body, status, response }
+        RecordedCall {
+            method: method.to_string(),
+            path,
+            buyer,
+            idempotency_key,
+            if_match,
+            body,
+            status,
+            response,
+        }
     }
 
     /// Repeats the request and returns how the response differs from the recorded one. If the request has an
     /// idempotency key, the server must mark the response as a replay.
     pub(crate) async fn replay_and_compare(&self, api: &Api, node: u64) -> Vec<String> {
-        if !self.path.starts_with("/v1/events") {
+        if !self.path.starts_with("/v1/events") && !self.path.ends_with("/draw/clusters") {
             return self.compare_once(api, node).await;
         }
 
-        // A node searches for events for half a second at most, so a busy machine can cut a page short.
-        wait_until_empty("the page has the recorded events", TIMEOUT, || self.compare_once(api, node)).await;
+        // A node searches for events for half a second at most, so a busy machine can cut a page short. It also
+        // refuses to look for clusters in more than a few draws at once.
+        wait_until_empty("the node gives the recorded response", TIMEOUT, || self.compare_once(api, node))
+            .await;
         Vec::new()
     }
 
     async fn compare_once(&self, api: &Api, node: u64) -> Vec<String> {
-        let RecordedCall { method, path, buyer, idempotency_key, body, status, response } = self.clone();
-        let location = format!("node {node}: {method} {path} ");
-        let request = ApiRequest {
-            buyer,
-            idempotency_key,
-            body,
-            ..ApiRequest::new(method.parse().expect("a method"), path)
-        };
-        let actual = send_as_admin(api, node, request).await;
-        if (actual.status, actual.is_idempotent_replay) != (status, self.idempotency_key.is_some()) {
+        let location = format!("node {node}: {} {} ", self.method, self.path);
+        let actual = send_as_admin(api, node, self.request()).await;
+        if (actual.status, actual.is_idempotent_replay) != (self.status, self.has_stored_response()) {
             return vec![format!("{location}returned {actual:?}")];
         }
-        breaking_differences(&location, &response, &actual.body)
+        breaking_differences(&location, &self.response, &actual.body)
     }
+
+    /// If `other` differs from this request only in its body, checks that this key is refused with that body.
+    pub(crate) async fn send_key_with_body_of(&self, other: &RecordedCall, api: &Api) -> Option<String> {
+        let has_same_scope =
+            self.method == other.method && self.path == other.path && self.buyer == other.buyer;
+        if !self.has_stored_response() || !has_same_scope || self.body == other.body {
+            return None;
+        }
+
+        let actual = send_as_admin(api, 1, ApiRequest { body: other.body.clone(), ..self.request() }).await;
+        let is_refused = actual.str_field("code") == "idempotency_key_reused";
+        (!is_refused).then(|| format!("{} {} with another body returned {actual:?}", self.method, self.path))
+    }
+
+    fn request(&self) -> ApiRequest {
+        let RecordedCall { method, path, buyer, idempotency_key, if_match, body, .. } = self.clone();
+        ApiRequest {
+            buyer,
+            idempotency_key,
+            if_match,
+            body,
+            ..ApiRequest::new(method.parse().expect("a method"), path)
+        }
+    }
+
+    /// Sign-ins and cancellations use a key only to avoid a second effect, and do not mark the response to a retry.
+    fn has_stored_response(&self) -> bool {
+        self.idempotency_key.is_some()
+            && !self.path.contains("/sign-in")
+            && !self.path.contains("/cancellation")
+    }
+
+    /// `template` is a path like `/v1/orders/{id}`.
+    pub(crate) fn is_to(&self, method: &str, template: &str) -> bool {
+        let path = self.path.split('?').next().expect("a path");
+        let is_match = |(part, expected): (&str, &str)| part == expected || expected.starts_with('{');
+        self.method.eq_ignore_ascii_case(method)
+            && path.split('/').count() == template.split('/').count()
+            && path.split('/').zip(template.split('/')).all(is_match)
+    }
+
+    /// Returns whether the request has a field, a query parameter or a header of this name.
+    pub(crate) fn has_input(&self, name: &str) -> bool {
+        self.body.as_ref().is_some_and(|body| body.get(name).is_some())
+            || self.path.contains(&format!("{name}="))
+            || (name == "If-Match" && self.if_match.is_some())
+    }
+}
+
+/// Builds a request from `METHOD path [buyer]`. In it and in the body, `~` stands for `name`. A null body is left out.
+pub(crate) fn request_from_line(line: &str, body: Value, name: &str) -> ApiRequest {
+    let line = line.replace('~', name);
+    let words = Vec::from_iter(line.split(' '));
+    let body = serde_json::from_str(&body.to_string().replace('~', name)).expect("JSON");
+
+    let request = ApiRequest::new(words[0].parse().expect("a method"), format!("/v1/{}", words[1]));
+    ApiRequest { buyer: words.get(2).map(ToString::to_string), body, ..request }
 }
 
 /// Sends a request with the admin token until the response is neither 503 nor 504.

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use cluster::{Cluster, ClusterSettings};
 use draw::LocalRandomnessBeacon;
@@ -22,8 +23,9 @@ pub(crate) const V0_2: Release = Release { commit: "abec8ad1", rules: 2 };
 pub(crate) const V0_3: Release = Release { commit: "06e13bc5", rules: 3 };
 pub(crate) const V0_4: Release = Release { commit: "0e699cee", rules: 4 };
 pub(crate) const V0_5: Release = Release { commit: "a1abcd26", rules: 5 };
+pub(crate) const V0_6: Release = Release { commit: "5937b501", rules: 6 };
 /// Oldest first.
-pub(crate) const RELEASES: [Release; 5] = [V0_1, V0_2, V0_3, V0_4, V0_5];
+pub(crate) const RELEASES: [Release; 6] = [V0_1, V0_2, V0_3, V0_4, V0_5, V0_6];
 
 /// The recorded draws name this beacon's chain, so its arguments must not change.
 pub(crate) fn beacon() -> LocalRandomnessBeacon {
@@ -74,6 +76,14 @@ impl Release {
     pub(crate) fn write_jsonl(self, name: &str, values: &[impl Serialize]) {
         let lines = values.iter().map(|value| serde_json::to_string(value).expect("serializable") + "\n");
         self.write(name, lines.collect::<String>());
+    }
+
+    pub(crate) fn read_time(self, name: &str) -> SystemTime {
+        humantime::parse_rfc3339(self.read(name).trim()).expect("a time")
+    }
+
+    pub(crate) fn write_time(self, name: &str, time: SystemTime) {
+        self.write(name, format!("{}\n", humantime::format_rfc3339_millis(time)));
     }
 
     /// Stores the directory `root/name` as a fixture. Git omits empty directories, so this also lists

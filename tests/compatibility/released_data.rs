@@ -11,10 +11,14 @@ use cluster::{
 use futures_util::future::join_all;
 use serde_json::Value;
 
-use super::recorded_call::{RecordedCall, json_array, json_str, record_get, send_as_admin};
-use super::release::{Release, V0_1, V0_2, V0_3, V0_4, V0_5};
+use super::recorded_call::{
+    RecordedCall, breaking_differences, json_array, json_str, record_get, send_as_admin,
+};
+use super::release::{Release, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6};
 use super::sample_sale::rules_4::{self, Credentials};
-use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3, rules_5};
+use super::sample_sale::{
+    self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3, rules_5, rules_6,
+};
 use super::upgrade::{take_snapshots, wait_for_state_machine_upgrade};
 use super::{TIMEOUT, cli_runner};
 
@@ -57,6 +61,11 @@ async fn data_directories_of_0_5_open_without_loss() {
 }
 
 #[tokio::test]
+async fn data_directories_of_0_6_open_without_loss() {
+    verify_data_directories(V0_6).await;
+}
+
+#[tokio::test]
 async fn backup_of_0_1_restores_without_loss() {
     verify_backup(V0_1).await;
 }
@@ -82,6 +91,11 @@ async fn backup_of_0_5_restores_without_loss() {
 }
 
 #[tokio::test]
+async fn backup_of_0_6_restores_without_loss() {
+    verify_backup(V0_6).await;
+}
+
+#[tokio::test]
 async fn scheduled_backup_of_0_3_restores_without_loss() {
     verify_scheduled_backup(V0_3).await;
 }
@@ -96,6 +110,11 @@ async fn scheduled_backup_of_0_5_restores_without_loss() {
     verify_scheduled_backup(V0_5).await;
 }
 
+#[tokio::test]
+async fn scheduled_backup_of_0_6_restores_without_loss() {
+    verify_scheduled_backup(V0_6).await;
+}
+
 async fn verify_scheduled_backup(release: Release) {
     let receiver = WebhookReceiver::start().await;
     let mut cluster = prepare_cluster(release, "restored", &receiver);
@@ -108,7 +127,7 @@ async fn verify_scheduled_backup(release: Release) {
 #[tokio::test]
 #[ignore = "run by .ci/slow-tests"]
 async fn backup_from_data_of_each_release_restores_without_loss() {
-    for (release, node) in [(V0_1, 2), (V0_2, 3), (V0_3, 3), (V0_4, 3), (V0_5, 3)] {
+    for (release, node) in [(V0_1, 2), (V0_2, 3), (V0_3, 3), (V0_4, 3), (V0_5, 3), (V0_6, 3)] {
         let receiver = WebhookReceiver::start().await;
         let mut cluster = prepare_cluster(release, "restored", &receiver);
         release.unpack_directory(&cluster.file_path(""), "nodes");
@@ -197,6 +216,11 @@ async fn verify_backup(release: Release) {
     std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
     start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
     verify_recorded_responses(release, &cluster, "backup-responses.jsonl").await;
+    if release.rules >= 6 {
+        let recorded = index_by_id(&release.read_jsonl::<Value>("backup-events.jsonl"));
+        let restored = index_by_id(&poll_events(&cluster.api, 1, &mut None).await);
+        assert_eq!(breaking_differences("", &recorded, &restored), [""; 0]);
+    }
     if release.rules >= 4 {
         Credentials::read(release).renew_passes(&cluster.api).await.verify(&cluster).await;
     }
@@ -206,14 +230,17 @@ async fn verify_backup(release: Release) {
 /// Starts the nodes with their clocks set to `elapsed` after the fixtures were recorded, so that the test
 /// does not depend on the date.
 async fn start_at_recorded_time(release: Release, cluster: &mut Cluster, elapsed: Duration) {
-    let recorded_at = humantime::parse_rfc3339(release.read("recorded-at.txt").trim()).expect("a time");
+    start_at(cluster, &NODE_IDS, release.read_time("recorded-at.txt") + elapsed).await;
+}
+
+pub(crate) async fn start_at(cluster: &mut Cluster, nodes: &[u64], time: SystemTime) {
     let millis = |time: SystemTime| {
         i64::try_from(time.duration_since(UNIX_EPOCH).expect("after 1970").as_millis()).expect("in range")
     };
-    for node in NODE_IDS {
-        cluster.install_clock(node).set_offset_ms(millis(recorded_at + elapsed) - millis(SystemTime::now()));
+    for &node in nodes {
+        cluster.install_clock(node).set_offset_ms(millis(time) - millis(SystemTime::now()));
     }
-    cluster.start_all().await;
+    cluster.start_and_wait(nodes).await;
 }
 
 async fn verify_recorded_responses(release: Release, cluster: &Cluster, responses_file: &str) {
@@ -230,6 +257,9 @@ async fn verify_recorded_responses(release: Release, cluster: &Cluster, response
 
 async fn verify_sale_continues(release: Release, cluster: &Cluster) {
     verify_buyer_limits(cluster).await;
+    if release.rules >= 6 {
+        rules_6::verify_sale_continues(&cluster.api, "snapshot").await;
+    }
     if release.rules >= 5 {
         rules_5::verify_sale_continues(&cluster.api, "snapshot").await;
     }
@@ -268,10 +298,16 @@ async fn record() {
     let receiver = WebhookReceiver::start().await;
     let mut cluster = prepare_cluster(release, "released", &receiver);
     let _provider = PaymentProviderSimulator::start(&cluster, "").await;
+    if release.rules >= 6 {
+        cluster.node(rules_6::PINNED_NODE).set_env("FLASHSALE__CLUSTER__API_VERSION", "0.4.0");
+    }
     if release.rules >= 2 {
         rules_2::start_with_archive(release, &mut cluster).await;
     } else {
         cluster.start_all().await;
+    }
+    if release.rules >= 6 {
+        rules_6::record_rejoin(&mut cluster).await;
     }
     if release.rules >= 3 {
         rules_3::record_credentials(release, &cluster).await;
@@ -283,6 +319,9 @@ async fn record() {
     let mut cursor = sample_sale::await_subscription(&cluster, &receiver).await;
 
     let mut recorded_writes = sample_sale::run(release, &api, 1, "snapshot").await;
+    if release.rules >= 6 {
+        recorded_writes.extend(rules_6::record_pinned_results(&api).await);
+    }
     wait_until_caught_up(&cluster).await;
     let events = index_by_id(&poll_events(&api, 1, &mut cursor).await);
     receiver.await_events(&events).await;
@@ -296,7 +335,8 @@ async fn record() {
     let mut filters = match release.rules {
         1 => vec![""],
         2 => vec!["&types=product,adjustment,order,refund", "&types=reservation", rules_2::OPT_IN_EVENTS],
-        _ => vec!["&types=product", "&types=adjustment,order,refund", "&types=reservation"],
+        3..=5 => vec!["&types=product", "&types=adjustment,order,refund", "&types=reservation"],
+        _ => Vec::new(),
     };
     if release.rules >= 3 {
         filters.extend([rules_2::OPT_IN_EVENTS, rules_3::OPT_IN_EVENTS]);
@@ -306,6 +346,10 @@ async fn record() {
         assert_eq!(events.response["has_more"], false);
         events.response.as_object_mut().expect("a page").remove("next_cursor");
         recorded_reads.push(events);
+    }
+    if release.rules >= 6 {
+        // This sale has more than a page of the default types.
+        release.write_jsonl("backup-events.jsonl", &poll_events(&api, 1, &mut None).await);
     }
     release.write_jsonl("backup-responses.jsonl", &[recorded_writes.clone(), recorded_reads].concat());
 
@@ -325,7 +369,7 @@ async fn record() {
     if release.rules >= 3 {
         record_scheduled_backups(release, &mut cluster).await;
     }
-    release.write("recorded-at.txt", format!("{}\n", humantime::format_rfc3339_millis(SystemTime::now())));
+    release.write_time("recorded-at.txt", SystemTime::now());
 }
 
 /// Records two backups, so that the newer one refers to files that the older one stored.
@@ -371,6 +415,9 @@ async fn record_all_reads(release: Release, api: &Api, sale_names: &[&str]) -> V
     }
     if release.rules >= 5 {
         reads.extend(rules_5::record_reads(api, sale_names).await);
+    }
+    if release.rules >= 6 {
+        reads.extend(rules_6::record_reads(api, sale_names).await);
     }
     reads
 }

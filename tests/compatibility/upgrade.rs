@@ -19,7 +19,7 @@ use super::TIMEOUT;
 use super::recorded_call::{RecordedCall, breaking_differences, json_str, record_get, send_as_admin};
 use super::release::Release;
 use super::sample_sale::rules_4::{self, Credentials};
-use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_5};
+use super::sample_sale::{self, WebhookReceiver, index_by_id, keyed_requests, poll_events, rules_5, rules_6};
 use crate::chaos::fair_access::gate::start_moving_line;
 use crate::e2e::sign_in::wait_for_status;
 
@@ -62,6 +62,9 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
 
     restart_with_build(&mut cluster, 1, Build::Current).await;
     verify_mixed_versions(release, &cluster, "one-upgraded", credentials.as_ref(), &mut writes).await;
+    if release.rules >= 5 {
+        writes.extend(verify_keys_replay_on_both_builds(release, &api).await);
+    }
     restart_with_build(&mut cluster, 2, Build::Current).await;
     install_snapshots_on_released_node(&mut cluster).await;
     verify_mixed_versions(release, &cluster, "two-upgraded", credentials.as_ref(), &mut writes).await;
@@ -96,6 +99,9 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
     }
     if release.rules >= 5 {
         rules_5::verify_sale_continues(&api, "released").await;
+    }
+    if release.rules >= 6 {
+        rules_6::verify_sale_continues(&api, "released").await;
     }
 
     cluster.stop(3).await;
@@ -280,6 +286,16 @@ async fn verify_mixed_versions(
         assert_eq!(send_as_admin(api, 1, ApiRequest::get("/v1/products/with-sku")).await.status, 404);
         assert_eq!(record_get(api, 1, "/v1/products/plain").await.response["current_stock"]["held"], 0);
     }
+}
+
+/// Stores keys through each build, and retries them on both. Returns the calls.
+async fn verify_keys_replay_on_both_builds(release: Release, api: &Api) -> Vec<RecordedCall> {
+    let mut writes = Vec::new();
+    for node in [1, 3] {
+        writes.extend(Box::pin(keyed_requests::run(release, api, node, &format!("keys-{node}"))).await);
+    }
+    verify_idempotent_replays(api, &writes).await;
+    writes
 }
 
 /// Returns whether a buyer who has left a waitlist stays off it when the join is retried.

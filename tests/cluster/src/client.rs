@@ -29,6 +29,8 @@ pub struct ApiRequest {
     pub path: String,
     pub buyer: Option<String>,
     pub idempotency_key: Option<String>,
+    /// The revision in `If-Match`.
+    pub if_match: Option<u64>,
     pub token: Option<&'static str>,
     pub body: Option<Value>,
 }
@@ -75,7 +77,15 @@ pub struct ClusterClient {
 impl ApiRequest {
     /// Creates an anonymous request without a body.
     pub fn new(method: Method, path: impl Into<String>) -> ApiRequest {
-        ApiRequest { method, path: path.into(), buyer: None, idempotency_key: None, token: None, body: None }
+        ApiRequest {
+            method,
+            path: path.into(),
+            buyer: None,
+            idempotency_key: None,
+            if_match: None,
+            token: None,
+            body: None,
+        }
     }
 
     /// Creates an anonymous GET request.
@@ -245,6 +255,9 @@ impl ClusterClient {
         }
         if let Some(key) = &request.idempotency_key {
             builder = builder.header("Idempotency-Key", key);
+        }
+        if let Some(revision) = request.if_match {
+            builder = builder.header("If-Match", format!("\"{revision}\""));
         }
         if let Some(token) = request.token {
             builder = builder.bearer_auth(token);

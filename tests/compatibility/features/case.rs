@@ -10,7 +10,7 @@ use engine::Feature;
 use serde_json::{Value, json};
 
 use super::super::TIMEOUT;
-use super::super::recorded_call::json_str;
+use super::super::recorded_call::{json_str, request_from_line};
 
 /// For a request without a body.
 pub(super) const EMPTY: Value = Value::Null;
@@ -52,15 +52,8 @@ impl<'a> Case<'a> {
 
     /// Builds an admin's request from `METHOD path [buyer]`. In it and in the body, `~` stands for the group.
     pub(super) fn request(&self, line: &str, body: Value) -> ApiRequest {
-        let line = line.replace('~', &self.group);
-        let words = Vec::from_iter(line.split(' '));
-        let body = serde_json::from_str(&body.to_string().replace('~', &self.group)).expect("JSON");
         let key = format!("{}-{}", self.group, self.key_count.replace(self.key_count.get() + 1));
-
-        let request = ApiRequest::new(words[0].parse().expect("a method"), format!("/v1/{}", words[1]));
-        ApiRequest { buyer: words.get(2).map(ToString::to_string), body, ..request }
-            .idempotency_key(key)
-            .with_admin_token()
+        request_from_line(line, body, &self.group).idempotency_key(key).with_admin_token()
     }
 
     pub(super) async fn call(&self, line: &str, body: Value) -> ApiResponse {
