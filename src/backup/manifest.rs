@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::fs::OpenOptions;
 use std::io;
+use std::num::NonZeroU32;
 use std::path::{Component, Path, PathBuf};
 
 use engine::archive::ArchiveFileId;
@@ -74,6 +75,9 @@ pub struct ManifestShard {
     /// The archive files that the snapshot lists.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) archive: Vec<ManifestEntry>,
+    /// The snapshot's last loss. Only rules that older releases cannot restore anyway record one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) last_loss_id: Option<NonZeroU32>,
     /// The snapshot's [`ManifestEntry::stored_by`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stored_by: Option<String>,
@@ -107,6 +111,7 @@ impl ManifestShard {
             bytes: snapshot.size_bytes,
             crc32c: snapshot.crc32c,
             log_index: snapshot.log_index,
+            last_loss_id: NonZeroU32::new(snapshot.last_loss_id),
             stored_by: None,
             journal: list_files(dir, &journal_dir(shard))?
                 .into_iter()

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
 use engine::ShardId;
@@ -55,8 +56,11 @@ impl<'a> ShardDownload<'a> {
         let log_index = snapshot.log_index;
 
         let previous_index = self.previous.map_or(0, |previous| previous.log_index);
-        if log_index < previous_index {
-            // The cluster's disks were rolled back, so its event numbers now belong to other events.
+        let last_loss_id = NonZeroU32::new(snapshot.last_loss_id);
+        if log_index < previous_index
+            || self.previous.is_some_and(|previous| previous.last_loss_id != last_loss_id)
+        {
+            // The cluster's disks were rolled back or it lost writes, so its event numbers now belong to other events.
             self.previous = None;
             self.reusable.clear();
         }
@@ -75,6 +79,7 @@ impl<'a> ShardDownload<'a> {
             bytes,
             crc32c,
             log_index,
+            last_loss_id,
             stored_by: entry.stored_by,
             ..ManifestShard::default()
         };

@@ -231,6 +231,11 @@ impl ShardClient for NodeShardClient {
         })
     }
 
+    async fn last_loss_id(&self, shard: ShardId) -> u32 {
+        self.node.events.wait_until_losses_are_recorded(shard).await;
+        self.node.product_cache.last_loss_id(shard)
+    }
+
     async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]> {
         // Event cursors derive from this key too, and must not outlive a restore.
         self.node

@@ -174,7 +174,7 @@ impl<'a> ApplyContext<'a> {
 
         let hold = self.shard.reservations.at(slot);
         let event = (
-            (event_sequence, now, OmittedIfDefault(self.shard.restore_id()), RESERVATION_PAYLOAD),
+            (event_sequence, now, OmittedIfDefault(self.shard.event_id_offset()), RESERVATION_PAYLOAD),
             (hold.id, &command.product, &command.buyer, hold.quantity, hold.price()),
             (
                 &command.metadata,
@@ -256,7 +256,7 @@ fn newest_event(shard: &Shard, payload: EventPayload) -> Event {
     Event {
         sequence: shard.event_sequence,
         occurred_at: shard.now,
-        restore_id: OmittedIfDefault(shard.restore_id()),
+        restore_id: OmittedIfDefault(shard.event_id_offset()),
         payload,
     }
 }

@@ -1,4 +1,5 @@
-//! Restores: the shard's new identity, the pause for the operator's review, and the repair of lanes.
+//! Restores: the shard's new identity, the pause for the operator's review, and the repair of lanes. Also losses, after
+//! which a shard reuses the numbers of events as it does after a restore.
 //!
 //! A backup is stale: its units may have been sold since, and its payments completed. While a shard is paused,
 //! no buyer gets units, no reservation times out, and the payment provider is only read.
@@ -11,11 +12,14 @@ use crate::state::orders::saga::PaymentAttempt;
 use crate::state::products::stock_lane::Lane;
 use crate::state::state_hash::recovery_digest;
 use crate::types::access::AccessCommand;
-use crate::types::command::{CasRegister, InitShard};
+use crate::types::command::{CasRegister, InitShard, RecordLoss};
 use crate::types::idempotency::keyed_hash;
-use crate::types::limits::{DUE_TIMERS_MAX, RESTORED_PAYMENT_GRACE};
+use crate::types::limits::{DUE_TIMERS_MAX, LOSSES_MAX, RESTORED_PAYMENT_GRACE};
+use crate::types::recovery::Loss;
 use crate::types::saga::{PaymentTask, PaymentTaskStep};
-use crate::types::{Batch, Command, Feature, Recovery, Stock, UnixMillis};
+use crate::types::{
+    Batch, Command, EventPayload, Feature, InvalidField, Recovery, Refusal, Stock, UnixMillis,
+};
 
 /// The state machine version that every build supports which can load a restored shard.
 const RESTORED_VERSION: u16 = Feature::Recovery.version();
@@ -37,6 +41,16 @@ impl Shard {
     /// stays the same through an upgrade.
     pub fn restore_id(&self) -> u64 {
         self.recovery.restore_id
+    }
+
+    pub fn recovery(&self) -> &Recovery {
+        &self.recovery
+    }
+
+    /// Returns the [`Event::restore_id`](crate::Event::restore_id) of a new event.
+    #[inline]
+    pub(super) fn event_id_offset(&self) -> u64 {
+        self.restore_id().wrapping_add(self.recovery.last_loss_id().into())
     }
 
     /// Returns whether the shard waits for the operator after a restore.
@@ -191,6 +205,33 @@ pub(super) fn resume(ctx: &mut ApplyContext<'_>) -> HandlerResult {
         });
         continue_resume(ctx);
     }
+    OK_NO_RESPONSE
+}
+
+pub(super) fn record_loss(ctx: &mut ApplyContext<'_>, command: RecordLoss) -> HandlerResult {
+    let RecordLoss { id, intact_through } = command;
+    ctx.check_operator_idempotency_key_limit()?;
+    if id == 0 {
+        return Err(Refusal::Invalid(InvalidField::Sequence));
+    }
+    ctx.check_idempotency_key_unused()?;
+    if ctx.shard.recovery.losses().iter().any(|loss| loss.id == id) {
+        return OK_NO_RESPONSE;
+    }
+
+    // A second loss may have taken events that were intact after this one.
+    let intact_through = intact_through.min(ctx.shard.event_sequence);
+    let mut recovery = ctx.shard.recovery.clone();
+    let losses = &mut recovery.extension.losses;
+    losses.push(Loss { id, intact_through, notice_sequence: ctx.shard.event_sequence + 1 });
+    if losses.len() > LOSSES_MAX {
+        // A reader from before the oldest loss must still learn of it.
+        let oldest = losses.remove(0);
+        losses[0].intact_through = losses[0].intact_through.min(oldest.intact_through);
+    }
+
+    ctx.shard.set_recovery(recovery);
+    ctx.emit(|_| EventPayload::Loss(id));
     OK_NO_RESPONSE
 }
 

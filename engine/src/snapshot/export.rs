@@ -10,15 +10,19 @@ use crate::state::buyers::buyer_erasures::ErasedBuyers;
 use crate::state::orders::archive::ArchiveManifest;
 use crate::state::orders::archived_order::{ArchivedOrder, can_archive_order};
 use crate::state::orders::refund::Refund;
-use crate::types::UnixMillis;
 use crate::types::limits::{ARCHIVE_FILE_BYTES, ARCHIVE_FILE_ORDERS_MAX};
 use crate::types::list_cursor::ListCursor;
 use crate::types::view::{OrderView, ProductView, RefundView, ReservationView};
+use crate::types::{Recovery, UnixMillis};
 
 impl StateSnapshot {
     /// Returns the sequence number of the newest event that the snapshot reflects.
     pub fn event_sequence(&self) -> u64 {
         self.event_sequence
+    }
+
+    pub fn recovery(&self) -> &Recovery {
+        &self.recovery
     }
 
     pub fn archive_manifest(&self) -> &ArchiveManifest {

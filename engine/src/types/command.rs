@@ -129,6 +129,14 @@ pub enum Command {
     Storefront(Box<StorefrontCommand>),
     CreateToken(Box<StaffToken>),
     SetOrderNote(OrderId, Option<OrderNote>),
+    RecordLoss(RecordLoss),
+}
+
+/// Records a [`Loss`](super::recovery::Loss), unless the shard knows its id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct RecordLoss {
+    pub id: u32,
+    pub intact_through: u64,
 }
 
 impl Command {

@@ -161,6 +161,7 @@ impl Command {
             Command::CreateToken(_) => Feature::StaffTokens.version(),
             Command::SetOrderNote(..) => Feature::OrderNotes.version(),
             Command::ResendConfirmation(_) => Feature::ResentConfirmations.version(),
+            Command::RecordLoss(_) => Feature::LossNotices.version(),
             Command::InitShard(_)
             | Command::UpgradeStateMachine(_)
             | Command::PauseProduct(_)
@@ -260,6 +261,7 @@ impl Command {
             | Command::RewriteArchiveFile(_)
             | Command::SetCasRegister(_)
             | Command::ResumeShard
+            | Command::RecordLoss(_)
             | Command::SetSale(_)
             | Command::CancelSale(_)
             | Command::ForceEraseBuyer(_)
@@ -390,6 +392,7 @@ impl Command {
             | Command::RewriteArchiveFile(_)
             | Command::SetCasRegister(_)
             | Command::ResumeShard
+            | Command::RecordLoss(_)
             | Command::SetSale(_)
             | Command::RequestWithdrawal(..)
             | Command::SignIn(_)

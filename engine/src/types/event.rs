@@ -17,16 +17,23 @@ pub struct Event {
     pub sequence: u64,
     /// The time of the change, according to the shard's replicated clock.
     pub occurred_at: UnixMillis,
-    /// The shard's [restore id](crate::Shard::restore_id) at that time.
+    /// The shard's [restore id](crate::Shard::restore_id) at that time, plus the id of its last
+    /// [loss](super::recovery::Loss).
     pub restore_id: OmittedIfDefault<u64>,
     pub payload: EventPayload,
 }
 
 impl Event {
-    /// Returns the event's unique id, which is the same on every node. A shard restored from a backup reuses
-    /// sequence numbers, and also times if its clock is behind, so the id includes the restore.
+    /// Returns the event's unique id, which is the same on every node. After a restore or a loss, a shard reuses
+    /// sequence numbers, and also times if its clock is behind, so the id includes both.
     pub fn id(&self, shard: ShardId) -> EventId {
         EventId::new(shard, self.occurred_at.0, self.sequence.wrapping_add(*self.restore_id))
+    }
+
+    /// Returns whether the event comes from a backup, given the shard's current `restore_id`.
+    pub fn predates_restore(&self, restore_id: u64) -> bool {
+        let loss_id = self.restore_id.wrapping_sub(restore_id);
+        u32::try_from(loss_id).is_err()
     }
 }
 
@@ -64,4 +71,7 @@ pub enum EventPayload {
     WaitCancellation(ProductId, BuyerId),
     /// An operator wants the order's confirmation mailed again. It is never published.
     ConfirmationRequest(OrderId),
+    /// The shard recorded the [loss](super::recovery::Loss) with this id. It is never published, and is reported to
+    /// webhooks and sinks as a missed event.
+    Loss(u32),
 }

@@ -171,6 +171,10 @@ features! {
         /// A payment reference is refused only for a hold that was made in place of another that it has bought.
         SharedPayments,
     }
+    7 => {
+        /// A shard records that it may have lost writes, and its consumers are told.
+        LossNotices,
+    }
 }
 
 impl Feature {

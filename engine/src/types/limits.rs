@@ -76,6 +76,8 @@ pub const METADATA_VALUE_CHARS_MAX: usize = 500;
 pub const METADATA_BYTES_MAX: usize = 32 << 10;
 /// Maximum consumers, such as webhooks, of a shard's events.
 pub const EVENT_CONSUMERS_MAX: usize = 16;
+/// Maximum number of losses that a shard tells apart. Older ones are merged.
+pub const LOSSES_MAX: usize = 16;
 /// Maximum size of the events that a shard keeps in its replicated state under state machine version 1.
 pub const OUTBOX_BYTES_MAX: usize = 32 << 20;
 /// Maximum lanes per product. A lane is one shard's share of a product's stock.

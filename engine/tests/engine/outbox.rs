@@ -317,3 +317,54 @@ fn consumers_per_shard_are_limited() {
     let outcomes = system.apply(vec![acknowledge_command(0, future_sequence, 0)]);
     assert_eq!(outcomes, [ApplyOutcome::Refused(Refusal::Invalid(InvalidField::Sequence))]);
 }
+
+proptest! {
+    /// The model never forgets a loss. The shard may only err toward telling a reader to resynchronize.
+    #[test]
+    fn reader_of_lost_events_is_always_told(steps in prop::collection::vec((0..4_u8, 0..=100_u64), 1..40)) {
+        let mut system = ShardAndModel::new();
+        let upgrade = engine::command::UpgradeStateMachine { version: engine::MAX_STATE_MACHINE_VERSION };
+        system.apply(vec![Command::UpgradeStateMachine(upgrade)]);
+        system.perform(&Action::Subscribe(0));
+
+        let mut intact_through_by_loss = Vec::new();
+        for (id, (event_count, percent)) in (1..).zip(steps) {
+            system.perform(&Action::AdjustStock(event_count));
+            let intact_through = system.shard.event_sequence() * percent / 100;
+            system.apply(vec![Command::RecordLoss(engine::command::RecordLoss { id, intact_through })]);
+            intact_through_by_loss.push(intact_through);
+        }
+        system.perform(&Action::ReloadFromSnapshot);
+        system.check_invariants()?;
+
+        let recovery = system.shard.recovery();
+        let has_merged = intact_through_by_loss.len() > engine::limits::LOSSES_MAX;
+        prop_assert!(recovery.losses().len() <= engine::limits::LOSSES_MAX);
+        for (loss_id, known_count) in (0..).zip(0..=intact_through_by_loss.len()) {
+            let intact_through = intact_through_by_loss[known_count..].iter().copied().min();
+            let intact_through = intact_through.unwrap_or(u64::MAX - 1);
+            prop_assert!(has_merged || recovery.is_intact(loss_id, intact_through));
+            prop_assert!(known_count == intact_through_by_loss.len() || !recovery.is_intact(loss_id, intact_through + 1));
+        }
+        prop_assert_eq!(recovery.lost_after(0), intact_through_by_loss.iter().copied().min());
+        prop_assert_eq!(recovery.lost_after(system.shard.event_sequence()), None);
+    }
+}
+
+#[test]
+fn event_after_a_loss_has_a_new_id_even_at_the_same_position_and_time() {
+    let mut before = ShardAndModel::new();
+    let mut after = ShardAndModel::new();
+    let upgrade = engine::command::UpgradeStateMachine { version: engine::MAX_STATE_MACHINE_VERSION };
+    let loss = Command::RecordLoss(engine::command::RecordLoss { id: u32::MAX, intact_through: 1 });
+    for (system, second) in [(&mut before, adjust_stock_command()), (&mut after, loss)] {
+        system.apply(vec![Command::UpgradeStateMachine(upgrade.clone())]);
+        system.apply(vec![second, adjust_stock_command()]);
+    }
+
+    let [lost, new] = [&before, &after].map(|system| system.events.last().expect("an event"));
+    assert_eq!((lost.sequence, lost.occurred_at), (new.sequence, new.occurred_at));
+    assert_ne!(lost.id(SHARD), new.id(SHARD));
+    assert!(!new.predates_restore(0), "its mail is still sent");
+    assert!(new.predates_restore(0x5f0c_1d9a_7be3_4e02));
+}

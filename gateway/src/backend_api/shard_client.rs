@@ -169,6 +169,10 @@ pub trait ShardClient: Send + Sync + 'static {
         limit: usize,
     ) -> Result<EventPage, ReadEventsError>;
 
+    /// Returns the shard's [last loss](engine::Recovery::last_loss_id) as this node knows it. Waits while this node has
+    /// yet to record one.
+    async fn last_loss_id(&self, shard: ShardId) -> u32;
+
     /// Returns the key that signs the URLs of a shard's server-sent event streams. The key is the same on
     /// every node and never changes. Returns `None` if this node does not know it yet.
     async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]>;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use api_model::{ListPageJson, schemas};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{Event, ShardId, UnixMillis};
+use engine::{Event, Query, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::try_join_all;
 use utoipa::openapi::Object;
 
@@ -61,9 +61,11 @@ async fn list_events(request: ApiRequest) -> Result<Response, Problem> {
     context.load_stream_url_key(ShardId(0)).await;
     let history_id =
         context.stream_ticket_keys.history_id(&context.cluster_name).ok_or(SubmitError::Unavailable)?;
-    let positions =
-        start_positions(usize::from(context.backend.shard_client.shard_count()), history_id, after)?;
-    let mut scans: Vec<ShardScan> = (0..).map(ShardId).zip(positions).map(ShardScan::new).collect();
+    let starts = start_positions(usize::from(context.backend.shard_client.shard_count()), history_id, after)?;
+    let scans = (0..)
+        .zip(starts)
+        .map(|(shard, start)| ShardScan::start(&context, ShardId(shard), start, request.deadline));
+    let mut scans = try_join_all(scans).await?;
     scan_shards(&context, &mut scans, &types, limit, request.deadline).await?;
     Ok(merge_into_response(scans, history_id, limit))
 }
@@ -79,10 +81,19 @@ fn parse_types(text: Option<&str>) -> Result<Vec<EventType>, Problem> {
     Ok(EventType::ALL.into_iter().filter(|event_type| requested_types.contains(event_type)).collect())
 }
 
+/// Where a reader starts in one shard.
+#[derive(Clone, Copy)]
+struct ShardStart {
+    position: EventPosition,
+    /// The shard's last loss when the reader got its cursor.
+    loss_id: u32,
+}
+
 /// The progress of a search through one shard's events, and the matches found so far.
 struct ShardScan {
     shard: ShardId,
     position: EventPosition,
+    loss_id: u32,
     matches: Vec<(FeedKey, Event)>,
     /// Sequence number of the last event that was examined, whether or not it matched.
     last_sequence: u64,
@@ -92,10 +103,29 @@ struct ShardScan {
 }
 
 impl ShardScan {
-    fn new((shard, position): (ShardId, EventPosition)) -> ShardScan {
-        let matches = Vec::new();
-        let last_time = UnixMillis(0);
-        ShardScan { shard, position, matches, last_sequence: 0, last_time, has_reached_end: false }
+    async fn start(
+        context: &HandlerContext,
+        shard: ShardId,
+        start: ShardStart,
+        deadline: Instant,
+    ) -> Result<ShardScan, Problem> {
+        // This comes before the events are read, so that a cursor never vouches for a loss that followed them.
+        let mut loss_id = last_loss_id(context, shard, deadline).await?;
+        if let EventPosition::After(sequence) = start.position
+            && start.loss_id != loss_id
+        {
+            loss_id = pass_losses(context, shard, start.loss_id, sequence, deadline).await?;
+        }
+
+        Ok(ShardScan {
+            shard,
+            position: start.position,
+            loss_id,
+            matches: Vec::new(),
+            last_sequence: 0,
+            last_time: UnixMillis(0),
+            has_reached_end: false,
+        })
     }
 
     /// Examines the next `count` events.
@@ -180,6 +210,7 @@ async fn scan_shards(
 /// Responds with the `limit` oldest matches of `scans` and the cursor that follows them.
 fn merge_into_response(scans: Vec<ShardScan>, history_id: HistoryId, limit: usize) -> Response {
     let mut cursor_sequences: Vec<u64> = scans.iter().map(|scan| scan.last_sequence).collect();
+    let loss_ids = scans.iter().map(|scan| scan.loss_id).collect();
     let has_unread = scans.iter().any(|scan| !scan.has_reached_end);
     let mut merged = Vec::from_iter(scans.into_iter().flat_map(|scan| scan.matches));
     merged.sort_by_key(|&(key, _)| key);
@@ -189,7 +220,7 @@ fn merge_into_response(scans: Vec<ShardScan>, history_id: HistoryId, limit: usiz
     for (key, _) in rest.iter().rev() {
         cursor_sequences[usize::from(key.shard.0)] = key.sequence - 1;
     }
-    let cursor = EventCursor { history_id, sequences: cursor_sequences }.to_string();
+    let cursor = EventCursor { history_id, sequences: cursor_sequences, loss_ids }.to_string();
     let data = page.iter().filter_map(|(key, event)| EventJson::new(key.shard, event)).collect();
     json_response(StatusCode::OK, &ListPageJson::with_cursor(data, has_unread || !rest.is_empty(), cursor))
 }
@@ -198,17 +229,50 @@ fn start_positions(
     shard_count: usize,
     history_id: HistoryId,
     after: Option<StartPosition>,
-) -> Result<Vec<EventPosition>, Problem> {
+) -> Result<Vec<ShardStart>, Problem> {
+    let everywhere = |position| vec![ShardStart { position, loss_id: 0 }; shard_count];
     match after {
-        None => Ok(vec![EventPosition::Oldest; shard_count]),
-        Some(StartPosition::Now) => Ok(vec![EventPosition::Newest; shard_count]),
+        None => Ok(everywhere(EventPosition::Oldest)),
+        Some(StartPosition::Now) => Ok(everywhere(EventPosition::Newest)),
         Some(StartPosition::Cursor(cursor))
             if cursor.history_id == history_id && cursor.sequences.len() == shard_count =>
         {
-            Ok(cursor.sequences.into_iter().map(EventPosition::After).collect())
+            let start =
+                |(sequence, loss_id)| ShardStart { position: EventPosition::After(sequence), loss_id };
+            Ok(cursor.sequences.into_iter().zip(cursor.loss_ids).map(start).collect())
         }
         Some(StartPosition::Cursor(_) | StartPosition::UnrecognizedCursor) => Err(events_missed_problem()),
     }
+}
+
+async fn last_loss_id(context: &HandlerContext, shard: ShardId, deadline: Instant) -> Result<u32, Problem> {
+    let id = with_deadline(deadline, context.backend.shard_client.last_loss_id(shard)).await;
+    Ok(id.ok_or(SubmitError::Unavailable)?)
+}
+
+/// Checks that the losses since `loss_id` took no event up to `sequence`, and returns the last one's id. The leader
+/// decides, because this node may be behind the one that issued the cursor.
+async fn pass_losses(
+    context: &HandlerContext,
+    shard: ShardId,
+    loss_id: u32,
+    sequence: u64,
+    deadline: Instant,
+) -> Result<u32, Problem> {
+    let response = context.query(shard, Query::Recovery, deadline).await?;
+    let ShardResponse::Recovery(recovery) = response else {
+        return Err(Problem::unexpected_response(&response));
+    };
+    if !recovery.is_intact(loss_id, sequence) {
+        let detail = "the cluster may have lost events that this cursor has passed; get a new cursor with after=now, \
+             then list the current objects";
+        return Err(Problem::new(ErrorCode::EventsMissed, detail));
+    }
+
+    // A replica that has not applied the loss may still have the lost events.
+    context.catch_up_shards(vec![shard], deadline).await?;
+    let own_id = last_loss_id(context, shard, deadline).await?;
+    if own_id == recovery.last_loss_id() { Ok(own_id) } else { Err(SubmitError::Unavailable.into()) }
 }
 
 async fn read_events(

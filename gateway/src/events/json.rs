@@ -138,7 +138,8 @@ impl<'a> EventJson<'a> {
             }
             EventPayload::Erasure(_)
             | EventPayload::WaitCancellation(..)
-            | EventPayload::ConfirmationRequest(_) => return None,
+            | EventPayload::ConfirmationRequest(_)
+            | EventPayload::Loss(_) => return None,
         };
         Some(EventJson { id: event.id(shard).to_string(), created_at: Timestamp(event.occurred_at), payload })
     }
@@ -269,7 +270,8 @@ impl EventType {
             EventPayload::Access(list_event) => EventType::from_access_event(list_event),
             EventPayload::Erasure(_)
             | EventPayload::WaitCancellation(..)
-            | EventPayload::ConfirmationRequest(_) => return None,
+            | EventPayload::ConfirmationRequest(_)
+            | EventPayload::Loss(_) => return None,
         })
     }
 

@@ -18,6 +18,8 @@ pub(crate) struct EventCursor {
     pub(crate) history_id: HistoryId,
     /// Sequence number of the last event returned from each shard, indexed by shard.
     pub(crate) sequences: Vec<u64>,
+    /// Each shard's [last loss](engine::Recovery::last_loss_id) when those events were read.
+    pub(crate) loss_ids: Vec<u32>,
 }
 
 /// Where to start reading the event feed, parsed from the request's `after` query parameter.
@@ -39,7 +41,12 @@ impl StartPosition {
 
 impl fmt::Display for EventCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        URL_SAFE_NO_PAD.encode(codec::encode(&(&self.history_id, &self.sequences))).fmt(f)
+        let mut bytes = codec::encode(&(&self.history_id, &self.sequences));
+        // Until a shard has recorded a loss, a node of an older release may have to read the cursor.
+        if self.loss_ids.iter().any(|&id| id != 0) {
+            codec::encode_into(&self.loss_ids, &mut bytes);
+        }
+        URL_SAFE_NO_PAD.encode(bytes).fmt(f)
     }
 }
 
@@ -59,10 +66,20 @@ impl FromStr for StartPosition {
             return Err(InvalidCursor);
         }
         let bytes = URL_SAFE_NO_PAD.decode(text).ok();
-        let cursor = bytes.and_then(|bytes| codec::decode(&bytes).ok());
-        Ok(cursor.map_or(StartPosition::UnrecognizedCursor, |(history_id, sequences)| {
-            StartPosition::Cursor(EventCursor { history_id, sequences })
-        }))
+        let cursor = bytes.and_then(|bytes| EventCursor::decode(&bytes));
+        Ok(cursor.map_or(StartPosition::UnrecognizedCursor, StartPosition::Cursor))
+    }
+}
+
+impl EventCursor {
+    fn decode(bytes: &[u8]) -> Option<EventCursor> {
+        if let Ok((history_id, sequences)) = codec::decode::<(HistoryId, Vec<u64>)>(bytes) {
+            return Some(EventCursor { history_id, loss_ids: vec![0; sequences.len()], sequences });
+        }
+
+        let (history_id, sequences, loss_ids) = codec::decode(bytes).ok()?;
+        let cursor = EventCursor { history_id, sequences, loss_ids };
+        (cursor.loss_ids.len() == cursor.sequences.len()).then_some(cursor)
     }
 }
 
@@ -74,8 +91,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn cursor_round_trips(history_id in any::<[u8; 8]>(), sequences in prop::collection::vec(any::<u64>(), 0..9)) {
-            let cursor = EventCursor { history_id, sequences };
+        fn cursor_round_trips(history_id in any::<[u8; 8]>(), shards in prop::collection::vec((any::<u64>(), 0..2_u32), 0..9)) {
+            let (sequences, loss_ids) = shards.into_iter().unzip();
+            let cursor = EventCursor { history_id, sequences, loss_ids };
             prop_assert_eq!(cursor.to_string().parse(), Ok(StartPosition::Cursor(cursor)));
         }
 

@@ -37,8 +37,8 @@ use crate::jobs::access::AccessTaskRunner;
 use crate::jobs::archive::ArchiveContext;
 use crate::jobs::delivery::Delivery;
 use crate::jobs::file_repair::FileRepair;
-use crate::jobs::journal;
 use crate::jobs::lanes::{LaneClient, LaneDispatcher};
+use crate::jobs::{journal, losses};
 use crate::reads::events::EventReader;
 use crate::reads::orders::Orders;
 use crate::reads::readiness::ReadMonitor;
@@ -400,6 +400,7 @@ impl Node {
         };
         self.track(archive_jobs.run(config.archive_after, stop()));
         self.spawn(journal::run(replicas(), peers(), disk, config.clone()));
+        self.spawn(losses::run(replicas(), self.router.clone()));
         self.track(memory_shortage::run(config.node, self.memory_room.clone(), replicas(), peers(), stop()));
 
         let access_runner = AccessTaskRunner::new(

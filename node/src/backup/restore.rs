@@ -72,6 +72,8 @@ pub struct VerifiedSnapshot {
     pub needs_journal: bool,
     /// Sequence number of the latest erasure of a buyer, or 0.
     pub last_erasure_sequence: u64,
+    /// See [`engine::Recovery::last_loss_id`].
+    pub last_loss_id: u32,
     pub archive_files: Vec<Arc<ArchiveFile>>,
     /// The shard's lane of each product that has lanes.
     pub stock_lanes: Vec<(ProductId, LaneView)>,
@@ -140,6 +142,7 @@ fn describe_snapshot(path: &Path, shard: ShardId, is_outline: bool) -> Result<Ve
         event_sequence: state.event_sequence(),
         acknowledged_event_sequence: acknowledged_sequence(&state),
         last_erasure_sequence: state.erased_buyers().last_sequence(),
+        last_loss_id: state.recovery().last_loss_id(),
         needs_journal: state.has(Feature::Journal),
         archive_files: state.archive_manifest().files().cloned().collect(),
         stock_lanes: state

@@ -1,12 +1,14 @@
 //! Repairs a replica's journal by fetching missing events from peers. Also answers such requests from peers
-//! ([`EventJournalCall`]).
+//! ([`EventJournalCall`]), and finds out whether a quorum may have lost the entries of some events.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use bytes::Bytes;
 use engine::EventBlock;
 use futures_util::future::join_all;
+use raft::log::Doubt;
 use raft::peer::{Error, PeerPool, PeerRefusal};
 use raft::types::NodeId;
 use tokio::sync::Semaphore;
@@ -41,6 +43,13 @@ pub(crate) enum JournalRequest {
     Fetch(SequenceRange, Reply<FetchResponse>),
     /// Requests the ranges of applied events that the replica lacks.
     Gaps(Reply<Vec<SequenceRange>>),
+    /// Requests the newest ranges of applied events that the replica holds. Releases up to 0.6.0 refuse this request
+    /// and the following ones.
+    Retained(Reply<Vec<SequenceRange>>),
+    /// See [`Journal::digest`](crate::storage::event_journal::Journal::digest).
+    Digest(SequenceRange, Reply<Option<u32>>),
+    /// Asks whether the replica's log is in doubt.
+    IsInDoubt(Reply<bool>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -79,7 +88,49 @@ pub(crate) async fn handle_call(replica: &Replica, body: &[u8]) -> Result<Bytes,
             journal.sync().await.map_err(PeerRefusal::failed)?;
             reply.with(&gaps)
         }
+        JournalRequest::Retained(reply) => {
+            let ranges = Vec::from_iter(store.index().retained());
+            reply.with(&ranges[ranges.len().saturating_sub(GAPS_MAX)..].to_vec())
+        }
+        JournalRequest::Digest(sequences, reply) => reply.with(&journal.digest(sequences).await),
+        JournalRequest::IsInDoubt(reply) => reply.with(&replica.log.doubt().is_some()),
     }
+}
+
+/// Notes a loss if a quorum of the voters is in doubt, because they may all have dropped the same committed entry. Call
+/// it once every voter has reported, and before the replica takes part in Raft again. The first replica that gets there
+/// then still finds the others in doubt. Returns `None` if it must be called again.
+pub(crate) async fn note_loss_if_quorum_is_in_doubt(replica: &Replica, peers: &PeerPool) -> Option<()> {
+    let journal = &replica.event_journal;
+    if replica.log.doubt() != Some(Doubt::VotesAndEntries) || journal.has_noted_loss_since_start() {
+        return Some(());
+    }
+
+    let own_id = *replica.raft.node_id();
+    let members = replica.membership.get();
+    let mut others = members.all_voters();
+    others.remove(&own_id);
+
+    let deadline = Instant::now() + GAPS_TIMEOUT;
+    let ask = |&node: &NodeId| {
+        EventJournalCall::ask(peers, node, replica.shard, JournalRequest::IsInDoubt, deadline)
+    };
+    let answers = join_all(others.iter().map(ask)).await;
+
+    let mut in_doubt = BTreeSet::from([own_id]);
+    for (&node, answer) in others.iter().zip(answers) {
+        match answer {
+            Ok(true) => in_doubt.extend([node]),
+            // An older release refuses. A node that cannot be reached has reported, or is no voter any more.
+            Ok(false) | Err(Error::Refused { .. } | Error::Unreachable { .. } | Error::NoAddress { .. }) => {}
+            Err(_) => return None,
+        }
+    }
+
+    if members.is_quorum(&in_doubt) {
+        journal.note_loss().await.ok()?;
+    }
+    Some(())
 }
 
 /// Returns whether `node` has every event of the shard that this node holds. Also returns true if `node` runs

@@ -6,6 +6,7 @@ pub mod delivery;
 pub mod file_repair;
 pub(crate) mod journal;
 pub(crate) mod lanes;
+pub(crate) mod losses;
 pub mod payments;
 pub mod provider_events;
 pub mod webhooks;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use engine::{ConsumerName, Event, EventBlock, ShardId, UnixMillis, codec};
+use engine::{ConsumerName, Event, EventBlock, Feature, ShardId, UnixMillis, codec};
 use raft::peer::PeerPool;
 
 use crate::cluster::journal_repair;
@@ -128,6 +128,15 @@ impl EventReader {
         let sequence = self.read_remote_journal(shard, RemoteRead::AppliedEventSequence).await?;
         self.remote_reads.require_event_sequence(shard, sequence);
         Ok(sequence)
+    }
+
+    /// Waits until the shard has recorded the losses that this node knows of, unless its rules cannot record them.
+    pub async fn wait_until_losses_are_recorded(&self, shard: ShardId) {
+        if let Some(replica) =
+            self.replicas.get(shard).filter(|replica| replica.stats.has(Feature::LossNotices))
+        {
+            replica.while_open(replica.event_journal.wait_until_losses_are_recorded()).await;
+        }
     }
 
     /// Reads consecutive events from `after + 1` up to at most `last_sequence`, about 1 MiB per call, for a

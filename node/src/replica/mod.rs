@@ -260,7 +260,7 @@ impl Replica {
         )
         .with_max_state_machine_version(deps.config.max_state_machine_version);
         let state_machine_dropped = shard_state_machine.dropped_token();
-        if let Err(error) = shard_state_machine.replay(shard_log.clone()).await {
+        if let Err(error) = shard_state_machine.replay(shard_log.clone(), deps.config.node).await {
             stop_actors_and_close_journal(shard, &inbox, &event_journal).await;
             return Err(Error::RaftStartup { shard, reason: error.to_string() });
         }

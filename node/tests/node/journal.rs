@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use engine::command::{AcknowledgeEvents, Cancel, Reserve};
+use engine::command::{AcknowledgeEvents, Cancel, RecordLoss, Reserve};
 use engine::{
     Command, CommandResult, Event, EventPayload, OrderId, ReservationId, ScopedIdempotencyKey, UnixMillis,
 };
@@ -449,5 +449,41 @@ async fn leader_with_an_unwritable_journal_transfers_leadership_and_loses_nothin
     wait_until("the events are written", async || is_stored(journal_stats(&cluster.nodes[&failing_node])))
         .await;
     cluster.wait_for_events(failing_node, &cluster.events().await).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn replica_that_learns_of_a_loss_from_a_snapshot_replaces_its_events() {
+    let mut other_history = JournalCluster::start(1, |_| {}).await;
+    let mut cluster = JournalCluster::start(3, |_| {}).await;
+    for cluster in [&other_history, &cluster] {
+        put_products(&cluster.nodes[&1], 0..5).await;
+    }
+    cluster.wait_for_events(3, &cluster.events().await).await;
+
+    // Node 3 has applied other events than the rest of the shard, at the same positions.
+    other_history.stop_node(1).await;
+    cluster.stop_node(3).await;
+    std::fs::remove_dir_all(cluster.journal_dir(3)).unwrap();
+    std::fs::rename(other_history.journal_dir(1), cluster.journal_dir(3)).unwrap();
+
+    cluster.submit(Command::RecordLoss(RecordLoss { id: 7, intact_through: 0 })).await;
+    let missed_index = shard_stats(&cluster.nodes[&1]).applied_index();
+    put_products(&cluster.nodes[&1], 5..10).await;
+    let events = cluster.events().await;
+    cluster.wait_for_events(2, &events).await;
+    cluster.snapshot_all().await;
+    wait_until("the entries that node 3 lacks are purged", async || {
+        let mut statuses = cluster.nodes.values().flat_map(|node| node.replicas.raft_group_statuses());
+        statuses.all(|(_, status)| status.purged_index > Some(missed_index))
+    })
+    .await;
+
+    cluster.start_node(3).await;
+    wait_until("node 3 has the snapshot", async || {
+        newest_event_sequence(&cluster.nodes[&3]) == events.len() as u64
+    })
+    .await;
+    cluster.wait_for_events(3, &events).await;
     cluster.stop().await;
 }

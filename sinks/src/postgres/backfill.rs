@@ -35,12 +35,14 @@ pub trait ReplicaReader: Sync {
     ) -> impl Future<Output = Result<Vec<ArchivedOrder>, Error>> + Send;
 }
 
-/// Backfills `shard`, and returns the sequence number of the last event that the copied rows reflect.
+/// Backfills `shard`, and returns the sequence number of the last event that the copied rows reflect. The stored rows
+/// of the events after `lost_after` stay current only if the shard still has their objects.
 pub(super) async fn run(
     database: &Database,
     writer: &WriterIdentity,
     shard: ShardId,
     omitted: &Omitted,
+    lost_after: Option<u64>,
     replica: &impl ReplicaReader,
 ) -> Result<u64, Error> {
     let transaction = database.begin().await?;
@@ -58,6 +60,10 @@ pub(super) async fn run(
     debug!(sink = writer.sink_name, %shard, "backfilling PostgreSQL");
 
     let backfill = Backfill { database, writer, shard, omitted, id: backfill_id };
+    if let Some(sequence) = lost_after {
+        backfill.disown_rows_after(sequence).await?;
+    }
+
     let snapshot = backfill.copy_archive(replica).await?;
     let sequence = snapshot.event_sequence();
     let erasures = snapshot.erased_buyers();
@@ -103,6 +109,29 @@ impl Backfill<'_> {
         let (transaction, _) = self.begin_transaction(sequence).await?;
         transaction.execute_all(statements).await?;
         transaction.commit().await
+    }
+
+    /// Gives the rows of the events after `sequence` another `cluster`, like the rows from before a restore. They then
+    /// count for no stock, and their sequence numbers do not keep a new event from replacing them.
+    async fn disown_rows_after(&self, sequence: u64) -> Result<(), Error> {
+        for table in ["products", "reservations", "orders", "refunds"] {
+            let update = Statement::new(format!(
+                "UPDATE flashsale.{table} SET cluster = cluster || '/lost' WHERE id IN (
+                    SELECT id FROM flashsale.{table} WHERE cluster = $1 AND shard = $2 AND sequence > $3
+                    LIMIT {ROWS_PER_SCAN}
+                ) RETURNING true"
+            ));
+            let update =
+                update.bind_text(&self.writer.cluster_name).bind_number(self.shard.0).bind_number(sequence);
+
+            let mut updated_count = ROWS_PER_SCAN;
+            while updated_count == ROWS_PER_SCAN {
+                let (transaction, _) = self.begin_transaction(sequence).await?;
+                updated_count = transaction.execute(&update).await?.len();
+                transaction.commit().await?;
+            }
+        }
+        Ok(())
     }
 
     /// Copies the archived orders, and returns a snapshot whose archive files have all been copied.

@@ -83,8 +83,19 @@ impl Sink {
         let is_full_replay = sequence == 0 && replay_count > 0;
         let schema = schema::lock_and_migrate(&transaction, is_full_replay).await?;
         writer.claim_schema(&transaction).await?;
-        let stored_cursor = ShardCursor::lock(&transaction, writer, shard).await?.unwrap_or_default();
-        stored_cursor.check_not_ahead_of(replica.snapshot().await?.event_sequence())?;
+        let mut stored_cursor = ShardCursor::lock(&transaction, writer, shard).await?.unwrap_or_default();
+
+        // The database may have rows of lost events, and its cursor may be past the notice of their loss.
+        let snapshot = replica.snapshot().await?;
+        let lost_after = snapshot.recovery().lost_after(sequence);
+        if let Some(intact_through) = lost_after {
+            stored_cursor.last_written_sequence = None;
+            stored_cursor.newest_sequence = stored_cursor.newest_sequence.min(intact_through);
+        }
+
+        stored_cursor.check_not_ahead_of(snapshot.event_sequence())?;
+        drop(snapshot);
+
         let resume_after = match stored_cursor.last_written_sequence {
             // The database is behind, because an operator skipped events or commits were lost. Backfill it.
             Some(applied) if applied < sequence => None,
@@ -103,7 +114,7 @@ impl Sink {
             Some(sequence) => Ok(sequence),
             None => {
                 let _permit = self.backfill_permits.acquire().await;
-                backfill::run(&self.database, writer, shard, &schema.omitted, replica).await
+                backfill::run(&self.database, writer, shard, &schema.omitted, lost_after, replica).await
             }
         }
     }

@@ -54,7 +54,9 @@ pub(super) fn statements_for_events(
             // Queues, waitlists and draws have no tables. If a waitlist or draw creates a reservation, that
             // reservation has its own event.
             EventPayload::Access(_) => {}
-            EventPayload::WaitCancellation(..) | EventPayload::ConfirmationRequest(_) => {}
+            EventPayload::WaitCancellation(..)
+            | EventPayload::ConfirmationRequest(_)
+            | EventPayload::Loss(_) => {}
         }
     }
 

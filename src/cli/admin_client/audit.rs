@@ -58,8 +58,8 @@ fn format_summary(report: &AuditReport) -> String {
     if !report.files_not_checked.is_empty() {
         let nodes = format_nodes(&report.files_not_checked);
         lines.push(format!(
-            "{nodes} did not finish checking the snapshots and the log; a later audit lists any damage on a node \
-             that runs 0.5.0 or later"
+            "{nodes} did not finish checking the snapshots, the log and the journal; a later audit lists any \
+             damage on a node that runs this release"
         ));
     }
 

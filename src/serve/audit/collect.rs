@@ -24,6 +24,8 @@ const RECOUNTS_MAX: u32 = 3;
 /// Time allowed for rereading lanes whose audits disagree because a stock transfer ran between the audits.
 const LANE_REREAD_TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENT_LANE_CHECKS_MAX: usize = 16;
+/// Reading whole journals can take minutes. The nodes remember what they have read, so the next audit gets further.
+const JOURNAL_COMPARISON_TIME: Duration = Duration::from_secs(2);
 
 /// Audits one product, or all products and the nodes' files.
 pub(crate) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport {
@@ -31,10 +33,14 @@ pub(crate) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport
         return audit_state(node, product).await;
     }
 
-    let (mut report, findings) = tokio::join!(audit_state(node, None), node.file_repair.check_all_nodes());
+    let (mut report, findings, (violations, mut unfinished_nodes)) =
+        tokio::join!(audit_state(node, None), node.file_repair.check_all_nodes(), compare_journals(node));
+    report.ok &= violations.is_empty();
+    report.violations.extend(violations);
+
     for (id, check) in findings {
-        if !check.is_complete && report.reached.contains(&id) {
-            report.files_not_checked.push(id);
+        if !check.is_complete {
+            unfinished_nodes.insert(id);
         }
         for file in check.files {
             let finding = format!("node {id}: {}", file.description);
@@ -48,7 +54,25 @@ pub(crate) async fn run(node: &Node, product: Option<&ProductId>) -> AuditReport
             }
         }
     }
+
+    unfinished_nodes.retain(|id| report.reached.contains(id));
+    report.files_not_checked.extend(unfinished_nodes);
     report
+}
+
+/// Returns the violations, and the nodes whose events were not all compared.
+async fn compare_journals(node: &Node) -> (Vec<String>, BTreeSet<u64>) {
+    let deadline = Instant::now() + JOURNAL_COMPARISON_TIME;
+    let comparisons = (0..node.config.shard_count)
+        .map(|shard| node.cluster_view.compare_journals(ShardId(shard), deadline));
+
+    let mut violations = Vec::new();
+    let mut unfinished_nodes = BTreeSet::new();
+    for comparison in join_all(comparisons).await {
+        violations.extend(comparison.violation);
+        unfinished_nodes.extend(comparison.unfinished_nodes);
+    }
+    (violations, unfinished_nodes)
 }
 
 async fn audit_state(node: &Node, product: Option<&ProductId>) -> AuditReport {

@@ -163,7 +163,8 @@ impl KafkaDestination {
             },
             EventPayload::Erasure(_)
             | EventPayload::WaitCancellation(..)
-            | EventPayload::ConfirmationRequest(_) => return None,
+            | EventPayload::ConfirmationRequest(_)
+            | EventPayload::Loss(_) => return None,
         };
 
         let time = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(event.occurred_at.0));

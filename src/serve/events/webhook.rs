@@ -56,8 +56,11 @@ impl EventDestination for WebhookDestination {
         start_position: ConsumerPosition,
         missed_count: u64,
     ) -> Result<bool, DeliveryError> {
-        // A re-created or restored cluster reuses positions.
-        let history = self.node.upgrade().and_then(|node| node.history_id());
+        // A re-created or restored cluster reuses positions, and so does a shard after a loss.
+        let history = self.node.upgrade().and_then(|node| match node.product_cache.last_loss_id(shard) {
+            0 => node.history_id(),
+            loss_id => Some(format!("{}-{loss_id:x}", node.history_id()?)),
+        });
         let history = history
             .ok_or_else(|| DeliveryError::Unreachable("this node is waiting for shard 0".to_owned()))?;
         let id = delivery_id(

@@ -5,6 +5,7 @@ mod rules_3;
 mod rules_4;
 mod rules_5;
 mod rules_6;
+mod rules_7;
 
 use std::fs;
 use std::panic::AssertUnwindSafe;
@@ -111,6 +112,7 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::RepeatedCheckouts => rules_6::repeated_checkouts(case).await,
         Feature::SelfHealing => rules_6::self_healing(case).await,
         Feature::SharedPayments => rules_6::shared_payments(case).await,
+        Feature::LossNotices => rules_7::loss_notices(case).await,
     }
 }
 

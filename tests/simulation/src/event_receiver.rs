@@ -51,7 +51,12 @@ impl EventReceiverSettings {
     }
 
     pub(crate) fn wants(self, event: &Event) -> bool {
-        self.has_own_cursors || !matches!(event.payload, EventPayload::Product(_) | EventPayload::Erasure(_))
+        match event.payload {
+            // It is reported as missed instead.
+            EventPayload::Loss(_) => false,
+            EventPayload::Product(_) | EventPayload::Erasure(_) => self.has_own_cursors,
+            _ => true,
+        }
     }
 
     fn consumer(self) -> Consumer {

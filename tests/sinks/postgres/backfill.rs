@@ -1,7 +1,7 @@
 //! Tests the backfill of the PostgreSQL sink. The sink normally writes a shard's events to a database. If it
 //! has missed events, it runs a backfill, which copies the shard's current state instead.
 
-use engine::command::Refund;
+use engine::command::{RecordLoss, Refund};
 use engine::{Command, RefundId};
 use sinks::postgres::Error;
 
@@ -133,4 +133,32 @@ async fn a_restored_cluster_takes_over_and_other_writers_are_refused() {
     shard.put_product("hat");
     assert_eq!(shard.deliver(&sink).await, Err(Error::CursorMoved));
     assert_error(shard.resume_delivery(&sink).await, &["taken over by the restored cluster restored"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn loss_replaces_the_rows_of_lost_events_although_the_database_is_ahead() {
+    let server = PostgresServer::start().await;
+    let ((mut before, sink), admin) = (start_shard_and_sink(&server).await, server.connect_as_admin().await);
+    let mut after = TestShard::new(0);
+    after.put_product("shoe");
+    for shard in [&mut before, &mut after] {
+        shard.buy("shoe", "ann");
+    }
+    let intact_through = after.events.len() as u64;
+    for buyer in ["bob", "ben", "bea"] {
+        before.buy("shoe", buyer);
+    }
+    before.deliver(&sink).await.expect("the orders are written");
+
+    // Cat's order gets the id of Bob's, and replaces its row.
+    after.buy("shoe", "cat");
+    assert_error(after.resume_delivery(&sink).await, &["newer events"]);
+    after.apply(Command::RecordLoss(RecordLoss { id: 7, intact_through }));
+    assert_eq!(after.resume_delivery(&sink).await, Ok(after.events.len() as u64));
+    after.deliver(&sink).await.expect("events follow the backfill");
+
+    let orders = "SELECT buyer_id, cluster FROM flashsale.orders ORDER BY 1";
+    assert_eq!(query_as_text(&admin, orders).await, "ann|main\nbea|main/lost\nben|main/lost\ncat|main");
+    assert_eq!(query_as_text(&admin, "SELECT sold FROM flashsale.stock").await, "4");
 }

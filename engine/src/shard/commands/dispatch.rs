@@ -65,6 +65,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::Access(command) => access::run_command(ctx, command),
         Command::SetCasRegister(cas_value) => set_cas_value::run(ctx, cas_value),
         Command::ResumeShard => recovery::resume(ctx),
+        Command::RecordLoss(command) => recovery::record_loss(ctx, *command),
         Command::SetSale(command) => sale_settings::set(ctx, command),
         Command::RequestWithdrawal(order, buyer) => request_withdrawal::run(ctx, *order, buyer.as_ref()),
         Command::SignIn(command) => sign_in::run(ctx, command),

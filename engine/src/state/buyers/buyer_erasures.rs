@@ -95,6 +95,7 @@ impl ErasedBuyers {
             EventPayload::WaitCancellation(_, buyer) => (buyer, &mut Metadata::default()),
             EventPayload::Product(_)
             | EventPayload::ConfirmationRequest(_)
+            | EventPayload::Loss(_)
             | EventPayload::Adjustment(_)
             | EventPayload::Refund(_)
             | EventPayload::Erasure(_) => return,

@@ -35,7 +35,8 @@ impl StockOracle {
                 | EventPayload::OrderCorrection(_)
                 | EventPayload::SaleCancellation(_)
                 | EventPayload::WaitCancellation(..)
-                | EventPayload::ConfirmationRequest(_) => {}
+                | EventPayload::ConfirmationRequest(_)
+                | EventPayload::Loss(_) => {}
                 EventPayload::Adjustment(view) => {
                     *self.adjustment_totals.entry(view.product.clone()).or_default() += view.delta
                 }

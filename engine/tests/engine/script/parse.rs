@@ -2,9 +2,9 @@
 
 use engine::command::{
     AbandonCheckout, AbandonPayment, AcknowledgeEvents, AdjustStock, Cancel, CasRegister, ChangeGroup,
-    ChangeStatus, ChangeStock, Checkout, Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct, Refund,
-    RefundLines, ReplayEvents, Reserve, ReturnUnits, SaveProduct, StatusChange, StockChange,
-    UpgradeStateMachine,
+    ChangeStatus, ChangeStock, Checkout, Confirm, GroupChange, InitShard, Pay, Purchase, PutProduct,
+    RecordLoss, Refund, RefundLines, ReplayEvents, Reserve, ReturnUnits, SaveProduct, StatusChange,
+    StockChange, UpgradeStateMachine,
 };
 use engine::lane::{LaneTransfer, LaneUsage, SharedProductState, SyncLane};
 use engine::operator::RecordedCommand;
@@ -90,6 +90,10 @@ fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: Unix
             Command::ReportLanes(product, vec![LaneUsage { lane, held, sold, stock_version }])
         }
         "resume-shard" => Command::ResumeShard,
+        "record-loss" => Command::RecordLoss(RecordLoss {
+            id: words.parse("an id"),
+            intact_through: words.parse("a number"),
+        }),
         "pause" => Command::PauseProduct(words.parse("a product")),
         "resume" => Command::ResumeProduct(words.parse("a product")),
         "archive" => Command::ArchiveProduct(words.parse("a product")),

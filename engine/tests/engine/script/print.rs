@@ -47,10 +47,17 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
             terms.sync_version, terms.product, *terms.cancellation_round
         ),
         ShardResponse::Recovery(recovery) => {
+            let losses = recovery.losses().iter().map(|loss| {
+                format!(
+                    ", loss {} after event {} in event {}",
+                    loss.id, loss.intact_through, loss.notice_sequence
+                )
+            });
             format!(
-                "{}, restore {:x}",
+                "{}, restore {:x}{}",
                 if recovery.is_paused { "paused" } else { "running" },
-                recovery.restore_id
+                recovery.restore_id,
+                String::from_iter(losses)
             )
         }
         ShardResponse::Access(view) => access::format_access(view),
@@ -114,6 +121,7 @@ pub(crate) fn format_event(event: &Event) -> String {
         EventPayload::ConfirmationRequest(order) => {
             format!("confirmation of {} requested", id_names::order_name(*order))
         }
+        EventPayload::Loss(id) => format!("loss {id}"),
         EventPayload::Erasure(buyer) => format!("erasure of {buyer}"),
         EventPayload::Access(event) => access::format_event(event),
     };

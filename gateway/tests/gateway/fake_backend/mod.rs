@@ -220,7 +220,8 @@ impl FakeBackend {
                 | EventPayload::Refund(_)
                 | EventPayload::Access(_)
                 | EventPayload::WaitCancellation(..)
-                | EventPayload::ConfirmationRequest(_) => {}
+                | EventPayload::ConfirmationRequest(_)
+                | EventPayload::Loss(_) => {}
             }
         }
         self.change_notify.notify_one();

@@ -204,6 +204,10 @@ impl ShardClient for FakeBackend {
         Ok(EventPage { after_sequence, events })
     }
 
+    async fn last_loss_id(&self, shard: ShardId) -> u32 {
+        self.state().shards[usize::from(shard.0)].recovery().last_loss_id()
+    }
+
     async fn stream_url_key(&self, shard: ShardId) -> Option<[u8; 32]> {
         Some([u8::try_from(shard.0).expect("shard id fits in u8"); 32])
     }

@@ -1,6 +1,6 @@
 //! Reads the next batch of a shard's stored events for delivery to a webhook, PostgreSQL or Kafka.
 
-use engine::{Event, ShardId, codec};
+use engine::{Event, EventPayload, ShardId, codec};
 
 use super::destination::EventDestination;
 use crate::reads::events::EventReader;
@@ -17,7 +17,7 @@ const READ_EVENTS_MAX: usize = 512;
 /// Consecutive events that come after the destination's cursor. The cursor marks how far delivery has got.
 #[derive(Debug, Default)]
 pub(super) struct PendingEvents {
-    /// The number of events between the cursor and `events` that are no longer stored.
+    /// The number of events between the cursor and `events` that are no longer stored, or announce a loss.
     pub(super) missed_count: u64,
     /// Consecutive events of all types.
     pub(super) events: Vec<Event>,
@@ -64,6 +64,19 @@ pub(super) async fn read_next_batch(
 
         let is_last_read = events.len() < limit;
         for event in events {
+            // The destination may have received events that the shard has lost. It must resynchronize as if it had
+            // missed some, so the notice counts as a missed event.
+            if matches!(event.payload, EventPayload::Loss(_)) {
+                if !batch.events.is_empty() {
+                    return batch;
+                }
+                batch.missed_count = event.sequence - cursor;
+                if event.sequence == last_sequence {
+                    return batch;
+                }
+                continue;
+            }
+
             batch_bytes += codec::encoded_len(&event);
             batch.wanted_count += usize::from(destination.wants(&event));
             let is_full = batch.wanted_count == wanted_max

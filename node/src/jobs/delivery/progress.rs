@@ -183,7 +183,7 @@ impl DeliveryProgress {
         // Warn only about a new range of missed events, not each time that the range grows during an outage.
         if counted_until <= start_position.cursor {
             let (webhook, sink, consumer_kind) = self.log_fields();
-            warn!(webhook, sink, %shard, missed = missed_count, "{consumer_kind} fell too far behind: events were dropped");
+            warn!(webhook, sink, %shard, missed = missed_count, "{consumer_kind} missed events: it fell too far behind, or the shard may have lost writes");
         }
     }
 

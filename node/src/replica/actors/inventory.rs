@@ -19,7 +19,9 @@ use crate::replica::access_tasks::AccessTaskPublisher;
 use crate::replica::change_notifications::changed_reservations;
 use crate::replica::lane_requests::LanesHandle;
 use crate::replica::payment_tasks::PaymentTaskQueue;
-use crate::replica::product_cache::{AccessUpdate, ProductCache, ReplicaUpdate, ShardSummary};
+use crate::replica::product_cache::{
+    AccessUpdate, ProductCache, ReplicaUpdate, ShardSummary, SummaryExtension,
+};
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::clock::poller::ClockPoller;
 use crate::replica::shard::core::ShardCore;
@@ -422,6 +424,7 @@ impl InventoryActor {
         let engine = self.core.engine_mut();
         let summary = ShardSummary {
             applied_index,
+            extension: SummaryExtension { last_loss_id: engine.recovery().last_loss_id() },
             event_sequence: engine.event_sequence(),
             alarms: engine.alarms(),
             restore_id: engine::OmittedIfDefault(engine.restore_id()),

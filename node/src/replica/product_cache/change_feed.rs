@@ -33,6 +33,7 @@ const RESERVATION_COLLECTION_PERIOD: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Default, Encode, Decode)]
 pub(crate) struct ShardSummary {
     pub(crate) applied_index: u64,
+    pub(crate) extension: SummaryExtension,
     pub(crate) event_sequence: u64,
     pub(crate) alarms: AlarmCounts,
     /// See [`engine::Shard::restore_id`]. Valid once `hash_key` is set.
@@ -40,6 +41,14 @@ pub(crate) struct ShardSummary {
     /// The shard's secret key for hashing, for example of idempotency keys. `None` until the shard is
     /// initialized.
     pub(crate) hash_key: Option<[u8; 16]>,
+}
+
+engine::extension! {
+    #[derive(Copy)]
+    pub(crate) struct SummaryExtension {
+        /// See [`engine::Recovery::last_loss_id`].
+        1 => pub(crate) last_loss_id: u32,
+    }
 }
 
 #[derive(Encode, Decode)]

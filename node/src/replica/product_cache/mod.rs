@@ -22,7 +22,7 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
 use self::change_feed::ShardChangeFeed;
-pub(crate) use self::change_feed::{ChangesPage, ChangesRequest, ShardSummary};
+pub(crate) use self::change_feed::{ChangesPage, ChangesRequest, ShardSummary, SummaryExtension};
 use self::entry::{CachedProduct, ShardProductPart};
 use self::obstacles::Obstacles;
 pub(crate) use self::obstacles::{AccessUpdate, RefusalKinds};
@@ -185,6 +185,11 @@ impl ProductCache {
     /// See [`engine::Shard::restore_id`].
     pub fn restore_id(&self, shard: ShardId) -> u64 {
         *self.summary(shard).restore_id
+    }
+
+    /// See [`engine::Recovery::last_loss_id`].
+    pub fn last_loss_id(&self, shard: ShardId) -> u32 {
+        self.summary(shard).extension.last_loss_id
     }
 
     /// Returns `name`, followed by `/` and a random id if `shard` was restored from a backup. Each restore

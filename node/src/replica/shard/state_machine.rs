@@ -1,6 +1,7 @@
 //! The openraft state machine. It passes committed entries to the shard's actor and waits until they are
 //! applied.
 
+use std::future::ready;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use openraft::storage::{
 use raft::io_throttle::IoThrottle;
 use raft::log::ShardLog;
 use raft::snapshot::{self, SnapshotFile, SnapshotStore, SnapshotWriter};
-use raft::types::{Entry, LogId, RaftTypes, SnapshotMeta, StoredMembership};
+use raft::types::{Entry, LogId, NodeId, RaftTypes, SnapshotMeta, StoredMembership};
 use raft::{blocking, fatal_exit};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -93,13 +94,55 @@ impl ShardStateMachine {
     }
 
     /// Applies the entries that were committed before a restart. openraft would load 64 at a time, whatever their
-    /// size.
-    pub(crate) async fn replay(&mut self, mut log: ShardLog) -> io::Result<()> {
-        let Some(committed) = log.read_committed().await? else { return Ok(()) };
-        let first_index = self.last_applied.map_or(0, |applied| applied.index + 1);
+    /// size. Then makes the journal end where the state does.
+    pub(crate) async fn replay(&mut self, mut log: ShardLog, own_id: NodeId) -> io::Result<()> {
+        if let Some(committed) = log.read_committed().await? {
+            let entries = log.entries_stream(self.next_index()..=committed.index).await;
+            self.apply(entries.map_ok(|entry| (entry, None)).boxed()).await?;
+        }
 
-        let entries = log.entries_stream(first_index..=committed.index).await;
-        self.apply(entries.map_ok(|entry| (entry, None)).boxed()).await
+        // A sole voter leads as soon as openraft starts, so it must note its loss before that.
+        let has_loss = log.doubt().is_some() && self.membership.membership().voter_ids().eq([own_id]);
+        if has_loss {
+            self.replay_rest_as_sole_voter(&mut log).await?;
+        }
+
+        self.discard_stale_events().await?;
+        if has_loss {
+            self.event_journal.note_loss().await?;
+        }
+        Ok(())
+    }
+
+    fn next_index(&self) -> u64 {
+        self.last_applied.map_or(0, |applied| applied.index + 1)
+    }
+
+    /// Applies the entries after the stored commit index, which lags. Otherwise their events would count as lost, and
+    /// every torn write would make the feed's readers resynchronize.
+    async fn replay_rest_as_sole_voter(&mut self, log: &mut ShardLog) -> io::Result<()> {
+        let Some(last) = log.get_log_state().await?.last_log_id else { return Ok(()) };
+
+        // The sole voter is a quorum, but only until the membership changes.
+        let is_committed = |entry: &Entry| ready(Ok(!matches!(entry.payload, EntryPayload::Membership(_))));
+        let entries = log.entries_stream(self.next_index()..=last.index).await.try_take_while(is_committed);
+        self.apply(entries.map_ok(|entry| (entry, None)).boxed()).await?;
+        log.save_committed(self.last_applied).await
+    }
+
+    async fn discard_stale_events(&self) -> io::Result<()> {
+        let losses = self.inbox.inspect(|core| core.engine().recovery().losses().to_vec()).await;
+        // The node may have crashed after it stored a leader's snapshot, and before it installed it.
+        let had_lost = self.event_journal.discard_lost(losses.ok_or_else(actor_stopped_error)?).await?;
+        let had_unapplied = self.event_journal.discard_unapplied().await?;
+        if !had_lost && !had_unapplied {
+            return Ok(());
+        }
+
+        // The engine skips the events that the journal had at the last apply, so it must look again.
+        let (done_sender, applied) = oneshot::channel();
+        self.inbox.push_work(InternalWork::Committed { entries: Vec::new(), payload_bytes: 0, done_sender });
+        applied.await.map_err(|_| actor_stopped_error())
     }
 
     async fn apply_pending(&mut self, pending: &mut Vec<PendingEntry>, payload_bytes: u64) -> io::Result<()> {
@@ -230,6 +273,8 @@ impl RaftStateMachine<RaftTypes> for ShardStateMachine {
         let snapshot_bytes = snapshot.file_size();
         let shard_state =
             blocking::run(move || load_snapshot(shard, &snapshot, max_state_machine_version)).await??;
+        self.event_journal.discard_lost(shard_state.recovery().losses().to_vec()).await?;
+
         let (installed_tx, installed_rx) = oneshot::channel();
         self.inbox.push_work(InternalWork::InstallSnapshot {
             state: Box::new(shard_state),

@@ -36,6 +36,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Approximate size of the result of [`Journal::read_blocks`].
 const READ_BYTES_TARGET: usize = 1 << 20;
 
+/// The number of events in a digest. The journal remembers the digests of whole chunks, so that each audit gets further.
+pub(crate) const DIGEST_CHUNK_EVENTS: u64 = 4_096;
+
 /// One shard's journal on this node. Clones refer to the same journal.
 #[derive(Clone)]
 pub(crate) struct Journal {
@@ -175,6 +178,37 @@ impl Journal {
             Ok(blocks.iter().filter_map(|block| block.slice(&sequences)).collect())
         };
         self.run_blocking(read).await.map_err(|_| JournalReadError::Unavailable)?
+    }
+
+    /// Returns a checksum of the ids of the events in `sequences`, or `None` unless all are readable. The payloads are
+    /// left out, because a backup redacts them, and releases add fields to them.
+    pub(crate) async fn digest(&self, sequences: SequenceRange) -> Option<u32> {
+        let (first, last) = sequences.into_inner();
+        let count = last.checked_sub(first)?.checked_add(1).filter(|&count| count <= DIGEST_CHUNK_EVENTS)?;
+        let removal_count = self.store.index().removal_count;
+        if let Some(&digest) = self.store.index().digests.get(&(first, last)) {
+            return Some(digest);
+        }
+
+        let mut digest = 0;
+        let mut next = first;
+        while next <= last {
+            let blocks = self.read_blocks(self.applied_range(next.checked_sub(1)?, last)).await.ok()?;
+            next = blocks.last()?.last_sequence() + 1;
+            let add = move |store: &JournalStore| {
+                let mut events = blocks.iter().flat_map(|block| block.events_after(0));
+                events.try_fold(digest, |digest, event| {
+                    Some(crc32c::crc32c_append(digest, &event.ok()?.id(store.shard).0))
+                })
+            };
+            digest = self.run_blocking(add).await.ok()??;
+        }
+
+        let mut index = self.store.index();
+        if count == DIGEST_CHUNK_EVENTS && index.removal_count == removal_count {
+            index.digests.insert((first, last), digest);
+        }
+        Some(digest)
     }
 
     /// Like `EventReader::read_events`, but does not redact buyers whose personal data has been erased.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use engine::EventBlock;
 
-use super::segment::Segment;
+use super::segment::{self, Segment};
 use super::sequence_ranges::{RangeSet, SequenceRange};
 use super::{EVENT_FEED_CONSUMER, JournalReadError, JournalStats};
 
@@ -50,6 +50,10 @@ pub(crate) struct JournalIndex {
     pub(crate) lost_events: RangeSet,
     pub(super) damaged_segment_count: u64,
     pub(crate) is_write_failing: bool,
+    /// The audit's digests of stored events, by their first and last sequence number.
+    pub(super) digests: BTreeMap<(u64, u64), u32>,
+    /// Counts the removals after which other events may take the same places.
+    pub(super) removal_count: u64,
     /// Segments by their first sequence number.
     segments: BTreeMap<u64, Segment>,
     /// Blocks of events that are not synced to disk yet, by their first sequence number.
@@ -135,6 +139,29 @@ impl JournalIndex {
     pub(super) fn remove_segment(&mut self, segment: &Segment) {
         self.segments.remove(&segment.first_sequence);
         self.stored_events.remove(&segment.sequence_range());
+        self.digests.clear();
+        self.removal_count += 1;
+    }
+
+    /// Removes the queued events after `sequence`.
+    pub(super) fn dequeue_after(&mut self, sequence: u64) {
+        let mut blocks = self.queued_blocks();
+        blocks.retain(|block| block.last_sequence() > sequence);
+        for block in blocks {
+            let sequences = block.first_sequence..=block.last_sequence();
+            self.stored_events.remove(&sequences);
+            self.dequeue(sequences);
+            if let Some(kept) = segment::cut_after(Arc::unwrap_or_clone(block), sequence) {
+                self.push(kept);
+            }
+        }
+        self.digests.clear();
+        self.removal_count += 1;
+    }
+
+    /// Iterates over the ranges of applied events that the journal holds.
+    pub(crate) fn retained(&self) -> impl Iterator<Item = SequenceRange> {
+        self.stored_events.overlaps(1..=self.watermarks.last_applied)
     }
 
     /// Drops the segments that end at or before `sequence`, and all events older than those segments. Returns
@@ -147,6 +174,7 @@ impl JournalIndex {
             self.dequeue(0..=self.retention_floor);
             self.stored_events.remove(&(0..=self.retention_floor));
             self.lost_events.remove(&(0..=self.retention_floor));
+            self.digests.retain(|&(first, _), _| first > self.retention_floor);
         }
         dropped
     }

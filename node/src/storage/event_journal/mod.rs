@@ -7,6 +7,7 @@
 pub mod backup_files;
 mod handle;
 pub(crate) mod index;
+mod losses;
 pub(crate) mod retention;
 pub(crate) mod salvage;
 mod segment;
@@ -23,7 +24,7 @@ use bincode::{Decode, Encode};
 use engine::ShardId;
 use raft::disk::Disk;
 
-pub(crate) use self::handle::Journal;
+pub(crate) use self::handle::{DIGEST_CHUNK_EVENTS, Journal};
 
 /// Name of the built-in event consumer for `GET /v1/events`. A shard writes events to its journal only while
 /// it has a consumer, so this one exists to keep the journal written. It never acknowledges events.

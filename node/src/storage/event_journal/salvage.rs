@@ -14,7 +14,8 @@ use super::store::{FLOOR_SUFFIX, JournalStore, journal_dir};
 use crate::storage::event_journal::backup_files::{acknowledged_sequence, redact_blocks};
 
 /// Writes the events of `state` to `out`, without erased buyers. `replayed` has its newest events, and `dirs`
-/// the others. Returns how many undelivered events were not found.
+/// the others. The first directory that has an event counts, because an outdated replica may have a lost event in its
+/// place. Returns how many undelivered events were not found.
 pub(crate) fn merge(state: &Shard, replayed: Vec<EventBlock>, dirs: &[&Path], out: &Path) -> io::Result<u64> {
     let shard = state.id();
     let erasures = state.erased_buyers();
@@ -22,18 +23,18 @@ pub(crate) fn merge(state: &Shard, replayed: Vec<EventBlock>, dirs: &[&Path], ou
     let in_file = |path: &Path, error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
 
     let mut files = Vec::new();
-    for dir in dirs.iter().map(|dir| journal_dir(dir, shard)) {
+    for (rank, dir) in dirs.iter().map(|dir| journal_dir(dir, shard)).enumerate() {
         let names = none_if_data_lost(ReadOnlyDisk.list(&dir)).map_err(|error| in_file(&dir, error))?;
         for name in names.iter().flatten().filter(|name| !name.ends_with(FLOOR_SUFFIX)) {
             let first = name.split(['-', '.']).next().and_then(|first| first.parse::<u64>().ok());
-            files
-                .extend(first.filter(|first| (1..=stored_through).contains(first)).zip(Some(dir.join(name))));
+            let first = first.filter(|first| (1..=stored_through).contains(first));
+            files.extend(first.map(|first| (rank, first, dir.join(name))));
         }
     }
-    files.sort_by_key(|&(first, _)| first);
+    files.sort();
 
     let store = JournalStore::open(Arc::new(RealDisk), out, shard, SEGMENT_BYTES_MAX)?;
-    store.set_initial_floor(files.first().map_or(stored_through, |(first, _)| first - 1))?;
+    store.set_initial_floor(files.iter().map(|(_, first, _)| first - 1).min().unwrap_or(stored_through))?;
 
     let mut written = RangeSet::default();
     let mut write = |blocks: Vec<EventBlock>, through: u64| {
@@ -51,9 +52,9 @@ pub(crate) fn merge(state: &Shard, replayed: Vec<EventBlock>, dirs: &[&Path], ou
         store.flush()
     };
 
-    for (_, path) in files {
+    for (_, _, path) in files {
         let blocks =
-            ReadOnlyDisk.open(&path).and_then(|file| SegmentReader::new(shard, file)?.intact_blocks());
+            ReadOnlyDisk.open(&path).and_then(|file| SegmentReader::new(shard, file)?.intact_blocks(&path));
         write(blocks.map_err(|error| in_file(&path, error))?, stored_through)?;
     }
     write(replayed, state.event_sequence())?;

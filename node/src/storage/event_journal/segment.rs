@@ -14,9 +14,11 @@
 //! | 4 | CRC-32C of the shard id and the preceding fields |
 //!
 //! A sealed segment is no longer written to, and its file name includes the sequence number of its last
-//! event. Bytes after that event are left from a failed or interrupted write, and are ignored.
+//! event. Whatever follows that event, even in the same frame, is left from a failed or interrupted write or was
+//! discarded, and is ignored.
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use engine::{EventBlock, ShardId, UnixMillis};
@@ -26,6 +28,7 @@ use super::sequence_ranges::SequenceRange;
 
 /// The magic bytes and the format version.
 pub(super) const FILE_HEADER: &[u8; 12] = b"FLASHJNL\x01\0\0\0";
+pub(super) const DAMAGED_SUFFIX: &str = ".damaged";
 const FRAME_HEADER_BYTES: usize = 32;
 /// Size up to which small event blocks are merged into one frame. It is limited because every read loads a
 /// whole frame.
@@ -120,6 +123,11 @@ pub(super) fn count_fitting_blocks(blocks: &[Arc<EventBlock>], bytes_max: usize)
     1 + fitting.count()
 }
 
+/// Returns the events of `block` up to `last_sequence`, if there are any.
+pub(super) fn cut_after(block: EventBlock, last_sequence: u64) -> Option<EventBlock> {
+    if block.last_sequence() <= last_sequence { Some(block) } else { block.slice(&(0..=last_sequence)) }
+}
+
 fn header_crc(shard: ShardId, header: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&shard.0.to_le_bytes()), &header[..28])
 }
@@ -190,15 +198,23 @@ impl SegmentReader {
             }
             frames.push(frame);
         }
-        self.read_block(&frames[frames.partition_point(|frame| frame.end_sequence() <= sequence)])
+        let block =
+            self.read_block(&frames[frames.partition_point(|frame| frame.end_sequence() <= sequence)])?;
+        Ok(cut_after(block, segment.last_sequence).expect("the block and the segment have the event"))
     }
 
-    /// Reads every intact block up to the first damaged frame header.
-    pub(super) fn intact_blocks(&self) -> io::Result<Vec<EventBlock>> {
+    /// Reads every intact block up to the first damaged frame header. `path` is the file's, and says where a sealed
+    /// segment ends.
+    pub(super) fn intact_blocks(&self, path: &Path) -> io::Result<Vec<EventBlock>> {
+        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let sealed = Segment::from_sealed_name(name.trim_end_matches(DAMAGED_SUFFIX));
+        let last_sequence = sealed.map_or(u64::MAX, |segment| segment.last_sequence);
+
         let mut blocks = Vec::new();
         let mut offset = FILE_HEADER.len() as u64;
         while let Some(frame) = none_if_data_lost(self.read_frame_header(offset))? {
-            blocks.extend(none_if_data_lost(self.read_block(&frame))?);
+            let block = none_if_data_lost(self.read_block(&frame))?;
+            blocks.extend(block.and_then(|block| cut_after(block, last_sequence)));
             offset = frame.end_offset();
         }
         Ok(blocks)

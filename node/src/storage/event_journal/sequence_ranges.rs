@@ -35,6 +35,13 @@ impl RangeSet {
         (!common.is_empty()).then_some(common)
     }
 
+    /// Iterates over the parts of `within` that are in the set.
+    pub(super) fn overlaps(&self, within: SequenceRange) -> impl Iterator<Item = SequenceRange> {
+        let (first, last) = within.into_inner();
+        let parts = self.0.iter().map(move |range| first.max(*range.start())..=last.min(*range.end()));
+        parts.filter(|part| !part.is_empty())
+    }
+
     /// Iterates over the parts of `within` that are not in the set.
     pub(crate) fn gaps(&self, within: SequenceRange) -> impl Iterator<Item = SequenceRange> {
         let (first, last) = within.into_inner();

@@ -4,7 +4,8 @@
 //!
 //! - segment files, which contain the events;
 //! - damaged segment files, until their intact events have been written to new segments;
-//! - one empty marker file, whose name is the retention floor.
+//! - one empty marker file, whose name is the retention floor;
+//! - an empty file for each [loss](super::losses) that the shard has yet to record.
 //!
 //! The retention floor is the sequence number up to which events were deleted. Raising it only renames the
 //! marker file, which needs no free disk space.
@@ -17,16 +18,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine::{DurationMillis, EventBlock, ShardId};
 use raft::disk::Disk;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tracing::{error, info, warn};
 
 use super::JournalReadError;
 use super::handle::FLUSH_THRESHOLD_BYTES;
 use super::index::{EventLocation, JournalIndex};
-use super::segment::{self, FILE_HEADER, FrameIndex, Segment, SegmentReader, SegmentStatus};
+use super::losses::Losses;
+use super::segment::{self, DAMAGED_SUFFIX, FILE_HEADER, FrameIndex, Segment, SegmentReader, SegmentStatus};
 use super::sequence_ranges::SequenceRange;
 
-const DAMAGED_SUFFIX: &str = ".damaged";
 pub(super) const FLOOR_SUFFIX: &str = ".floor";
 /// Maximum time span of a segment's events. Retention drops whole segments, so an event can outlive its
 /// maximum age by this much.
@@ -57,6 +58,7 @@ pub(crate) struct JournalStore {
     pub(crate) flush_needed: Notify,
     /// Notified when events should be requested from peers.
     pub(crate) repair_needed: Notify,
+    pub(super) losses: watch::Sender<Losses>,
 }
 
 #[derive(Default)]
@@ -86,6 +88,7 @@ impl JournalStore {
             frame_indexes: Mutex::default(),
             flush_needed: Notify::new(),
             repair_needed: Notify::new(),
+            losses: watch::Sender::default(),
         };
         store.recover().map_err(|error| {
             io::Error::new(
@@ -101,6 +104,8 @@ impl JournalStore {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             names => names?,
         };
+
+        self.losses.send_replace(Losses::from_file_names(&names));
 
         let mut files = lock(&self.file_state);
         // Names are sorted, so the highest floor comes last.
@@ -143,7 +148,7 @@ impl JournalStore {
         file.drop_cache()?;
         let file_bytes = file.len()?;
         let reader = SegmentReader::new(self.shard, file)?;
-        let blocks = reader.intact_blocks()?;
+        let blocks = reader.intact_blocks(path)?;
         let (Some(first), Some(last)) = (blocks.first(), blocks.last()) else { return Ok(None) };
         let segment = Segment {
             first_sequence: first.first_sequence,
@@ -199,7 +204,7 @@ impl JournalStore {
     }
 
     fn intact_blocks(&self, path: &Path) -> io::Result<Vec<EventBlock>> {
-        let blocks = self.open_reader(path).and_then(|reader| reader.intact_blocks());
+        let blocks = self.open_reader(path).and_then(|reader| reader.intact_blocks(path));
         Ok(segment::none_if_data_lost(blocks)?.unwrap_or_default())
     }
 
@@ -362,6 +367,65 @@ impl JournalStore {
                 result.and(segment::none_if_data_lost(self.disk.remove(&self.path_of(segment))).map(drop));
         }
         result.and(self.disk.sync_dir(&self.dir))
+    }
+
+    /// Durably removes the events after `sequence`, so that others can take their places. Returns whether there were
+    /// any. It only renames and removes segments, so it works on a full disk, and can be repeated after a crash.
+    pub(super) fn discard_after(&self, sequence: u64) -> io::Result<bool> {
+        let mut files = self.lock_files()?;
+        let is_floor_later = self.index().retention_floor > sequence;
+        if !is_floor_later && self.index().first_stored(&(sequence + 1..=u64::MAX)).is_none() {
+            return Ok(false);
+        }
+
+        self.index().dequeue_after(sequence);
+        // The next start would queue the events of a damaged file again.
+        if !files.damaged_paths.is_empty() {
+            self.write_queued_blocks(&mut files)?;
+            self.disk.sync_dir(&self.dir)?;
+        }
+
+        // Go from the newest to the oldest, so that a crash leaves no hole that could pass for a clean end.
+        let mut segments = Vec::from_iter(self.index().segments().rev().copied());
+        segments.retain(|segment| segment.last_sequence > sequence);
+        for segment in segments {
+            let path = self.path_of(&segment);
+            let kept = Segment { last_sequence: sequence, status: SegmentStatus::Sealed, ..segment };
+            let is_kept = segment.first_sequence <= sequence;
+            let changed =
+                if is_kept { self.disk.rename(&path, &self.path_of(&kept)) } else { self.disk.remove(&path) };
+            changed
+                .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })?;
+            self.disk.sync_dir(&self.dir)?;
+
+            let mut index = self.index();
+            index.remove_segment(&segment);
+            if is_kept {
+                index.put_segment(kept);
+            }
+        }
+        lock(&self.frame_indexes).clear();
+
+        if is_floor_later {
+            self.index().retention_floor = sequence;
+            self.save_floor(&mut files, sequence)?;
+        }
+        debug_assert!(self.index().stored_through(sequence) == sequence, "the next event will be stored");
+        Ok(true)
+    }
+
+    /// Durably creates an empty file in the journal's directory.
+    pub(super) fn create_marker(&self, name: &str) -> io::Result<()> {
+        let _files = self.lock_files()?;
+        self.disk.create_dir(&self.dir)?;
+        self.disk.create(&self.dir.join(name))?;
+        self.disk.sync_dir(&self.dir)
+    }
+
+    pub(super) fn remove_marker(&self, name: &str) -> io::Result<()> {
+        let _files = self.lock_files()?;
+        self.disk.remove(&self.dir.join(name))?;
+        self.disk.sync_dir(&self.dir)
     }
 
     /// Sets the retention floor of an empty journal, so that its first event is `floor + 1`.

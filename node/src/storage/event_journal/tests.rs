@@ -388,3 +388,101 @@ fn retention_drops_acknowledged_segments_first() {
     let stats = journals[1].0.store.index().stats();
     assert_eq!(stats.unacknowledged_bytes, segment_bytes * 20 / 30);
 }
+
+/// Returns the event that takes the place of `event(sequence)` after a loss.
+fn other_event(sequence: u64) -> Event {
+    Event { occurred_at: UnixMillis(999_000), ..event(sequence) }
+}
+
+fn stored_events(store: &JournalStore, sequences: SequenceRange) -> Vec<Event> {
+    let blocks = store.read(&sequences, usize::MAX).unwrap();
+    blocks.iter().flat_map(|block| block.events_after(sequences.start() - 1)).map(Result::unwrap).collect()
+}
+
+#[test]
+fn discarded_events_never_return_wherever_the_power_fails() {
+    for (operation_count, is_damaged) in (0..60).flat_map(|count| [(count, false), (count, true)]) {
+        let disk = SimDisk::new();
+        let mut store = store_with_events(&disk, 200);
+        if is_damaged {
+            // The file is set aside, and its intact events are only queued.
+            disk.flip_bit(&files_with_suffix(&disk, ".events")[1], 0, 0);
+            assert_all_readable(&store, 1..=200);
+            assert_eq!(files_with_suffix(&disk, ".damaged").len(), 1);
+        }
+
+        disk.cut_power_after(operation_count);
+        let is_finished = store.discard_after(75).is_ok();
+        assert!(is_finished || operation_count < 59, "the last run finishes");
+        disk.crash(operation_count);
+        store = open_store(&disk);
+        assert!(!store.discard_after(75).unwrap() || !is_finished, "a finished discard is durable");
+
+        store.index().enqueue(block_of((76..=90).map(other_event)));
+        store.flush().unwrap();
+        disk.crash(0);
+        let expected = Vec::from_iter((1..=75).map(event).chain((76..=90).map(other_event)));
+        assert_eq!(stored_events(&open_store(&disk), 1..=200), expected);
+    }
+}
+
+#[test]
+fn damage_does_not_bring_back_the_discarded_part_of_a_frame() {
+    let disk = SimDisk::new();
+    let store = store_with_events(&disk, 30);
+    disk.set_capacity(Some(0));
+    assert!(store.discard_after(15).unwrap());
+
+    disk.flip_bit(&files_with_suffix(&disk, ".events")[0], 0, 0);
+    assert_all_readable(&store, 1..=15);
+    assert_eq!(store.index().first_stored(&(16..=30)), None);
+}
+
+#[test]
+fn events_are_stored_again_in_the_places_of_lost_ones_that_were_dropped() {
+    let disk = SimDisk::new();
+    let store = store_with_events(&disk, 100);
+    store.drop_through(100).unwrap();
+    assert!(store.discard_after(95).unwrap());
+
+    disk.crash(0);
+    let store = open_store(&disk);
+    store.index().enqueue(block_of([other_event(96)]));
+    assert_eq!(stored_events(&store, 96..=96), [other_event(96)]);
+}
+
+#[tokio::test]
+async fn only_a_journal_without_the_notice_of_a_loss_discards_events() {
+    let loss = engine::types::recovery::Loss { id: 7, intact_through: 12, notice_sequence: 21 };
+    let notice = Event { payload: EventPayload::Loss(7), ..event(21) };
+    let cases = [(None, 12), (Some(event(21)), 12), (Some(notice), 21), (Some(event(22)), 22)];
+
+    for (next_event, expected_end) in cases {
+        let journal = Journal::new(store_with_events(&SimDisk::new(), 20), 1);
+        if let Some(event) = next_event {
+            journal.store.index().enqueue(block_of([event]));
+        }
+        journal.store.index().watermarks.last_applied = 99;
+
+        journal.discard_lost(vec![loss]).await.unwrap();
+        assert_eq!(journal.store.index().retained().last().map(|range| *range.end()), Some(expected_end));
+    }
+}
+
+#[tokio::test]
+async fn noted_loss_outlasts_a_crash_until_it_is_recorded() {
+    let disk = SimDisk::new();
+    let journal = Journal::new(store_with_events(&disk, 20), 1);
+    journal.discard_unapplied().await.unwrap();
+    journal.note_loss().await.unwrap();
+    let loss = journal.next_unrecorded_loss().await;
+    assert_eq!(loss.intact_through, 20);
+
+    disk.crash(0);
+    let journal = Journal::new(open_store(&disk), 1);
+    assert_eq!(journal.next_unrecorded_loss().now_or_never(), Some(loss));
+    journal.forget_loss(loss).await;
+
+    disk.crash(0);
+    assert_eq!(Journal::new(open_store(&disk), 1).next_unrecorded_loss().now_or_never(), None);
+}

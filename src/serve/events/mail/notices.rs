@@ -129,7 +129,7 @@ impl Notifier {
         }
 
         // The cluster that made the backup has mailed its own events.
-        let is_history = *event.restore_id != node.product_cache.restore_id(shard);
+        let is_history = event.predates_restore(node.product_cache.restore_id(shard));
         let notice = if is_history {
             None
         } else {

@@ -145,6 +145,7 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         Command::CancelSale(_) => "sales cancelled",
         Command::AdvanceProviderCursor(..) => "event polls with new events",
         Command::ReplayEvents(_) => "replays",
+        Command::RecordLoss(_) => "losses recorded",
         Command::ArchiveOrders(_) => "archive files written",
         Command::RestoreOrder(restore) if restore.order.buyer().is_erased() => "archived orders erased",
         Command::RestoreOrder(_) => "archived orders restored",

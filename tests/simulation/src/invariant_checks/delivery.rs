@@ -80,7 +80,10 @@ impl DeliveryCheck {
         } else {
             reference.state().journal_start_cursor()
         };
-        if batch.missed_count > 0 && (replay_count == 0 || start_cursor > missable_sequence_max) {
+        // The notice of a loss counts as missed for every receiver.
+        let missed = reference.events_after(cursor).iter().take_while(|event| event.sequence <= start_cursor);
+        let mut missed = missed.filter(|event| !matches!(event.payload, engine::EventPayload::Loss(_)));
+        if missed.any(|event| replay_count == 0 || event.sequence > missable_sequence_max) {
             return Err(format!("{} events were missed", batch.missed_count));
         }
         let last_sequence = start_cursor + batch.events.len() as u64;

@@ -90,7 +90,7 @@ impl ModelShard {
             Command::InitShard(_) | Command::ResumeShard => {}
             Command::UpgradeStateMachine(upgrade) => {
                 refusals.add_if(
-                    !(self.active_state_machine_version()..=6).contains(&upgrade.version),
+                    !(self.active_state_machine_version()..=7).contains(&upgrade.version),
                     Refusal::Invalid(engine::InvalidField::StateMachineVersion),
                 );
             }
@@ -229,6 +229,7 @@ impl ModelShard {
         self.is_state_machine_v4 |= version >= 4;
         self.is_state_machine_v5 |= version >= 5;
         self.is_state_machine_v6 |= version >= 6;
+        self.is_state_machine_v7 |= version >= 7;
         if version >= 2 && !self.is_state_machine_v2 {
             let attempts = self.reservations.values().flat_map(|record| &record.payment_attempts);
             self.edge_cases.extend(attempts.map(|payment| format!("activation: {:?}", payment.stage)));

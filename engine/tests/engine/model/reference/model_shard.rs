@@ -20,6 +20,7 @@ pub(crate) struct ModelShard {
     pub(crate) is_state_machine_v4: bool,
     pub(crate) is_state_machine_v5: bool,
     pub(crate) is_state_machine_v6: bool,
+    pub(crate) is_state_machine_v7: bool,
     /// Whether the shard was restored, and waits for the operator to resume it.
     pub(crate) is_paused: bool,
     pub(crate) now: UnixMillis,
@@ -54,6 +55,7 @@ impl ModelShard {
             self.is_state_machine_v4,
             self.is_state_machine_v5,
             self.is_state_machine_v6,
+            self.is_state_machine_v7,
         ];
         1 + upgrades.into_iter().map(u16::from).sum::<u16>()
     }
