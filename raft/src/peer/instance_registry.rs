@@ -221,6 +221,10 @@ impl PeerRegistry {
         self.0.data.borrow().instances.get(&node).copied().filter(|&id| id != CONFLICTING_INSTANCES)
     }
 
+    pub fn registered_nodes(&self) -> BTreeSet<NodeId> {
+        self.0.data.borrow().instances.keys().copied().collect()
+    }
+
     /// Returns the registry with which the peer `rejoining` starts again. `own_id` is this node's id.
     pub fn copy_for(&self, rejoining: NodeId, own_id: NodeId) -> RegistryData {
         let mut data = self.0.data.borrow().clone();

@@ -20,7 +20,7 @@ use crate::blocking::lock;
 use crate::fatal_exit::abort_on_panic;
 use crate::peer::stream::FrameBody;
 use crate::peer::{CallKind, Error, FrameKind, Options, PeerRegistry, TrafficCounters, wire};
-use crate::types::{LogId, NodeId, Vote};
+use crate::types::{LeaderId, LogId, NodeId, RaftTypes, Vote};
 
 /// Shared pool with one connection per peer, opened on first use and maintained from then on.
 #[derive(Debug, Clone)]
@@ -283,12 +283,35 @@ impl PeerPool {
         shard: u16,
         deadline: Instant,
     ) -> Result<(Vote, Option<LogId>), Error> {
-        let body = wire::encode(&wire::VoteRequest::probe(self.options().node));
+        // A node that once deleted a replica does not respond to an older log, so claim the newest possible one.
+        let newest = LogId { leader_id: LeaderId { term: u64::MAX, node_id: self.options().node }, index: 0 };
+        let response = self.probe(node, shard, Some(newest), deadline).await?;
+        Ok((response.vote, response.last_log_id))
+    }
+
+    /// Fails if `node` would refuse its vote to a log that ends at `last_log_id`, because it once had a newer one.
+    pub async fn check_log_is_acceptable(
+        &self,
+        node: NodeId,
+        shard: u16,
+        last_log_id: Option<LogId>,
+        deadline: Instant,
+    ) -> Result<(), Error> {
+        self.probe(node, shard, last_log_id, deadline).await.map(drop)
+    }
+
+    async fn probe(
+        &self,
+        node: NodeId,
+        shard: u16,
+        last_log_id: Option<LogId>,
+        deadline: Instant,
+    ) -> Result<VoteResponse<RaftTypes>, Error> {
+        let body = wire::encode(&wire::VoteRequest::probe(self.options().node, last_log_id));
         let request = OutgoingRequest { kind: FrameKind::PreVote, shard, body, deadline };
 
         let body = self.send(node, request).await?.wait_for_response(deadline).await?;
-        let response = VoteResponse::from(decode_response::<wire::VoteResponse>(node, &body)?);
-        Ok((response.vote, response.last_log_id))
+        Ok(decode_response::<wire::VoteResponse>(node, &body)?.into())
     }
 
     pub(super) async fn send(&self, node: NodeId, request: OutgoingRequest) -> Result<SentRequest, Error> {

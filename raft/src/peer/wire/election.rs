@@ -25,12 +25,11 @@ impl From<openraft::raft::VoteRequest<RaftTypes>> for VoteRequest {
 }
 
 impl VoteRequest {
-    /// Returns a pre-vote that `sender` sends only for the vote and the log id in the response. It claims the newest
-    /// possible log, because a node that once deleted a replica does not respond to an older one.
-    pub(crate) fn probe(sender: NodeId) -> VoteRequest {
+    /// Returns a pre-vote that no node grants, and that `sender` sends only for the response.
+    pub(crate) fn probe(sender: NodeId, last_log_id: Option<types::LogId>) -> VoteRequest {
         VoteRequest {
             vote: Vote { term: 0, node: sender, is_committed: false },
-            last_log_id: Some(LogId { term: u64::MAX, node: sender, index: 0 }),
+            last_log_id: last_log_id.map(Into::into),
             is_leadership_transfer: false,
         }
     }
