@@ -3,7 +3,8 @@
 use std::sync::atomic::Ordering;
 
 use raft::members::Members;
-use raft::types::StoredMembership;
+use raft::tombstone::Tombstone;
+use raft::types::{LogId, NodeId, StoredMembership};
 
 use crate::replica::Replica;
 use crate::replica::replicas::Replicas;
@@ -23,22 +24,43 @@ pub(crate) fn publish_membership(
     else {
         return false;
     };
-    // A tombstone means that this node deleted an earlier replica of the shard. Memberships from before that
-    // removal may still list this node, but must not let it serve reads or start elections.
-    let is_after_last_removal = replica
-        .tombstone
-        .is_none_or(|tombstone| tombstone.is_membership_after_removal(*stored_membership.log_id()));
-    let may_elect = is_after_last_removal && replica.log.doubt().is_none();
+    let own_id = *replica.raft.node_id();
+    let may_elect = allows_campaign(own_id, replica.tombstone, stored_membership, replica.log.last_log_id())
+        && replica.log.doubt().is_none();
     // This runs for every message from the leader, and the switch wakes the Raft task.
     if replica.may_elect.swap(may_elect, Ordering::Relaxed) != may_elect {
         replica.raft.runtime_config().elect(may_elect);
     }
 
-    let is_serving = is_after_last_removal && members.is_voter(*replica.raft.node_id());
+    let is_serving = is_after_last_removal(replica.tombstone, stored_membership) && members.is_voter(own_id);
     // Do not let an old membership that a learner replays replace a newer one that other nodes reported.
     if is_serving || members.log_index >= replica_slot.membership.get().log_index {
         replica_slot.membership.set(members);
     }
     replicas.set_serving(replica_slot, is_serving);
     is_serving
+}
+
+/// Returns whether the replica on `own_id` may start an election, provided that openraft counts it as a voter.
+///
+/// openraft also counts a removed voter until it knows that the removal is committed, because the shard may need its
+/// log. A restart can make it forget the commit. But if it has a later entry of another leader, it has been added
+/// again since. It must not campaign then, because the other nodes take that entry as proof that it cannot (ADR 38).
+pub(crate) fn allows_campaign(
+    own_id: NodeId,
+    tombstone: Option<Tombstone>,
+    membership: &StoredMembership,
+    last_log_id: Option<LogId>,
+) -> bool {
+    let is_voter = membership.voter_ids().any(|node| node == own_id);
+    let has_later_entry = last_log_id > *membership.log_id()
+        && last_log_id.is_some_and(|last| last.leader_id.node_id != own_id);
+
+    is_after_last_removal(tombstone, membership) && (is_voter || !has_later_entry)
+}
+
+/// A tombstone means that this node deleted an earlier replica of the shard. Memberships from before that removal may
+/// still list this node, but must not let it serve reads or start elections.
+fn is_after_last_removal(tombstone: Option<Tombstone>, membership: &StoredMembership) -> bool {
+    tombstone.is_none_or(|tombstone| tombstone.is_membership_after_removal(*membership.log_id()))
 }
