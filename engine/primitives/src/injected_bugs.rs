@@ -75,10 +75,12 @@ pub enum Bug {
     FollowersApplyFirst,
     /// A node that rejoins with a new data directory stays a voter, and so votes before it has caught up.
     VoteBeforeCatchingUp,
+    /// A replica in doubt waits only for the voters of the newest log, and for the node with the highest vote.
+    SurveyOfNewestVoters,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 33] = [
+    pub const ALL: [Bug; 34] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -112,6 +114,7 @@ impl Bug {
         Bug::DroppedFrameTrusted,
         Bug::FollowersApplyFirst,
         Bug::VoteBeforeCatchingUp,
+        Bug::SurveyOfNewestVoters,
     ];
 
     pub fn name(self) -> &'static str {
@@ -149,6 +152,7 @@ impl Bug {
             Bug::DroppedFrameTrusted => "dropped-frame-trusted",
             Bug::FollowersApplyFirst => "followers-apply-first",
             Bug::VoteBeforeCatchingUp => "vote-before-catching-up",
+            Bug::SurveyOfNewestVoters => "survey-of-newest-voters",
         }
     }
 

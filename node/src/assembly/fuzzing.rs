@@ -16,7 +16,8 @@ use crate::cluster::healing::messages::{Application, Verdict};
 use crate::cluster::healing::new_directory::StoredAdmission;
 use crate::cluster::health::HealthReport;
 use crate::cluster::journal_repair::{FetchResponse, JournalRequest};
-use crate::cluster::log_doubt::{LogReport, ReplicaInDoubt};
+use crate::cluster::log_doubt::ReplicaInDoubt;
+use crate::cluster::log_doubt::survey::{Answer, LogReport};
 use crate::cluster::log_time::LogTimeReport;
 use crate::cluster::membership::node_reports::NodeReport;
 use crate::cluster::membership::replica_change::{MembershipChangeRequest, ReplicaChangeStage};
@@ -74,6 +75,7 @@ fn count_accepting_decoders(body: &[u8]) -> usize {
         codec::decode::<StoredAdmission>(body).is_ok(),
         codec::decode::<Obstacles>(body).is_ok(),
         codec::decode::<LogReport>(body).is_ok(),
+        codec::decode::<Answer>(body).is_ok(),
         codec::decode::<Option<LogTimeReport>>(body).is_ok(),
         codec::decode::<Vec<ReplicaInDoubt>>(body).is_ok(),
     ];

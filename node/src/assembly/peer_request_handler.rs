@@ -32,7 +32,8 @@ use crate::cluster::healing::healer::{HealingObstaclesCall, RetirementPointCall}
 use crate::cluster::health::history::HistoryCall;
 use crate::cluster::health::{FullHealthCall, Health, HealthCall, HealthReport};
 use crate::cluster::journal_repair::{self, EventJournalCall};
-use crate::cluster::log_doubt::{self, CommitBlankCall, DoubtsCall, LogReportCall};
+use crate::cluster::log_doubt::answers::{LogReportCall, SurveyCall};
+use crate::cluster::log_doubt::{self, CommitBlankCall, DoubtsCall};
 use crate::cluster::log_time::{self, LogTimeCall};
 use crate::cluster::membership::coordinator::{
     AdvanceReplicaMoveCall, MembershipCoordinator, ReplicaMoveProgressCall,
@@ -218,6 +219,7 @@ impl NodePeerRequestHandler {
             }
             StateHashesCall::KIND => consistency_check::handle_hashes_request(replica, body).await,
             MatchIndexCall::KIND => MatchIndexCall::respond(&self.match_index(from, replica.shard.0)),
+            SurveyCall::KIND => self.cluster_view.handle_survey_call(replica, from).await,
             LogReportCall::KIND => self.cluster_view.handle_log_report_call(replica, from).await,
             CommitBlankCall::KIND => {
                 CommitBlankCall::respond(&log_doubt::commit_blank_as_leader(replica).await)

@@ -2,32 +2,32 @@
 //! `docs/adr/0038-damaged-last-frame.md` has the argument.
 //!
 //! The replica needs two bounds: a vote that is at least as high as any that it forgot, and a log position that
-//! covers every entry that it acknowledged. It gets them from the reports of all voters, or from a leader that still
-//! commits without it. If neither is possible, it waits, until an operator accepts the possible loss.
+//! covers every entry that it acknowledged. It gets them from a [`survey`] of the other nodes, or from a leader that
+//! still commits without it. If neither is possible, it waits, until an operator accepts the possible loss.
 
-use std::collections::{BTreeMap, BTreeSet};
+pub(crate) mod answers;
+pub(crate) mod survey;
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bincode::{Decode, Encode};
-use bytes::Bytes;
 use engine::ShardId;
 use futures_util::future::{BoxFuture, join_all};
-use openraft::ServerState;
 use openraft::raft::VoteRequest;
 use raft::log::Doubt;
-use raft::members::Members;
 use raft::peer::{Error, PeerRefusal};
 use raft::types::{LeaderId, LogId, NodeId, Vote};
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
 use crate::base::peer_call::{ANY_SHARD, Call, call};
+use crate::cluster::journal_repair;
 use crate::cluster::view::ClusterView;
 use crate::replica::Replica;
 use crate::replica::shard::request::LeaderTerm;
 
-const REPORT_TIMEOUT: Duration = Duration::from_millis(800);
 /// Allows for slow syncs. A leader without a quorum answers much sooner.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Allows for a survey with a hung voter and a failed leadership check, and keeps the cluster's status prompt.
@@ -37,9 +37,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const ACCEPT_LOSS_TIMEOUT: Duration = Duration::from_secs(4);
 /// After a power loss, the nodes start at different times. A shorter wait is not worth a warning.
 const WARN_AFTER: Duration = Duration::from_secs(3);
-
-// Tells a replica that the caller is in doubt, and fetches the end of its log.
-call!(pub(crate) LogReportCall = 46: () => LogReport);
 
 // Asks a shard's leader to commit a new blank entry. The response is `None` if it has no quorum.
 call!(pub(crate) CommitBlankCall = 47: () => Option<LogPosition>);
@@ -66,15 +63,6 @@ impl From<LogPosition> for LogId {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct LogReport {
-    pub(crate) vote: LeaderTerm,
-    pub(crate) last_entry: Option<LogPosition>,
-    /// The newest membership in the log. Releases up to 0.5.0 do not report it.
-    pub(crate) members: Option<Members>,
-    pub(crate) is_leader: bool,
-}
-
 /// What a replica in doubt does about voters that do not answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum AbsentVoters {
@@ -87,7 +75,7 @@ pub enum AbsentVoters {
 pub struct ReplicaInDoubt {
     pub shard: ShardId,
     pub node: NodeId,
-    /// The absent voters that may have the only copy of a write. Empty if the replica is being refilled.
+    /// The absent nodes that may have the only copy of a write. Empty if the replica is being refilled.
     pub awaited_voters: BTreeSet<NodeId>,
     /// Whether this request has made the replica go on without them.
     pub is_loss_accepted: bool,
@@ -99,63 +87,6 @@ pub struct ClusterDoubts {
     pub replicas: Vec<ReplicaInDoubt>,
     /// The nodes that did not answer in time, and may have further ones.
     pub silent_nodes: Vec<NodeId>,
-}
-
-/// The reports of a shard's replicas, including this node's. All were made after this node started.
-struct Survey {
-    reports: BTreeMap<NodeId, LogReport>,
-    /// Stands in while no report has a membership.
-    known_members: Members,
-}
-
-impl Survey {
-    /// Returns the membership of the newest log, because the dropped frame may have changed it.
-    fn members(&self) -> &Members {
-        let with_members = self.reports.values().filter(|report| report.members.is_some());
-        let newest = with_members.max_by_key(|report| report.last_entry);
-        newest.and_then(|report| report.members.as_ref()).unwrap_or(&self.known_members)
-    }
-
-    /// Returns `None` before the first election.
-    fn highest_vote(&self) -> Option<LeaderTerm> {
-        self.reports.values().map(|report| report.vote).filter(|vote| vote.term > 0).max()
-    }
-
-    /// Returns the vote that the replica on `own_id` must adopt.
-    ///
-    /// A leader of a release up to 0.5.0 never sends again what a follower has acknowledged in its term. A replica
-    /// that may need that therefore ends the term.
-    fn vote_to_adopt(&self, own_id: NodeId) -> Option<LeaderTerm> {
-        let vote = self.highest_vote()?;
-        let is_older_release = |report: &LogReport| report.members.is_none() && report.last_entry.is_some();
-        let is_behind = self.reports[&own_id].last_entry.map(LogId::from) < self.last_entry();
-
-        let must_end_term = is_behind && self.reports.get(&vote.node).is_some_and(is_older_release);
-        Some(if must_end_term { LeaderTerm { term: vote.term + 1, node: own_id } } else { vote })
-    }
-
-    fn last_entry(&self) -> Option<LogId> {
-        self.reports.values().filter_map(|report| report.last_entry).max().map(LogId::from)
-    }
-
-    /// Returns the nodes whose reports are missing for the bounds to be sure.
-    fn absent_voters(&self) -> BTreeSet<NodeId> {
-        let mut needed = self.members().all_voters();
-        // A leader that has removed itself from the voters still counts their acknowledgements.
-        needed.extend(self.highest_vote().map(|vote| vote.node));
-
-        needed.retain(|node| !self.reports.contains_key(node));
-        needed
-    }
-
-    fn leader(&self) -> Option<NodeId> {
-        let leaders = self.reports.values().filter(|report| report.is_leader);
-        leaders.map(|report| report.vote).max().map(|vote| vote.node)
-    }
-
-    fn has_quorum(&self) -> bool {
-        self.members().is_quorum(&self.reports.keys().copied().collect())
-    }
 }
 
 impl ClusterView {
@@ -205,7 +136,9 @@ impl ClusterView {
     async fn narrow_doubt(&self, replica: &Replica, policy: AbsentVoters) -> Option<ReplicaInDoubt> {
         let shard = replica.shard;
         let survey = self.survey(replica).await?;
-        let absent_voters = survey.absent_voters();
+        let absent_voters = survey.awaited_nodes();
+        let vote = survey.vote_to_adopt(self.config.node, replica.log.last_log_id().map(LogPosition::from));
+        let last_entry = survey.last_entry().map(LogId::from);
         let mut doubt = ReplicaInDoubt {
             shard,
             node: self.config.node,
@@ -214,10 +147,11 @@ impl ClusterView {
         };
 
         if absent_voters.is_empty() {
-            adopt_bounds(replica, survey.vote_to_adopt(doubt.node), survey.last_entry()).await?;
+            journal_repair::note_loss_if_quorum_is_in_doubt(replica, &self.peers).await?;
+            adopt_bounds(replica, vote, last_entry).await?;
             return Some(doubt);
         }
-        if matches!(replica.log.doubt(), Some(Doubt::Entries { up_to }) if up_to <= survey.last_entry()) {
+        if matches!(replica.log.doubt(), Some(Doubt::Entries { up_to }) if up_to <= last_entry) {
             return Some(doubt);
         }
         if let Some(entry) = self.commit_blank(shard, survey.leader()).await {
@@ -228,66 +162,16 @@ impl ClusterView {
         // Without a quorum the shard would stay down, and the loss would be for nothing.
         if policy == AbsentVoters::AcceptLoss && survey.has_quorum() {
             warn!(%shard, ?absent_voters, "an operator accepted the loss of writes that only absent voters have");
-            adopt_bounds(replica, survey.vote_to_adopt(doubt.node), survey.last_entry()).await?;
+            replica.event_journal.note_loss().await.ok()?;
+            adopt_bounds(replica, vote, last_entry).await?;
             doubt.is_loss_accepted = true;
         }
         doubt.awaited_voters = absent_voters;
         Some(doubt)
     }
 
-    /// Asks the shard's members for their reports, and then any further voters that those reports name.
-    async fn survey(&self, replica: &Replica) -> Option<Survey> {
-        let own_id = self.config.node;
-        let reports = BTreeMap::from([(own_id, local_report(replica).await?)]);
-        let mut survey = Survey { reports, known_members: self.members(replica.shard) };
-
-        let mut asked = BTreeSet::from([own_id]);
-        loop {
-            let mut nodes = survey.absent_voters();
-            nodes.extend(survey.members().nodes().chain(survey.known_members.nodes()));
-            nodes.retain(|&node| asked.insert(node));
-            if nodes.is_empty() {
-                return Some(survey);
-            }
-
-            let fetch = |node| async move { Some((node, self.fetch_log_report(node, replica.shard).await?)) };
-            survey.reports.extend(join_all(nodes.into_iter().map(fetch)).await.into_iter().flatten());
-        }
-    }
-
-    async fn fetch_log_report(&self, node: NodeId, shard: ShardId) -> Option<LogReport> {
-        let deadline = Instant::now() + REPORT_TIMEOUT;
-        match LogReportCall::send(&self.peers, node, shard, &(), deadline).await {
-            Err(Error::Refused { refusal: PeerRefusal::UnknownCallKind, .. }) => {
-                let (vote, last_log_id) = self.peers.fetch_log_end(node, shard.0, deadline).await.ok()?;
-                Some(LogReport {
-                    vote: vote.leader_id.into(),
-                    last_entry: last_log_id.map(LogPosition::from),
-                    members: None,
-                    is_leader: false,
-                })
-            }
-            result => result.ok(),
-        }
-    }
-
     async fn commit_blank(&self, shard: ShardId, leader: Option<NodeId>) -> Option<LogPosition> {
         CommitBlankCall::send(&self.peers, leader?, shard, &(), Instant::now() + COMMIT_TIMEOUT).await.ok()?
-    }
-
-    /// Handles [`LogReportCall`].
-    pub(crate) async fn handle_log_report_call(
-        &self,
-        replica: &Replica,
-        from: NodeId,
-    ) -> Result<Bytes, PeerRefusal> {
-        // A leader must send again what the caller has acknowledged and dropped. openraft has to allow that first,
-        // because only the match index keeps the resulting conflict from reaching it.
-        if matches!(replica.raft.trigger().allow_next_revert(&from, true).await, Ok(Ok(()))) {
-            self.peers.match_index(from, replica.shard.0).forget();
-        }
-
-        LogReportCall::respond(&local_report(replica).await.ok_or(PeerRefusal::Stopping)?)
     }
 
     /// Returns the replicas in doubt, after each has applied `policy`.
@@ -352,16 +236,6 @@ impl ClusterView {
     }
 }
 
-async fn local_report(replica: &Replica) -> Option<LogReport> {
-    let report = replica.raft.with_raft_state(|state| LogReport {
-        vote: state.vote_ref().leader_id.into(),
-        last_entry: state.log_ids.last().copied().map(LogPosition::from),
-        members: Members::from_log(state.membership_state.effective()),
-        is_leader: state.server_state == ServerState::Leader,
-    });
-    report.await.ok()
-}
-
 /// Durably raises the replica's vote to `vote`, and then lets it follow a leader until its log reaches `last_entry`.
 async fn adopt_bounds(replica: &Replica, vote: Option<LeaderTerm>, last_entry: Option<LogId>) -> Option<()> {
     let state = replica.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied()));
@@ -386,6 +260,11 @@ async fn adopt_bounds(replica: &Replica, vote: Option<LeaderTerm>, last_entry: O
     }
 
     replica.log.narrow_doubt(last_entry);
+    debug_assert_ne!(
+        replica.log.doubt(),
+        Some(Doubt::VotesAndEntries),
+        "the replica may follow a leader again"
+    );
     Some(())
 }
 
@@ -399,53 +278,4 @@ pub(crate) async fn commit_blank_as_leader(replica: &Replica) -> Option<LogPosit
 
     let response = replica.raft.write_blank().await.ok()?;
     Some(response.log_id.into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn members(voters: &[NodeId]) -> Members {
-        Members::from_config(voters.iter().map(|&node| (node, String::new())).collect())
-    }
-
-    fn report(leader: NodeId, index: u64, voters: &[NodeId]) -> LogReport {
-        let leader = LeaderTerm { term: 4, node: leader };
-        let last_entry = Some(LogPosition { leader, index });
-        LogReport { vote: leader, last_entry, members: Some(members(voters)), is_leader: false }
-    }
-
-    fn absent_voters(reports: impl Into<BTreeMap<NodeId, LogReport>>) -> Vec<NodeId> {
-        let survey = Survey { reports: reports.into(), known_members: members(&[1, 2, 3]) };
-        Vec::from_iter(survey.absent_voters())
-    }
-
-    #[test]
-    fn quorum_of_reports_is_not_enough() {
-        assert_eq!(absent_voters([(2, report(3, 9, &[1, 2, 3])), (3, report(3, 8, &[1, 2, 3]))]), [1]);
-    }
-
-    #[test]
-    fn newest_log_decides_who_must_report() {
-        assert_eq!(absent_voters([(2, report(3, 8, &[1, 2, 3])), (3, report(3, 9, &[2, 3, 4]))]), [4]);
-    }
-
-    #[test]
-    fn replica_that_is_behind_ends_the_term_of_an_older_releases_leader() {
-        let adopted_term = |own_index, leader_report| {
-            let reports = [(1, leader_report), (2, report(1, own_index, &[1, 2, 3]))].into();
-            Survey { reports, known_members: members(&[1, 2, 3]) }.vote_to_adopt(2).map(|vote| vote.term)
-        };
-        let current = report(1, 9, &[1, 2, 3]);
-        let older = LogReport { members: None, ..current };
-
-        assert_eq!(adopted_term(8, current), Some(4));
-        assert_eq!(adopted_term(9, older.clone()), Some(4));
-        assert_eq!(adopted_term(8, older), Some(5));
-    }
-
-    #[test]
-    fn leader_must_report_although_it_is_no_voter() {
-        assert_eq!(absent_voters([(2, report(1, 9, &[2, 3])), (3, report(1, 9, &[2, 3]))]), [1]);
-    }
 }

@@ -17,9 +17,9 @@ use crate::base::config::Role;
 use crate::cluster::healing::healer::{HealingObstaclesCall, Obstacles, RetirementPointCall};
 use crate::cluster::healing::messages::{Admission, Application, DataLoss, Verdict};
 use crate::cluster::healing::records::{Cure, HealingRecords, RejoinRecord};
-use crate::cluster::log_doubt::{
-    AbsentVoters, CommitBlankCall, DoubtsCall, LogPosition, LogReport, LogReportCall, ReplicaInDoubt,
-};
+use crate::cluster::log_doubt::answers::{LogReportCall, SurveyCall};
+use crate::cluster::log_doubt::survey::{Answer, LogReport};
+use crate::cluster::log_doubt::{AbsentVoters, CommitBlankCall, DoubtsCall, LogPosition, ReplicaInDoubt};
 use crate::cluster::log_time::{LogTimeAction, LogTimeCall, LogTimeReport};
 use crate::cluster::membership::coordinator::{AdvanceReplicaMoveCall, ReplicaMoveProgressCall};
 use crate::cluster::membership::eviction::DirectoryRejectedCall;
@@ -73,7 +73,10 @@ pub(super) fn samples() -> Vec<FrameSample> {
         empty_call::<ReplicaMoveProgressCall>("call: move stages"),
         FrameSample::response("move stages", (300_u64, replica_change_stages)),
         empty_call::<LogReportCall>("call: log report"),
-        FrameSample::response("log report", log_report),
+        FrameSample::response("log report", log_report.clone()),
+        empty_call::<SurveyCall>("call: survey"),
+        FrameSample::response("survey: log", Answer::Log(log_report)),
+        FrameSample::response("survey: bystander", Answer::Bystander { vote: leader, floor: last_entry }),
         empty_call::<CommitBlankCall>("call: commit blank"),
         FrameSample::response("committed blank", last_entry),
         call::<DoubtsCall>("call: doubts", AbsentVoters::AcceptLoss),

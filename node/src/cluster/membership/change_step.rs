@@ -88,7 +88,12 @@ impl LeaderView {
                 let precondition =
                     Precondition::LastMembershipLogId { last_membership_log_id: self.membership_log_id };
                 match raft.change_membership_if(change, keep_as_learners, [precondition]).await {
-                    Ok(_) => stage,
+                    Ok(_) => {
+                        // Until an entry follows the membership, a replica in doubt must wait for every node of the
+                        // cluster (ADR 38). If this write fails, the next leader's first entry serves.
+                        drop(raft.write_blank().await);
+                        stage
+                    }
                     Err(error) => ReplicaChangeStage::Waiting(describe_change_error(self.leader, &error)),
                 }
             }
