@@ -365,16 +365,23 @@ impl MembershipCoordinator {
         }
 
         // An entry of an earlier term would not do, because a log can end in a later term without having it.
-        let replica = self.replicas.get(shard)?;
+        let replica = self.replicas.get(shard).filter(|_| self.config.node != node)?;
         let point = replica.raft.with_raft_state(move |state| {
             let membership_index = state.membership_state.effective().log_id().map(|id| id.index);
             let committed = state.local_committed().copied()?;
             let is_current = membership_index == members.log_index
                 && Some(committed.index) >= membership_index
                 && committed.leader_id == state.vote_ref().leader_id;
-            is_current.then_some(committed.into())
+            is_current.then_some(LogPosition::from(committed))
         });
-        point.await.ok()?
+        let point = point.await.ok()??;
+
+        // The old directory may have the membership that removed it, and could still win an election with that log.
+        if Some(point.index) == members.log_index {
+            drop(replica.raft.write_blank().await);
+            return None;
+        }
+        Some(point)
     }
 
     /// Registers each admitted directory that this node could not recognize by itself. A node that first met a peer
