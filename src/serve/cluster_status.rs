@@ -306,11 +306,13 @@ fn shard_status(
     active.retain(|&node| doubt_of(node).is_none_or(|doubt| doubt.awaited_voters.is_empty()));
     let has_quorum = members.is_quorum(&active);
     let leader = leader.filter(|leader| has_quorum && active.contains(leader));
+    // The running replicas can look like a quorum and still be unable to elect one, if their membership is outdated.
+    let is_led = reports.iter().any(|report| Some(report.node) == leader && report.leader == leader);
 
     ShardStatus {
         id: shard.0,
         leader,
-        awaited_voters: if has_quorum { Vec::new() } else { awaited_voters(&doubts) },
+        awaited_voters: if is_led { Vec::new() } else { awaited_voters(&doubts) },
         log_time_offset_millis: None,
         term: highest_term_report.map_or(0, |report| report.term),
         members: members
