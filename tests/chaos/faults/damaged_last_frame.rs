@@ -47,13 +47,13 @@ fn attempt(buyer: &str) -> ApiRequest {
 }
 
 /// Returns the id of the buyer's hold.
-async fn hold(cluster: &Cluster, node: u64, buyer: &str) -> String {
+pub(super) async fn hold(cluster: &Cluster, node: u64, buyer: &str) -> String {
     let response = cluster.api.call(node, &attempt(buyer)).await;
     assert_eq!(response.status, 201, "{response:?}");
     response.str_field("id").to_owned()
 }
 
-async fn assert_sold_out(cluster: &Cluster, node: u64) {
+pub(super) async fn assert_sold_out(cluster: &Cluster, node: u64) {
     let response = cluster.api.call(node, &attempt("second-buyer")).await;
     assert_eq!(response.body["code"], "sold_out", "{response:?}");
 }

@@ -5,6 +5,7 @@ mod crashes;
 mod damaged_last_frame;
 mod delayed_duplicate;
 mod disk_full;
+mod doubt_during_a_move;
 mod failed_fsync;
 mod file_corruption;
 mod follower_killed;
@@ -16,6 +17,7 @@ mod idempotency_key_reuse;
 mod lagging_leader;
 mod leader_paused;
 mod lost_data_directory;
+mod lost_events;
 mod sick_machines;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod slow_resolver;

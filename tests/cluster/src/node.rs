@@ -84,6 +84,14 @@ impl Node {
         self.wrapper_command = wrapper_command;
     }
 
+    /// Makes later starts run `binary`, such as that of a release.
+    pub fn set_binary(&mut self, binary: &str) {
+        // A wrapper command receives the current binary as its first argument, which `shift` drops.
+        self.set_wrapper_command(
+            ["/bin/sh", "-c", r#"shift; exec "$0" "$@""#, binary].map(String::from).into(),
+        );
+    }
+
     /// Adds environment variables for later starts.
     pub fn add_env(&mut self, environment: Vec<(String, String)>) {
         self.environment.extend(environment);
