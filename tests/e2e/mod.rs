@@ -1,7 +1,7 @@
 //! End-to-end tests against clusters of real processes.
 
 mod after_sale;
-mod archive;
+pub(crate) mod archive;
 mod captcha;
 mod event_streams;
 mod identity_provider;

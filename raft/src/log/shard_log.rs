@@ -94,7 +94,7 @@ impl ShardLog {
     }
 
     /// Writes the commit index, even if it is unchanged, and waits until it is synced.
-    pub(super) async fn write_commit_index(&self) -> io::Result<()> {
+    pub async fn write_commit_index(&self) -> io::Result<()> {
         let (sender, synced) = RaftTypes::oneshot();
         let waiter = self.reserve_queue_capacity(NON_ENTRY_BYTES, Some(IOFlushed::signal(sender))).await?;
         self.writer_driver.log_state.update_shard(&self.shard, |state| {

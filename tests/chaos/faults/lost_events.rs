@@ -1,4 +1,4 @@
-//! Tests the feed, webhooks, backups and the audit after a shard has lost acknowledged orders.
+//! Tests the feed, webhooks, backups, the archive and the audit after a shard has lost acknowledged writes.
 
 use std::future::IntoFuture;
 use std::path::{Path, PathBuf};
@@ -8,12 +8,13 @@ use axum::routing::post;
 use axum::{Json, Router};
 use cluster::{
     ApiRequest, ApiResponse, Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest,
-    confirm_payment_request, wait_until, wait_until_some,
+    confirm_payment_request, refund_request, wait_until, wait_until_some,
 };
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::damaged_last_frame::{Damage, copy_dir, damage_log, wait_until_awaited, wait_until_settled};
+use crate::e2e::archive::backdated_sale::{BackdatedSale, files_under};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const RULES_VARIABLE: &str = "FLASHSALE_INJECTED_RULES";
@@ -333,4 +334,34 @@ async fn backup_after_a_loss_takes_over_no_events_from_the_one_before() {
     shop.wait_until_webhook_is_told().await;
     assert_ne!(backed_up_segments(&shop.cluster).await[0]["stored_by"], before["stored_by"]);
     shop.cluster.run_cli(&[], "backup verify --config cluster.toml").await.assert_success();
+}
+
+#[tokio::test]
+async fn archive_file_outlasts_the_loss_of_the_entry_that_replaces_it() {
+    let settings = ClusterSettings { shard_count: 1, storage_node_count: 1, ..ClusterSettings::light_load() };
+    let mut sale = BackdatedSale { cluster: Cluster::prepare(settings) };
+    sale.cluster.set_env("FLASHSALE__HISTORY__ARCHIVE_AFTER", "0s");
+    sale.cluster.install_clock(1).set_offset_ms(-2 * 86_400_000);
+    sale.cluster.start_all().await;
+
+    sale.put_product("shoe", json!({})).await;
+    let refunded = sale.buy("shoe", "ann", "first").await;
+    let kept = sale.buy("shoe", "bob", "second").await;
+    let archive = ApiRequest::post("/v1/products/shoe/archive").with_admin_token().idempotency_key("archive");
+    sale.send_expecting_success(&archive).await;
+
+    assert!(sale.cluster.stop(1).await.success());
+    sale.cluster.clock(1).set_offset_ms(0);
+    sale.cluster.start_all().await;
+    sale.wait_for_metric("flashsale_archive_orders", 2).await;
+    let old_file = files_under(&sale.cluster.data_dir(1).join("archive/0")).remove(0);
+
+    // The refund takes its order out of the file, which is then rewritten.
+    sale.send_expecting_success(&refund_request(&refunded, "refund", json!({}))).await;
+    wait_until("the old file is deleted", TIMEOUT, async || !old_file.exists()).await;
+    sale.cluster.kill(&[1]);
+    damage_log(&sale.cluster, 1, None, Damage::FlippedBit);
+
+    sale.cluster.start_all().await;
+    assert_eq!(sale.get(&format!("/v1/orders/{kept}")).await["buyer_id"], "bob");
 }

@@ -150,7 +150,11 @@ async fn sync_with_manifest(
         return Ok(true);
     }
     state.in_memory_order_count = order_count;
-    if std::mem::replace(&mut state.manifest_generation, generation) != generation {
+    if state.manifest_generation != generation {
+        // A crash can lose the log's last frame, and would then bring back a manifest whose files are deleted below.
+        replica.log.write_commit_index().await?;
+        state.manifest_generation = generation;
+
         let now = Instant::now();
         let first_change_at = state.pending_snapshot.as_ref().map_or(now, |pending| pending.first_change_at);
         state.pending_snapshot =

@@ -410,9 +410,10 @@ fn update_index(
         };
         let old_content =
             shard_archive.files.read_bytes(*old).and_then(|bytes| format::decode_without_manifest(&bytes));
-        update.removed.extend(
-            entry_builder.entries(old.number, &old_content.unwrap_or_default()).difference(&kept_entries),
-        );
+        let old_entries = entry_builder.entries(old.number, &old_content.unwrap_or_default());
+        update.removed.extend(old_entries.difference(&kept_entries));
+        // A rewrite adds no orders. But if the shard has lost the entry of the old file, the number has been reused.
+        update.added.extend(kept_entries.difference(&old_entries));
         update
             .file_versions
             .insert(old.number, current.map(|current| current.id.version.max(indexed_version)));

@@ -23,6 +23,10 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Fixture {
+        Fixture::with_orders(3)
+    }
+
+    fn with_orders(count: u64) -> Fixture {
         let mut shard = Shard::new(SHARD);
         let product: ProductId = "ticket".parse().expect("valid id");
         let terms = SaleTerms {
@@ -57,7 +61,7 @@ impl Fixture {
         ];
         setup
             .into_iter()
-            .chain((0..3).map(reserve))
+            .chain((0..count).map(reserve))
             .for_each(|command| apply(&mut shard, UnixMillis(1), command));
         apply(&mut shard, TWO_DAYS, Command::ArchiveProduct(product));
         let orders = shard.snapshot().into_archive_files(TWO_DAYS).next().expect("the orders are settled");
@@ -187,6 +191,24 @@ fn rewriting_a_file_removes_its_old_version_and_index_entries() {
         index.find(INDEX_ENTRY_BUILDER, &old_manifest, &restored_order_key).is_err(),
         "the old state has an order that is gone"
     );
+}
+
+#[test]
+fn file_that_takes_the_number_of_a_lost_one_is_indexed() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let archive = Archive::open(Arc::new(RealDisk), dir.path(), 1, IndexStorage::Memory).expect("opens");
+    let shard = archive.shard(SHARD);
+    let current = Fixture::with_orders(3);
+    for fixture in [&Fixture::with_orders(1), &current] {
+        shard.files.write(fixture.manifest_entry().id, &fixture.file_bytes).expect("written");
+        let manifest = fixture.shard.archive_manifest();
+        index::update_index_and_delete_obsolete_files(shard, &archive.index, INDEX_ENTRY_BUILDER, manifest)
+            .expect("indexed");
+    }
+
+    let key = OrderKey::Buyer(current.orders[2].buyer().clone());
+    let found = archive.index.find(INDEX_ENTRY_BUILDER, current.shard.archive_manifest(), &key);
+    assert_eq!(found.expect("covered"), PositionsByFile::from([(0, vec![2])]));
 }
 
 #[test]
