@@ -20,7 +20,7 @@ use raft::log::Doubt;
 use raft::peer::{Error, PeerRefusal};
 use raft::types::{LeaderId, LogId, NodeId, Vote};
 use tokio::time::{Instant, sleep, timeout_at};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
 use crate::base::peer_call::{ANY_SHARD, Call, call};
 use crate::cluster::journal_repair;
@@ -137,6 +137,8 @@ impl ClusterView {
         let shard = replica.shard;
         let survey = self.survey(replica).await?;
         let absent_voters = survey.awaited_nodes();
+        debug!(%shard, answers = ?survey.answers, ?absent_voters, "surveyed the shard's replicas");
+
         let vote = survey.vote_to_adopt(self.config.node, replica.log.last_log_id().map(LogPosition::from));
         let last_entry = survey.last_entry().map(LogId::from);
         let mut doubt = ReplicaInDoubt {
@@ -147,6 +149,10 @@ impl ClusterView {
         };
 
         if absent_voters.is_empty() {
+            debug_assert!(
+                survey.members().all_voters().iter().all(|node| survey.answers.contains_key(node)),
+                "a quorum of answers is not enough"
+            );
             journal_repair::note_loss_if_quorum_is_in_doubt(replica, &self.peers).await?;
             adopt_bounds(replica, vote, last_entry).await?;
             return Some(doubt);
@@ -241,6 +247,11 @@ async fn adopt_bounds(replica: &Replica, vote: Option<LeaderTerm>, last_entry: O
     let state = replica.raft.with_raft_state(|state| (*state.vote_ref(), state.log_ids.last().copied()));
     let (own_vote, last_log_id) = state.await.ok()?;
 
+    debug_assert!(
+        replica.log.doubt() != Some(Doubt::VotesAndEntries) || !replica.raft.is_leader(),
+        "a replica takes no part in Raft until it has the bounds"
+    );
+
     // Once the replica follows a leader again, it has its votes back. Adopting a later candidate's would depose that
     // leader for nothing.
     if replica.log.doubt() == Some(Doubt::VotesAndEntries)
@@ -259,12 +270,12 @@ async fn adopt_bounds(replica: &Replica, vote: Option<LeaderTerm>, last_entry: O
         }
     }
 
-    replica.log.narrow_doubt(last_entry);
-    debug_assert_ne!(
-        replica.log.doubt(),
-        Some(Doubt::VotesAndEntries),
-        "the replica may follow a leader again"
+    debug_assert!(
+        replica.log.doubt() != Some(Doubt::VotesAndEntries)
+            || replica.log.vote().map(|own| own.leader_id) >= vote.map(LeaderId::from),
+        "the vote is stored before the replica follows a leader again"
     );
+    replica.log.narrow_doubt(last_entry);
     Some(())
 }
 
@@ -277,5 +288,10 @@ pub(crate) async fn commit_blank_as_leader(replica: &Replica) -> Option<LogPosit
     }
 
     let response = replica.raft.write_blank().await.ok()?;
+    debug_assert_eq!(
+        response.log_id.leader_id.node_id,
+        *replica.raft.node_id(),
+        "the entry is new, so no acknowledgement from before the caller's crash counts for it"
+    );
     Some(response.log_id.into())
 }

@@ -84,5 +84,14 @@ pub(super) async fn choose_successor(
 
     // Among equals, the first in the shard's order wins.
     let best = order.iter().copied().min_by_key(|node| Reverse(candidacies.get(node)));
-    best.filter(|_| has_quorum)
+    let successor = best.filter(|_| has_quorum)?;
+
+    debug_assert_ne!(successor, leader.node, "the leader does not succeed itself");
+    debug_assert!(
+        order.iter().filter_map(|node| candidacies.get(node)).all(|other| {
+            candidacies.get(&successor).is_some_and(|best| best.last_entry >= other.last_entry)
+        }),
+        "the quorum will vote for the successor, because none of it has a longer log"
+    );
+    Some(successor)
 }

@@ -183,6 +183,12 @@ async fn monitor_silence(
 
 async fn is_silent_for_quorum(replica: &Replica, peers: &PeerPool, leader: NodeId) -> bool {
     let members = replica.membership.get();
+    debug_assert_ne!(
+        leader,
+        *replica.raft.node_id(),
+        "only followers count towards the quorum that abandons a leader"
+    );
+
     let mut agreeing = BTreeSet::from([*replica.raft.node_id()]);
     let round_trip = peers.round_trips().into_values().max().unwrap_or_default();
     let deadline =

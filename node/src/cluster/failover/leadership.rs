@@ -97,6 +97,8 @@ pub(crate) fn least_lagging_node(raft: &Raft, nodes: impl IntoIterator<Item = No
 }
 
 pub(crate) async fn transfer_leadership(replica: &Replica, to: NodeId, cause: DepartureCause) {
+    debug_assert_ne!(to, *replica.raft.node_id(), "a transfer to itself would only stop the leader's writes");
+
     replica.expected_departure.note(*replica.raft.node_id(), cause);
     if let Err(error) = replica.raft.trigger().transfer_leader(to).await {
         debug!(%error, "leadership transfer skipped: the group is shutting down");

@@ -318,8 +318,18 @@ impl MembershipCoordinator {
         let previous = self.latest_instance_id(node).or(application.instance_id);
         let previous = previous.unwrap_or_else(|| uuid::Uuid::new_v4().as_u128());
         let record = layout.healing.rejoins.entry(node).or_default();
+        debug_assert!(
+            record.is_retiring,
+            "no shard adds the node between its retirement points and this write"
+        );
+
         let generation = record.generation().max(instance_id::generation(previous)) + 1;
         let instance_id = instance_id::with_generation(previous, generation);
+        debug_assert!(instance_id::succeeds(instance_id, previous), "peers accept only a later generation");
+        debug_assert!(
+            instance_id::generation(instance_id) > record.generation(),
+            "no generation is given out twice"
+        );
         record.instance_id = Some(instance_id);
         record.is_retiring = false;
 
@@ -327,6 +337,11 @@ impl MembershipCoordinator {
         if !self.write_healing_step(version, &mut layout, HealingStep::Admit, node).await? {
             return Ok(Verdict::Wait("the layout changed concurrently".to_owned()));
         }
+        debug_assert_eq!(
+            retirement_points.len(),
+            usize::from(self.config.shard_count),
+            "the old directory may have had a tombstone for any shard"
+        );
         if !waits_for_removal() {
             retirement_points.clear();
         }
@@ -381,6 +396,8 @@ impl MembershipCoordinator {
             drop(replica.raft.write_blank().await);
             return None;
         }
+
+        debug_assert!(Some(point.index) > members.log_index, "a log that reaches the point has the removal");
         Some(point)
     }
 

@@ -113,6 +113,11 @@ fn install(disk: &Arc<dyn Disk>, config: &Config, mut stored: StoredAdmission) -
     }
 
     let Admission { instance_id, retirement_points, registry, peer_addresses } = stored.admission;
+    debug_assert!(
+        raft::instance_id::generation(instance_id) > 0,
+        "peers must tell this directory from the first"
+    );
+
     let tombstones = TombstoneStore::new(Arc::clone(disk), dir);
     for (shard, point) in (0..).map(ShardId).zip(retirement_points) {
         let last_log_id = Some(point.into());

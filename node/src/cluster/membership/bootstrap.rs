@@ -151,6 +151,9 @@ fn group_state(statuses: &[PeerStatus], shard: usize, storage_peers: &BTreeSet<N
 }
 
 async fn initialize_group(config: &Config, replica: &Replica, voters: &BTreeSet<NodeId>) {
+    debug_assert!(replica.tombstone.is_none(), "a tombstone proves that the group exists");
+    debug_assert!(voters.contains(&config.node), "only a voter creates a group");
+
     let initial_voters = config.peer_addresses.iter().filter(|(node, _)| voters.contains(node));
     let nodes: BTreeMap<_, _> =
         initial_voters.map(|(&node, address)| (node, BasicNode::new(address))).collect();

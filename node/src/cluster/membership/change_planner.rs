@@ -172,6 +172,17 @@ pub(crate) fn plan_change(
         policy::check_zones(&layout, &moves)?;
     }
 
+    debug_assert!(
+        !matches!(request, ClusterChange::Heal { .. })
+            || layout.replica_count == current_layout.replica_count,
+        "healing never lowers the number of replicas"
+    );
+    debug_assert!(
+        moves.iter().all(|planned| planned.target_voters.len() == usize::from(layout.replica_count)
+            && planned.target_voters.is_disjoint(&leaving_nodes)),
+        "a change leaves each shard with all its voters, and none on a node that it retires: {moves:?}"
+    );
+
     layout.active_change = Some(ActiveChange {
         request: stored_request,
         moves,

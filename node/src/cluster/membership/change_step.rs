@@ -83,6 +83,17 @@ impl LeaderView {
         match step {
             ChangeStep::Report(stage) => stage,
             ChangeStep::Change(change, keep_as_learners, stage) => {
+                if let ChangeMembers::ReplaceAllVoters(voters) = &change {
+                    debug_assert!(
+                        voters.iter().all(|&node| self.members.contains(node)),
+                        "a new voter was a learner, so a replica in doubt waits for it (ADR 38)"
+                    );
+                    debug_assert!(
+                        !self.members.is_joint() || *voters == self.members.target_voters(),
+                        "joint consensus ends before another change begins"
+                    );
+                }
+
                 info!(shard = %replica.shard, ?change, "changing membership");
                 // The change was computed from this membership, so it must not overwrite a concurrent change.
                 let precondition =

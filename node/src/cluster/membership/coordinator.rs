@@ -149,6 +149,10 @@ impl MembershipCoordinator {
     ) -> Result<bool, ChangeError> {
         let version = version + 1;
         let layout = layout.map(|layout| {
+            debug_assert!(
+                layout.removed_nodes.iter().all(|node| !layout.nodes.contains_key(node)),
+                "an id is never reused"
+            );
             layout.version = version;
             layout.clone()
         });
