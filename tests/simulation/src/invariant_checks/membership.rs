@@ -21,6 +21,10 @@ impl MembershipCheck {
         MembershipCheck { committed_members, deleted_replicas: BTreeSet::new() }
     }
 
+    pub(crate) fn members(&self, shard: ShardId) -> &Members {
+        &self.committed_members[&shard]
+    }
+
     pub(crate) fn voters(&self, shard: ShardId) -> BTreeSet<u64> {
         self.committed_members[&shard].all_voters()
     }

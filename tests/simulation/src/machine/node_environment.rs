@@ -27,6 +27,8 @@ pub(crate) struct MachineTiming {
     disk_stall_fault: RefCell<Option<FaultHandle>>,
     /// No sync or blocking work finishes before this time.
     hung_until_ms: Cell<u64>,
+    /// Until this time, blocking work is as fast as it can be.
+    fast_until_ms: Cell<u64>,
     /// How long replicas wait before each apply, in milliseconds.
     slow_apply: RefCell<Option<(u64, FaultHandle)>>,
     /// Error of the wall clock, in milliseconds.
@@ -46,6 +48,7 @@ impl MachineTiming {
             sync_latency_range_ms: Cell::new(SYNC_LATENCY_RANGE_MS),
             disk_stall_fault: RefCell::default(),
             hung_until_ms: Cell::new(0),
+            fast_until_ms: Cell::new(0),
             slow_apply: RefCell::default(),
             wall_offset_ms: Cell::new(0),
             wall_clock_fault: RefCell::default(),
@@ -61,6 +64,10 @@ impl MachineTiming {
 
     pub(crate) fn hang_disk_until(&self, time_ms: u64) {
         self.hung_until_ms.set(time_ms);
+    }
+
+    pub(crate) fn work_fast_until(&self, time_ms: u64) {
+        self.fast_until_ms.set(time_ms);
     }
 
     pub(crate) fn unstall_disk(&self) {
@@ -128,7 +135,9 @@ impl raft::simulation::SimulatedHost for SimNodeEnvironment {
     }
 
     fn blocking_delay(&self) -> Duration {
-        self.random_duration(BLOCKING_WORK_RANGE_MS)
+        let (min, max) = BLOCKING_WORK_RANGE_MS;
+        let is_fast = self.clock.now_ms() < self.timing.fast_until_ms.get();
+        self.random_duration((min, if is_fast { min } else { max }))
     }
 
     fn sync_delay(&self) -> Duration {

@@ -56,6 +56,9 @@ impl Dialer {
     }
 
     async fn connect(&self, to: u64) -> io::Result<SplitStream> {
+        if self.network.rejects_dials(self.node, to) {
+            return Err(io::ErrorKind::HostUnreachable.into());
+        }
         if self.network.is_cut(self.node, to) {
             // A network partition drops the handshake, so wait until the caller times out.
             pending::<()>().await;

@@ -10,6 +10,8 @@ use crate::rng::SimRng;
 pub(crate) struct LinkConditions {
     /// Set while the link is cut. Data is held rather than dropped, because TCP would retransmit it.
     pub(crate) partition_fault: Option<FaultHandle>,
+    /// Whether a new connection fails at once, as if a router reported the peer as unreachable.
+    pub(crate) rejects_dials: bool,
     /// Minimum and maximum latency in milliseconds.
     pub(crate) latency_range_ms: (u64, u64),
     pub(crate) delay_fault: Option<FaultHandle>,
@@ -29,6 +31,7 @@ pub(crate) struct Capacity {
 
 const HEALTHY_LINK: LinkConditions = LinkConditions {
     partition_fault: None,
+    rejects_dials: false,
     latency_range_ms: (1, 2),
     delay_fault: None,
     loss_percent: 0,
@@ -57,6 +60,10 @@ impl Links {
 
     pub(crate) fn is_cut(&self, from: u64, to: u64) -> bool {
         self.conditions(from, to).partition_fault.is_some()
+    }
+
+    pub(crate) fn rejects_dials(&self, from: u64, to: u64) -> bool {
+        self.conditions(from, to).rejects_dials
     }
 
     /// Records that the link's partition blocked traffic. The simulation's statistics count which injected

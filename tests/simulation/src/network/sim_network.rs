@@ -111,6 +111,10 @@ impl SimNetwork {
         cut.inspect(|&(from, to)| state.links.record_blocked(from, to)).is_some()
     }
 
+    pub(super) fn rejects_dials(&self, from: u64, to: u64) -> bool {
+        self.lock_state().links.rejects_dials(from, to)
+    }
+
     /// Breaks all connections of `node` and returns whether there were any.
     ///
     /// For about half of the connections, one side sees the reset first. That side's recent data then reaches

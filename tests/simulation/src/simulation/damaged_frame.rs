@@ -5,9 +5,30 @@ use std::path::PathBuf;
 use raft::disk::{Disk, SimDisk};
 use raft::log::PAGE_BYTES;
 
+use super::simulation::Simulation;
+use crate::machine::CrashKind;
 use crate::rng::SimRng;
 
 const PAGE: usize = PAGE_BYTES as usize;
+
+/// Kills `victim` until `start_at`, and damages its last frame. Returns whether there was one to damage.
+pub(super) fn crash_and_damage(sim: &mut Simulation, victim: u64, start_at: u64, rng: &SimRng) -> bool {
+    // A node that is down may have shut down cleanly, and then knows where its log must end.
+    let slot = sim.slot(victim);
+    if !slot.machine.is_serving() {
+        return false;
+    }
+
+    slot.machine.crash(CrashKind::Kill);
+    slot.start_at = Some(start_at);
+    slot.damaged_frame = DamagedFrame::inject(&slot.machine.disk, rng);
+
+    let is_damaged = slot.damaged_frame.is_some();
+    if is_damaged {
+        sim.timeline.log(format_args!("damaged the last log frame of node {victim}"));
+    }
+    is_damaged
+}
 
 /// A damaged page, with what it held before.
 #[derive(Debug)]
@@ -19,7 +40,7 @@ pub(crate) struct DamagedFrame {
 
 impl DamagedFrame {
     /// Flips a bit in the frame's first page, or zeroes that page. Returns `None` if the log has no frame.
-    pub(super) fn inject(disk: &SimDisk, rng: &SimRng) -> Option<DamagedFrame> {
+    fn inject(disk: &SimDisk, rng: &SimRng) -> Option<DamagedFrame> {
         let (_, frame) = frames(disk).max_by_key(|(sequence, _)| *sequence)?;
 
         let mut page = frame.original.clone();

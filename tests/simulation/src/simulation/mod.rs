@@ -3,6 +3,7 @@
 
 mod damaged_frame;
 mod final_checks;
+mod forgotten_vote;
 mod lasting_faults;
 mod nemesis;
 mod plan;

@@ -1,11 +1,13 @@
 //! Injects faults on a random schedule and repairs them later.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use engine::ShardId;
 use raft::disk::SimDisk;
 
-use super::damaged_frame::DamagedFrame;
+use super::damaged_frame;
+use super::forgotten_vote::{self, ForgottenVote};
 use super::plan::{FaultKind, LAST_UPGRADED_NODE};
 use super::simulation::Simulation;
 use crate::fault_stats::FaultHandle;
@@ -26,6 +28,9 @@ pub(crate) struct Nemesis {
     /// The only node whose files are damaged in this run, so that a quorum always has a good copy.
     damaged_node: Option<u64>,
     pending_frame_damage: Option<PendingFrameDamage>,
+    forgotten_vote: Option<ForgottenVote>,
+    /// The log index of each shard's committed membership in the previous step.
+    seen_memberships: BTreeMap<ShardId, Option<u64>>,
 }
 
 /// The second step of [`FaultKind::DamagedLastFrame`].
@@ -57,6 +62,8 @@ impl Nemesis {
             skewed_node: None,
             damaged_node: None,
             pending_frame_damage: None,
+            forgotten_vote: None,
+            seen_memberships: BTreeMap::new(),
         }
     }
 
@@ -75,6 +82,7 @@ impl Nemesis {
         if let Some(damage) = self.pending_frame_damage.take_if(|damage| damage.due_at <= now) {
             self.damage_last_frame(sim, &damage);
         }
+        self.step_forgotten_vote(sim);
         if now >= self.next_fault_at {
             let fault = *self.rng.choose(&sim.plan.fault_kinds);
             let handle = sim.fault_stats.record_injected(fault.name());
@@ -116,6 +124,7 @@ impl Nemesis {
         }
         self.scheduled_repairs.clear();
         self.pending_frame_damage = None;
+        self.forgotten_vote = None;
     }
 
     /// Cuts the power of all nodes, lets `millis` pass for every wall clock, and schedules the restarts.
@@ -385,18 +394,32 @@ impl Nemesis {
             }
         }
 
-        // A node that is down may have shut down cleanly, and then knows where its log must end.
-        let slot = sim.slot(*victim);
-        if !slot.machine.is_serving() {
+        if damaged_frame::crash_and_damage(sim, *victim, now + self.rng.in_range(20..=200), &self.rng) {
+            handle.mark_effective();
+        }
+    }
+
+    /// In a run with a faulty node, damages its last frame in each joint membership that suits [`ForgottenVote`].
+    fn step_forgotten_vote(&mut self, sim: &mut Simulation) {
+        if let Some(mut fault) = self.forgotten_vote.take() {
+            self.forgotten_vote = fault.step(sim, &self.rng).then_some(fault);
             return;
         }
-        slot.machine.crash(CrashKind::Kill);
-        slot.start_at = Some(now + self.rng.in_range(20..=200));
-        slot.damaged_frame = DamagedFrame::inject(&slot.machine.disk, &self.rng);
 
-        if slot.damaged_frame.is_some() {
-            sim.timeline.log(format_args!("damaged the last log frame of node {victim}"));
-            handle.mark_effective();
+        let Some(victim) = sim.layout.borrow().faulty_node else { return };
+
+        for shard in (0..sim.plan.shard_count).map(ShardId) {
+            let index = sim.checker.borrow().membership_check.members(shard).log_index;
+            if self.seen_memberships.insert(shard, index) == Some(index) || self.forgotten_vote.is_some() {
+                continue;
+            }
+
+            self.forgotten_vote = ForgottenVote::begin(sim, shard, victim, &self.rng);
+            if self.forgotten_vote.is_some() {
+                let due_at = sim.clock.now_ms() + forgotten_vote::DURATION_MS;
+                self.scheduled_repairs.push((due_at, Repair::NodeLinks));
+                self.next_fault_at = self.next_fault_at.max(due_at);
+            }
         }
     }
 

@@ -18,7 +18,7 @@ fn find_violations(node_count: u64, bug: &str, seeds_max: u64) -> Vec<String> {
     // Runs are slower if they change cluster membership or split a product's stock over shards (`lanes`). So
     // enable each of those features only for the bug that needs it.
     let focus = match bug {
-        "joint-counts-as-done" | "vote-before-catching-up" => "membership",
+        "joint-counts-as-done" | "vote-before-catching-up" | "survey-of-newest-voters" => "membership",
         "lane-gains-ignored" => "lanes",
         _ => "basic",
     };
@@ -63,6 +63,17 @@ fn detects_vote_after_a_damaged_last_frame() {
         "dropped-frame-trusted",
         100,
         &["log conflict", "durability", "exited unexpectedly: "],
+    );
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
+fn detects_survey_that_leaves_out_an_outgoing_voter() {
+    assert_detected(
+        3,
+        "survey-of-newest-voters",
+        200,
+        &["log conflict", "durability", "exited unexpectedly: ", "panic: "],
     );
 }
 
