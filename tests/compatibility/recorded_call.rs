@@ -56,10 +56,20 @@ impl RecordedCall {
     async fn compare_once(&self, api: &Api, node: u64) -> Vec<String> {
         let location = format!("node {node}: {} {} ", self.method, self.path);
         let actual = send_as_admin(api, node, self.request()).await;
-        if (actual.status, actual.is_idempotent_replay) != (self.status, self.has_stored_response()) {
+        if !self.has_status_of_replay(&actual) {
             return vec![format!("{location}returned {actual:?}")];
         }
         breaking_differences(&location, &self.response, &actual.body)
+    }
+
+    /// Asserts that a node replays the request. Its build may be older, and so lack fields of the recorded response.
+    pub(crate) async fn assert_replayed_by(&self, api: &Api, node: u64) {
+        let actual = send_as_admin(api, node, self.request()).await;
+        assert!(self.has_status_of_replay(&actual), "{} {} returned {actual:?}", self.method, self.path);
+    }
+
+    fn has_status_of_replay(&self, actual: &ApiResponse) -> bool {
+        actual.status == self.status && actual.is_idempotent_replay == self.has_stored_response()
     }
 
     /// If `other` differs from this request only in its body, checks that this key is refused with that body.

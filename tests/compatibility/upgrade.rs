@@ -290,12 +290,14 @@ async fn verify_mixed_versions(
 
 /// Stores keys through each build, and retries them on both. Returns the calls.
 async fn verify_keys_replay_on_both_builds(release: Release, api: &Api) -> Vec<RecordedCall> {
-    let mut writes = Vec::new();
-    for node in [1, 3] {
-        writes.extend(Box::pin(keyed_requests::run(release, api, node, &format!("keys-{node}"))).await);
+    let current_writes = Box::pin(keyed_requests::run(release, api, 1, "keys-current")).await;
+    for write in &current_writes {
+        write.assert_replayed_by(api, 3).await;
     }
-    verify_idempotent_replays(api, &writes).await;
-    writes
+
+    let released_writes = Box::pin(keyed_requests::run(release, api, 3, "keys-released")).await;
+    verify_idempotent_replays(api, &released_writes).await;
+    [current_writes, released_writes].concat()
 }
 
 /// Returns whether a buyer who has left a waitlist stays off it when the join is retried.
