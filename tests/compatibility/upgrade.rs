@@ -134,14 +134,10 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
 fn select_build(cluster: &mut Cluster, node: u64, build: Build) {
     cluster.timeline.record(format!("node {node} gets the {build:?} build"));
     let released_binary = std::env::var("FLASHSALE_RELEASED_BIN").expect("FLASHSALE_RELEASED_BIN is set");
-    cluster.node(node).set_wrapper_command(match build {
-        // The launcher is a wrapper command that receives the current binary as its first argument. `shift`
-        // drops that argument, and the shell runs the released binary instead.
-        Build::Released => {
-            ["/bin/sh", "-c", r#"shift; exec "$0" "$@""#, &released_binary].map(String::from).into()
-        }
-        Build::Current => Vec::new(),
-    });
+    match build {
+        Build::Released => cluster.node(node).set_binary(&released_binary),
+        Build::Current => cluster.node(node).set_wrapper_command(Vec::new()),
+    }
 }
 
 async fn restart_with_build(cluster: &mut Cluster, node: u64, build: Build) {
