@@ -17,7 +17,7 @@ pub struct AuditReport {
     #[serde(default)]
     #[schema(required)]
     pub repaired_files: Vec<String>,
-    /// IDs of the reached nodes that did not finish checking those files in time. A later audit has their findings.
+    /// IDs of the reached nodes that did not finish checking those files or the journal. A later audit has their findings.
     #[serde(default)]
     #[schema(required)]
     pub files_not_checked: Vec<u64>,

@@ -858,7 +858,7 @@ export interface components {
         };
         /** @description The result of a consistency audit. */
         AuditReport: {
-            /** @description IDs of the reached nodes that did not finish checking those files in time. A later audit has their findings. */
+            /** @description IDs of the reached nodes that did not finish checking those files or the journal. A later audit has their findings. */
             files_not_checked: number[];
             /** @description IDs of the nodes with at least one replica that could not be audited. */
             not_reached: number[];
