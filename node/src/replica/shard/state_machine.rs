@@ -101,7 +101,8 @@ impl ShardStateMachine {
             self.apply(entries.map_ok(|entry| (entry, None)).boxed()).await?;
         }
 
-        // A sole voter leads as soon as openraft starts, so it must note its loss before that.
+        // A sole voter cannot get its entries back. It notes the loss now, because the node serves its feed even while
+        // the replica is in doubt.
         let has_loss = log.doubt().is_some() && self.membership.membership().voter_ids().eq([own_id]);
         if has_loss {
             self.replay_rest_as_sole_voter(&mut log).await?;
