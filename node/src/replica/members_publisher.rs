@@ -64,3 +64,28 @@ pub(crate) fn allows_campaign(
 fn is_after_last_removal(tombstone: Option<Tombstone>, membership: &StoredMembership) -> bool {
     tombstone.is_none_or(|tombstone| tombstone.is_membership_after_removal(*membership.log_id()))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use openraft::Membership;
+    use raft::types::LeaderId;
+
+    use super::*;
+
+    fn log_id(leader: NodeId, index: u64) -> Option<LogId> {
+        Some(LogId { leader_id: LeaderId { term: 4, node_id: leader }, index })
+    }
+
+    #[test]
+    fn removed_voter_campaigns_only_until_it_has_a_later_entry_of_another_leader() {
+        let voters = Membership::new_with_defaults(vec![BTreeSet::from([1, 3, 4])], []);
+        let written_by = |leader| StoredMembership::new(log_id(leader, 7), voters.clone());
+
+        assert!(allows_campaign(2, None, &written_by(1), log_id(1, 7)));
+        assert!(allows_campaign(2, None, &written_by(2), log_id(2, 8)));
+        assert!(!allows_campaign(2, None, &written_by(1), log_id(1, 8)));
+        assert!(allows_campaign(3, None, &written_by(1), log_id(1, 8)), "node 3 is a voter");
+    }
+}
