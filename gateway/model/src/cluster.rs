@@ -266,7 +266,7 @@ pub struct ShardStatus {
     pub members: Vec<MemberStatus>,
     /// The reachable replicas.
     pub replicas: Vec<ReplicaStatus>,
-    /// The absent voters that the shard must wait for, because they may have the only copy of a write that a
+    /// The absent nodes that the shard must wait for, because they may have the only copy of a write that a
     /// replica in doubt has dropped. Empty while the shard has a leader.
     #[serde(default)]
     #[schema(required)]

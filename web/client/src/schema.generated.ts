@@ -4986,7 +4986,7 @@ export interface components {
         /** @description The status of a shard. */
         ShardStatus: {
             /**
-             * @description The absent voters that the shard must wait for, because they may have the only copy of a write that a
+             * @description The absent nodes that the shard must wait for, because they may have the only copy of a write that a
              *     replica in doubt has dropped. Empty while the shard has a leader.
              */
             awaited_voters: number[];
