@@ -68,7 +68,10 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
     restart_with_build(&mut cluster, 2, Build::Current).await;
     install_snapshots_on_released_node(&mut cluster).await;
     verify_mixed_versions(release, &cluster, "two-upgraded", credentials.as_ref(), &mut writes).await;
-    // The released build must read the snapshots and the log that the current build wrote.
+    // The released build must read the snapshots and the log that the current build wrote, and the journal that it has
+    // cut after a crash.
+    cluster.kill(&[2]);
+    cluster.start_and_wait(&[2]).await;
     restart_with_build(&mut cluster, 2, Build::Released).await;
     verify_mixed_versions(release, &cluster, "rolled-back", credentials.as_ref(), &mut writes).await;
     restart_with_build(&mut cluster, 2, Build::Current).await;
