@@ -139,8 +139,8 @@ fn open_log(cluster: &Cluster, node: u64) -> Log {
     Log::open(Arc::new(RealDisk), &cluster.data_dir(node).join("log"), options).expect("the log opens")
 }
 
-#[tokio::test]
-async fn replica_waits_for_a_candidate_that_the_newest_membership_omits() {
+/// Leaves the final membership on the leader alone, while the voter that it removes campaigns.
+async fn vote_for_outgoing_node_2() -> StoppedCluster {
     let mut stopped = StoppedCluster::new().await;
     let (joint, last) = stopped.append_move([1, 3, 4]);
     stopped.replicate(1, last).await;
@@ -150,6 +150,18 @@ async fn replica_waits_for_a_candidate_that_the_newest_membership_omits() {
 
     stopped.vote(2, 1, 2).await;
     stopped.vote(VICTIM, 1, 2).await;
+    stopped
+}
+
+#[tokio::test]
+async fn replica_waits_for_a_candidate_that_the_newest_membership_omits() {
+    vote_for_outgoing_node_2().await.assert_victim_waits_for(2).await;
+}
+
+#[tokio::test]
+async fn replica_waits_for_a_candidate_that_is_becoming_a_gateway() {
+    let mut stopped = vote_for_outgoing_node_2().await;
+    stopped.cluster.set_env("FLASHSALE__NODE__2__ROLE", "gateway");
     stopped.assert_victim_waits_for(2).await;
 }
 

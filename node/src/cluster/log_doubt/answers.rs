@@ -14,7 +14,6 @@ use tokio::time::Instant;
 
 use super::LogPosition;
 use super::survey::{Answer, LogReport, Survey};
-use crate::base::config::Role;
 use crate::base::peer_call::{Call, call};
 use crate::cluster::view::ClusterView;
 use crate::replica::{Replica, members_publisher};
@@ -34,7 +33,7 @@ impl ClusterView {
             answers: BTreeMap::from([(self.config.node, local_answer(replica).await?)]),
             unconfirmed_nodes: BTreeSet::new(),
             known_members: self.members(replica.shard),
-            storage_nodes: self.storage_nodes_ever_met(),
+            all_nodes: self.nodes_ever_met(),
         };
 
         // The members come first, because their reports usually show that no other node is needed.
@@ -88,17 +87,10 @@ impl ClusterView {
     }
 
     /// A node registers a peer before that peer's first Raft message, so the registry has even the nodes that the stored
-    /// layout lacks.
-    fn storage_nodes_ever_met(&self) -> BTreeSet<NodeId> {
-        let layout = self.layout().unwrap_or_default();
-        let role_of = |node| match layout.nodes.get(&node) {
-            Some(listed) => listed.role,
-            None => self.config.attributes_of(node).role,
-        };
-
+    /// layout lacks. Gateways are included, because a node keeps its replicas for a while after it gets that role.
+    fn nodes_ever_met(&self) -> BTreeSet<NodeId> {
         let mut nodes = &self.peer_registry.registered_nodes() - &self.peer_registry.retired_nodes();
         nodes.extend(self.nodes());
-        nodes.retain(|&node| role_of(node) == Role::Storage);
         nodes
     }
 
@@ -203,7 +195,10 @@ async fn local_answer(replica: &Replica) -> Option<Answer> {
         let may_campaign =
             is_voter && members_publisher::allows_campaign(own_id, tombstone, effective, last_log_id);
 
-        if may_campaign || matches!(state.server_state, ServerState::Leader | ServerState::Candidate) {
+        // A log report has no floor, so a replica that is behind its tombstone must not give one.
+        let has_caught_up = tombstone.is_none_or(|tombstone| tombstone.allows_vote_for(last_log_id));
+        let is_leading = matches!(state.server_state, ServerState::Leader | ServerState::Candidate);
+        if has_caught_up && (may_campaign || is_leading) {
             return Answer::Log(log_report(state));
         }
         let floor = tombstone.and_then(|tombstone| tombstone.last_log_id).max(*committed.log_id());

@@ -43,7 +43,7 @@ pub(super) struct Survey {
     /// Stands in while no report has a membership.
     pub(super) known_members: Members,
     /// Every node that may ever have had this node's vote or acknowledgement.
-    pub(super) storage_nodes: BTreeSet<NodeId>,
+    pub(super) all_nodes: BTreeSet<NodeId>,
 }
 
 impl Survey {
@@ -132,7 +132,7 @@ impl Survey {
     pub(super) fn needed_nodes(&self) -> BTreeSet<NodeId> {
         let mut nodes = BTreeSet::from_iter(self.members().nodes());
         if !self.is_membership_established() || !self.outdated_voters().is_empty() {
-            nodes.extend(&self.storage_nodes);
+            nodes.extend(&self.all_nodes);
         }
         nodes
     }
@@ -195,7 +195,7 @@ mod tests {
             answers: reports.iter().map(|&(node, report)| (node, Answer::Log(report.clone()))).collect(),
             unconfirmed_nodes: BTreeSet::new(),
             known_members: members(&[1, 2, 3]),
-            storage_nodes: (1..=5).collect(),
+            all_nodes: (1..=5).collect(),
         }
     }
 
