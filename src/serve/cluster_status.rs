@@ -126,6 +126,9 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             ..status
         })
     });
+    let shards = Vec::from_iter(shards);
+    // A restarted replica has an older version until a leader tells it what is committed.
+    let rules = rules.filter(|_| shards.iter().all(|shard| shard.leader.is_some()));
     let voter_count = || {
         let members = topology.members.values().next()?;
         u16::try_from(members.target_voters().len()).ok()
@@ -142,7 +145,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         unfinished_replacement: node.membership.unfinished_replacement().map(|(old, new)| vec![old, new]),
         auto_heal: config.auto_heal_after.is_some(),
         nodes: nodes.collect(),
-        shards: shards.collect(),
+        shards,
         replicas: layout
             .as_ref()
             .map(|layout| layout.replica_count)

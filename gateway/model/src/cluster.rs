@@ -65,7 +65,7 @@ pub struct ClusterStatus {
     #[serde(default)]
     #[schema(required)]
     pub leader_changes: Vec<LeaderChange>,
-    /// The rules version and the progress of an upgrade. Null if the responding node has not heard of any shard.
+    /// The rules version and the progress of an upgrade. Null while a shard has no leader.
     pub rules: Option<RulesStatus>,
 }
 
