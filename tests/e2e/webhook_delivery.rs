@@ -1,15 +1,15 @@
 //! Tests the delivery of events to a webhook: batching, outages, and the CLI commands `sink status` and
 //! `sink replay`. The CLI calls any destination of events a sink.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::{IntoFuture, ready};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use axum::Router;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::routing::post;
-use axum::{Json, Router};
 use cluster::{
     Cluster, ClusterSettings, NODE_IDS, Product, ReservationRequest, confirm_payment_request,
     if_short_run_else, wait_until, wait_until_some,
@@ -34,6 +34,12 @@ struct Delivery {
 #[derive(Default)]
 struct ReceiverState {
     is_up: bool,
+    /// Larger bodies get 413.
+    body_bytes_max: Option<usize>,
+    /// The receiver goes down after it has accepted this many more requests.
+    accepts_until_down: Option<usize>,
+    /// The bodies that were compared with `body_bytes_max`.
+    bodies_by_id: BTreeMap<String, BTreeSet<String>>,
     deliveries: Vec<Delivery>,
 }
 
@@ -67,12 +73,22 @@ impl WebhookReceiver {
 async fn receive_webhook(
     State(receiver): State<WebhookReceiver>,
     headers: HeaderMap,
-    Json(body): Json<Value>,
+    text: String,
 ) -> StatusCode {
     let mut state = receiver.state();
-    if !state.is_up {
+    if !state.is_up || state.accepts_until_down == Some(0) {
         return StatusCode::SERVICE_UNAVAILABLE;
     }
+    let id = headers["webhook-id"].to_str().expect("text").to_owned();
+    if let Some(bytes_max) = state.body_bytes_max {
+        state.bodies_by_id.entry(id.clone()).or_default().insert(text.clone());
+        if text.len() > bytes_max {
+            return StatusCode::PAYLOAD_TOO_LARGE;
+        }
+    }
+    state.accepts_until_down = state.accepts_until_down.map(|count| count - 1);
+
+    let body: Value = serde_json::from_str(&text).expect("JSON");
     let summarize = |event: &Value| {
         let id: EventId = event["id"].as_str().expect("an id").parse().expect("an event id");
         // `random_bits()` of an event id is not random: it is the event's sequence number plus two constant
@@ -80,7 +96,7 @@ async fn receive_webhook(
         (id.random_bits() << 2 >> 2, event["data"]["id"].as_str().expect("an id").to_owned())
     };
     state.deliveries.push(Delivery {
-        id: headers["webhook-id"].to_str().expect("text").to_owned(),
+        id,
         missed_event_count: body["missed"].as_u64().expect("a number"),
         events: body["data"].as_array().expect("a list").iter().map(summarize).collect(),
     });
@@ -188,6 +204,56 @@ async fn outage_shows_on_every_node_and_backlog_arrives_in_full_batches() {
         ["webhook delivery failed, retrying", "webhook delivery recovered"].map(count_in_logs),
         [1, 1]
     );
+}
+
+#[tokio::test]
+async fn burst_reaches_a_receiver_with_a_body_limit_despite_a_failover() {
+    let (mut cluster, receiver) =
+        start_with_webhook(ClusterSettings::light_load(), "events = [\"order\"]\nbatch_size = 1000").await;
+    let order_ids = sell_to_buyers(&cluster, 0..300, 2).await;
+    let is_down = || ready(receiver.state().accepts_until_down == Some(0));
+    *receiver.state() = ReceiverState {
+        is_up: true,
+        body_bytes_max: Some(100 << 10),
+        accepts_until_down: Some(2),
+        ..ReceiverState::default()
+    };
+    wait_until("a part of the burst has arrived", WAIT_TIMEOUT, is_down).await;
+
+    let leader = cluster.leader_of(PRODUCT_ID).await;
+    cluster.kill(&[leader]);
+    receiver.state().accepts_until_down = None;
+    let deliveries = receiver.wait_for_orders(&order_ids).await;
+
+    assert!(deliveries.len() < 30, "batches are no smaller than they need to be");
+    assert!(deliveries.iter().all(|delivery| delivery.missed_event_count == 0));
+    let bodies_by_id = std::mem::take(&mut receiver.state().bodies_by_id);
+    assert!(bodies_by_id.values().flatten().any(|body| body.len() > 100 << 10));
+    for (id, bodies) in bodies_by_id {
+        assert_eq!(bodies.len(), 1, "{id} names one body");
+    }
+}
+
+#[tokio::test]
+async fn event_that_is_too_large_shows_as_failing_and_is_not_skipped() {
+    let (cluster, receiver) = start_with_webhook(ClusterSettings::light_load(), "events = [\"order\"]").await;
+    *receiver.state() =
+        ReceiverState { is_up: true, body_bytes_max: Some(10_000), ..ReceiverState::default() };
+    let large_order_ids = sell_to_buyers(&cluster, 0..1, 30).await;
+    let later_order_ids = sell_to_buyers(&cluster, 1..3, 0).await;
+
+    let shard = usize::from(cluster::shard_of(PRODUCT_ID));
+    let status =
+        wait_for_sink_status(&cluster, 1, |status| status["shards"][shard]["failures"].as_u64() >= Some(3))
+            .await;
+    let error = status["shards"][shard]["error"].as_str().expect("an error");
+    assert!(error.contains("413") && error.contains("alone needs"), "{error}");
+    assert_eq!(cluster.run_cli(&[1], "sink status --check").await.status, 1);
+    assert!(receiver.state().deliveries.is_empty());
+
+    receiver.state().body_bytes_max = None;
+    let deliveries = receiver.wait_for_orders(&later_order_ids).await;
+    assert!(large_order_ids.contains(&delivered_events(&deliveries)[0].1));
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::future::{IntoFuture, pending};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -13,9 +14,10 @@ use engine::{Event, ShardId};
 use node::Node;
 use node::jobs::delivery::{
     self, Consumer, ConsumerKind, ConsumerPosition, DeliveryError, DeliveryTiming, EventBatch,
-    EventDestination, ReplayStart,
+    EventDestination, FailedRequest, Oversize, ReplayStart,
 };
 use node::jobs::webhooks::WebhookEndpoint;
+use tokio::io::AsyncReadExt;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
@@ -30,36 +32,85 @@ const DELIVERY_POLICY: DeliveryTiming = DeliveryTiming {
     cursor_check_interval: Duration::from_millis(20),
 };
 
-async fn handle_webhook(headers: HeaderMap, body: String) -> StatusCode {
+async fn handle_webhook(headers: HeaderMap, body: String) -> (StatusCode, [(&'static str, &'static str); 1]) {
     let header_text = |name| headers[name].to_str().unwrap();
     assert_eq!(header_text("webhook-id"), "id-1");
     assert!(header_text("webhook-timestamp").parse::<u64>().is_ok());
     let signatures =
         header_text("webhook-signature").split(' ').filter(|signature| signature.starts_with("v1,"));
     assert_eq!(signatures.count(), 2, "one signature per key");
-    match &*body {
-        "accept" => StatusCode::NO_CONTENT,
-        "reject" => StatusCode::BAD_GATEWAY,
-        _ => pending().await,
+    match body.trim_end().parse() {
+        Ok(status) => (status, [("retry-after", "7")]),
+        Err(_) => pending().await,
+    }
+}
+
+/// Posts `body` to `address`, with spaces up to `body_bytes`.
+async fn post_to(
+    address: SocketAddr,
+    body: &str,
+    body_bytes: usize,
+    timeout: Duration,
+) -> Result<(), DeliveryError> {
+    let url = format!("http://{address}/hook").parse().unwrap();
+    let endpoint =
+        WebhookEndpoint { name: "shop".to_owned(), url, signing_keys: vec![SIGNING_KEY.parse().unwrap(); 2] };
+    let mut body = Vec::from(body);
+    body.resize(body_bytes, b' ');
+    endpoint.post(&fixtures::client_builder().build().unwrap(), "id-1", body, timeout).await
+}
+
+fn failed_request(result: Result<(), DeliveryError>) -> FailedRequest {
+    match result {
+        Err(DeliveryError::Request(request)) => request,
+        result => panic!("{result:?}"),
     }
 }
 
 #[tokio::test]
 async fn webhook_is_signed_and_fails_without_a_timely_2xx() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}/hook", listener.local_addr().unwrap()).parse().unwrap();
+    let address = listener.local_addr().unwrap();
     drop(tokio::spawn(
         axum::serve(listener, Router::new().route("/hook", post(handle_webhook))).into_future(),
     ));
-    let endpoint =
-        WebhookEndpoint { name: "shop".to_owned(), url, signing_keys: vec![SIGNING_KEY.parse().unwrap(); 2] };
-    let client = fixtures::client_builder().build().unwrap();
-    let send = |body: &str, timeout| endpoint.post(&client, "id-1", body.into(), timeout);
-    assert_eq!(send("accept", TEST_TIMEOUT).await, Ok(()));
-    let refused = "endpoint returned 502 Bad Gateway; expected a 2xx status";
-    assert_eq!(send("reject", TEST_TIMEOUT).await, Err(DeliveryError::Refused(refused.into())));
-    let timed_out = DeliveryError::Unreachable("endpoint did not respond in time".into());
-    assert_eq!(send("hang", Duration::from_millis(50)).await, Err(timed_out));
+    assert_eq!(post_to(address, "204", 100, TEST_TIMEOUT).await, Ok(()));
+
+    for (status, body_bytes, oversize) in [
+        ("413", 100, Oversize::Yes),
+        ("502", 100, Oversize::No),
+        ("400", 100_000, Oversize::Possibly),
+        ("502", 100_000, Oversize::Possibly),
+        ("504", 100_000, Oversize::Possibly),
+        ("429", 100_000, Oversize::No),
+        ("503", 100_000, Oversize::No),
+    ] {
+        let request = failed_request(post_to(address, status, body_bytes, TEST_TIMEOUT).await);
+        assert!(request.has_response && request.reason.starts_with(&format!("endpoint returned {status} ")));
+        assert_eq!(
+            (request.oversize, request.retry_after),
+            (oversize, Some(Duration::from_secs(7))),
+            "{status}"
+        );
+    }
+
+    let request = failed_request(post_to(address, "hang", 100_000, Duration::from_millis(50)).await);
+    assert_eq!(request.reason, "endpoint did not respond in time");
+    assert_eq!((request.has_response, request.oversize), (false, Oversize::Possibly));
+}
+
+#[tokio::test]
+async fn connection_that_closes_during_a_large_body_may_mean_that_it_is_too_large() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let read_some_and_close = async {
+        let (mut connection, _) = listener.accept().await.unwrap();
+        connection.read_exact(&mut [0; 4_096]).await.unwrap();
+    };
+
+    let (result, ()) = tokio::join!(post_to(address, "204", 4 << 20, TEST_TIMEOUT), read_some_and_close);
+    let request = failed_request(result);
+    assert_eq!((request.has_response, request.oversize), (false, Oversize::Possibly));
 }
 
 /// The channel through which the test decides the result of a delivery.
@@ -112,6 +163,13 @@ impl DeliveryReceiver {
         let (start_position, result_sender) = self.expect_delivery(expected).await;
         result_sender.send(Ok(())).unwrap();
         start_position
+    }
+
+    async fn fail_delivery(&mut self, expected: &[u64], oversize: Oversize, retry_after: Option<Duration>) {
+        let request =
+            FailedRequest { reason: "refused".to_owned(), has_response: true, oversize, retry_after };
+        let (_, result_sender) = self.expect_delivery(expected).await;
+        result_sender.send(Err(DeliveryError::Request(request))).unwrap();
     }
 }
 
@@ -180,6 +238,27 @@ async fn failed_batch_is_retried_unchanged_and_reported_by_every_node() {
             (stats.successful_attempts, stats.refused_attempts, stats.shards[0]),
             (3, 1, Default::default())
         );
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "local")]
+async fn large_batch_is_split_down_to_one_event_and_batches_grow_back() {
+    with_delivery(1, 6, async |_, mut receiver| {
+        for _ in 0..3 {
+            receiver.fail_delivery(&[1, 2], Oversize::Possibly, None).await;
+        }
+        receiver.fail_delivery(&[1], Oversize::Yes, None).await;
+
+        // This delay outlasts both the backoff and the time for which batches stay small.
+        let retry_after = DELIVERY_POLICY.backoff_max * 30;
+        let failed_at = Instant::now();
+        receiver.fail_delivery(&[1], Oversize::Yes, Some(retry_after)).await;
+        receiver.accept_delivery(&[1]).await;
+        assert!(failed_at.elapsed() >= retry_after);
+
+        receiver.fail_delivery(&[2, 3], Oversize::Yes, None).await;
+        receiver.accept_delivery(&[2]).await;
     })
     .await;
 }

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use engine::{Event, ShardId, UnixMillis};
 use gateway::EventType;
 use node::Node;
-use node::jobs::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination};
+use node::jobs::delivery::{ConsumerPosition, DeliveryError, EventBatch, EventDestination, Oversize};
 use reqwest::Client;
 
 use config::WebhookConfig;
@@ -35,7 +35,7 @@ impl EventDestination for WebhookDestination {
         let Some(last_event) = batch.events.last() else { return Ok(()) };
         let subscribed_events: Vec<&Event> = batch.events.iter().filter(|event| self.wants(event)).collect();
         // Build the delivery id from the last event's id and the number of events. Two deliveries then share
-        // an id only if they have the same events, even if the configured batch size changes.
+        // an id only if they have the same events, even if a batch is split or another leader forms other batches.
         let id = delivery_id(
             format!("{}_{}", last_event.id(batch.shard), subscribed_events.len()),
             batch.start_position,
@@ -47,7 +47,17 @@ impl EventDestination for WebhookDestination {
             batch.missed_count,
             last_event.occurred_at,
         );
-        self.config.endpoint.post(&self.client, &id, body, RESPONSE_TIMEOUT).await
+        let body_bytes = body.len();
+
+        let mut result = self.config.endpoint.post(&self.client, &id, body, RESPONSE_TIMEOUT).await;
+        // Splitting cannot help here, so the operator needs to know which size the receiver must take.
+        if let (Err(DeliveryError::Request(request)), [event]) = (&mut result, &*subscribed_events)
+            && request.oversize != Oversize::No
+        {
+            let event_id = event.id(batch.shard);
+            request.reason += &format!(" (the event {event_id} alone needs {body_bytes} bytes)");
+        }
+        result
     }
 
     async fn report_missed(

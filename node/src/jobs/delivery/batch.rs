@@ -25,18 +25,18 @@ pub(super) struct PendingEvents {
     pub(super) wanted_count: usize,
 }
 
-/// Reads the events after sequence number `cursor` and up to `last_sequence`, until the destination has a
-/// full batch. The result has no events if the next event is not readable yet.
+/// Reads the events after sequence number `cursor` and up to `last_sequence`, until the destination wants
+/// `wanted_max` of them. The result has no events if the next event is not readable yet.
 pub(super) async fn read_next_batch(
     reader: &EventReader,
     shard: ShardId,
     cursor: u64,
     last_sequence: u64,
+    wanted_max: usize,
     destination: &dyn EventDestination,
 ) -> PendingEvents {
     let mut batch = PendingEvents::default();
     let mut batch_bytes = 0;
-    let wanted_max = destination.batch_events_max().max(1);
 
     loop {
         let limit = match batch.events.len() {

@@ -57,6 +57,7 @@ impl Consumer {
 pub struct DeliveryTiming {
     /// Delay before the first retry. It doubles with each failure.
     pub backoff_min: Duration,
+    /// The longest delay before a retry. It is also how long batches stay small after one was too large.
     pub backoff_max: Duration,
     /// Minimum interval between updates of the replicated cursor. Each update costs a Raft log entry.
     pub acknowledge_interval: Duration,

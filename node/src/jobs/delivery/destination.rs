@@ -1,5 +1,7 @@
 //! The interface for delivering a shard's events to an external system, such as a webhook or a database.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use engine::{Event, ShardId};
 
@@ -27,17 +29,48 @@ pub enum DeliveryError {
     /// The destination did not respond. The same batch is retried.
     #[error("{0}")]
     Unreachable(String),
+    /// An HTTP request failed in a way that can affect the size or the time of the next one.
+    #[error("{}", .0.reason)]
+    Request(FailedRequest),
     /// The destination stores its own cursor, and that cursor does not match this batch. The caller then
     /// calls [`EventDestination::resume_cursor`] again.
     #[error("the destination's cursor has moved")]
     CursorMoved,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedRequest {
+    pub reason: String,
+    pub has_response: bool,
+    pub oversize: Oversize,
+    /// The delay that the destination asked for.
+    pub retry_after: Option<Duration>,
+}
+
+/// Whether a batch failed because of its size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Oversize {
+    No,
+    /// The failure also has other causes, and the destination may have processed the batch.
+    Possibly,
+    Yes,
+}
+
+impl DeliveryError {
+    pub(super) fn oversize(&self) -> Oversize {
+        if let DeliveryError::Request(request) = self { request.oversize } else { Oversize::No }
+    }
+
+    pub(super) fn retry_after(&self) -> Option<Duration> {
+        if let DeliveryError::Request(request) = self { request.retry_after } else { None }
+    }
+}
+
 /// A receiver of events. Calls for different shards run concurrently, and any call may be cancelled.
 #[async_trait]
 pub trait EventDestination: Send + Sync + 'static {
     /// Returns the maximum events per batch, counting only those that `wants` accepts. A batch also ends at
-    /// about 4 MiB.
+    /// about 4 MiB, and is smaller for a while after one was too large.
     fn batch_events_max(&self) -> usize;
 
     /// Returns whether the destination needs `event`. Batches still contain the unwanted events, but a batch

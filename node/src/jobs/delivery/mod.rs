@@ -5,6 +5,7 @@
 //! from that position, so a failover can repeat events but never skips them.
 
 mod batch;
+mod batch_limit;
 mod consumer;
 mod destination;
 mod progress;
@@ -14,7 +15,7 @@ mod status;
 mod subscriptions;
 
 pub use consumer::{Consumer, ConsumerKind, DeliveryTiming};
-pub use destination::{DeliveryError, EventBatch, EventDestination};
+pub use destination::{DeliveryError, EventBatch, EventDestination, FailedRequest, Oversize};
 pub use progress::{DeliveryStats, ShardDeliveryStats};
 pub use replay::{ReplayError, ReplayStart};
 pub use shard_delivery_loop::deliver;

@@ -9,7 +9,7 @@ use engine::{ShardId, UnixMillis};
 use tracing::{info, warn};
 
 use super::consumer::{Consumer, ConsumerKind};
-use super::destination::DeliveryError;
+use super::destination::{DeliveryError, FailedRequest};
 use crate::reads::events::ConsumerPosition;
 use crate::replica::replicas::Replicas;
 
@@ -148,8 +148,13 @@ impl DeliveryProgress {
     pub(super) fn record_failure(&self, shard: ShardId, error: &DeliveryError) -> u32 {
         let mut state = self.state();
         match error {
-            DeliveryError::Unreachable(_) => state.unreachable_attempts += 1,
-            DeliveryError::Refused(_) | DeliveryError::CursorMoved => state.refused_attempts += 1,
+            DeliveryError::Unreachable(_)
+            | DeliveryError::Request(FailedRequest { has_response: false, .. }) => {
+                state.unreachable_attempts += 1
+            }
+            DeliveryError::Refused(_) | DeliveryError::Request(_) | DeliveryError::CursorMoved => {
+                state.refused_attempts += 1
+            }
         }
         let error: String = error.to_string().chars().take(ERROR_CHARS_MAX).collect();
         if state.logged_errors.len() < LOGGED_ERRORS_MAX && state.logged_errors.insert(error.clone()) {

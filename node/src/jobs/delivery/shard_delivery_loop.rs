@@ -12,8 +12,9 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
 use super::batch::{self, PendingEvents};
+use super::batch_limit::BatchLimit;
 use super::consumer::{Consumer, DeliveryTiming};
-use super::destination::{DeliveryError, EventBatch, EventDestination};
+use super::destination::{DeliveryError, EventBatch, EventDestination, Oversize};
 use super::progress::{DeliveryProgress, ShardDeliveryReport};
 use super::subscriptions::{propose_consumer_command, run_while_leader};
 use crate::jobs::delivery::Delivery;
@@ -83,7 +84,10 @@ struct ShardDeliveryLoop<'a> {
 /// The result of one attempt to deliver the events after the cursor.
 enum DeliveryOutcome {
     /// The events up to this sequence number were delivered.
-    Delivered(u64),
+    Delivered {
+        last_sequence: u64,
+        wanted_count: usize,
+    },
     /// The destination wants none of the events up to this sequence number.
     Skipped(u64),
     /// No event is readable yet.
@@ -94,6 +98,7 @@ enum DeliveryOutcome {
     Failed {
         error: DeliveryError,
         last_sequence: u64,
+        wanted_count: usize,
     },
 }
 
@@ -131,6 +136,9 @@ impl ShardDeliveryLoop<'_> {
         // its id.
         let mut retry_last_sequence = u64::MAX;
         let mut last_missed_sequence = 0;
+        let mut limit = BatchLimit::new(self.destination.batch_events_max(), self.policy.backoff_max);
+        // Counted for each batch, so that the search for a size that fits does not slow down.
+        let mut batch_failures = 0_u32;
 
         loop {
             delivered_cursor.send_replace(cursor);
@@ -154,14 +162,14 @@ impl ShardDeliveryLoop<'_> {
                 Ok(false) | Err(_) => return,
             }
 
-            match self
-                .deliver_next_batch(ConsumerPosition { cursor, ..start_position }, retry_last_sequence)
-                .await
-            {
-                DeliveryOutcome::Delivered(last) => {
+            let position = ConsumerPosition { cursor, ..start_position };
+            match self.deliver_next_batch(position, retry_last_sequence, limit.events_max()).await {
+                DeliveryOutcome::Delivered { last_sequence, wanted_count } => {
                     self.progress.record_delivery(self.shard);
-                    cursor = last;
+                    limit.record_delivery(wanted_count);
+                    cursor = last_sequence;
                     retry_last_sequence = u64::MAX;
+                    batch_failures = 0;
                 }
                 DeliveryOutcome::Skipped(last) => {
                     cursor = last;
@@ -175,9 +183,18 @@ impl ShardDeliveryLoop<'_> {
                     sleep(RETRY_DELAY).await;
                 }
                 DeliveryOutcome::Failed { error: DeliveryError::CursorMoved, .. } => return,
-                DeliveryOutcome::Failed { error, last_sequence } => {
+                DeliveryOutcome::Failed { error, last_sequence, wanted_count } => {
+                    self.progress.record_failure(self.shard, &error);
+                    let is_split = limit.record_failure(wanted_count, &error);
                     retry_last_sequence = last_sequence;
-                    self.back_off(&error).await;
+                    batch_failures = if is_split { 0 } else { batch_failures.saturating_add(1) };
+
+                    // A destination that only refused the size is up, so the smaller batch need not wait.
+                    let backoff = match error.oversize() {
+                        Oversize::Yes if is_split => Duration::ZERO,
+                        _ => self.policy.backoff(batch_failures),
+                    };
+                    sleep(backoff.max(error.retry_after().unwrap_or_default())).await;
                 }
             }
         }
@@ -193,13 +210,11 @@ impl ShardDeliveryLoop<'_> {
                     return Some(cursor);
                 }
                 Err(DeliveryError::CursorMoved) => return None,
-                Err(error) => self.back_off(&error).await,
+                Err(error) => {
+                    sleep(self.policy.backoff(self.progress.record_failure(self.shard, &error))).await
+                }
             }
         }
-    }
-
-    async fn back_off(&self, error: &DeliveryError) {
-        sleep(self.policy.backoff(self.progress.record_failure(self.shard, error))).await;
     }
 
     /// Reads and delivers one batch, which ends at the event `last_sequence_max` or earlier.
@@ -207,6 +222,7 @@ impl ShardDeliveryLoop<'_> {
         &self,
         start_position: ConsumerPosition,
         last_sequence_max: u64,
+        wanted_max: usize,
     ) -> DeliveryOutcome {
         let _permit = self.batch_permits.acquire().await;
         let PendingEvents { missed_count, events, wanted_count } = batch::read_next_batch(
@@ -214,6 +230,7 @@ impl ShardDeliveryLoop<'_> {
             self.shard,
             start_position.cursor,
             last_sequence_max,
+            wanted_max,
             self.destination,
         )
         .await;
@@ -233,9 +250,9 @@ impl ShardDeliveryLoop<'_> {
             }
         };
         match result {
-            Ok(true) => DeliveryOutcome::Delivered(last_sequence),
+            Ok(true) => DeliveryOutcome::Delivered { last_sequence, wanted_count },
             Ok(false) => DeliveryOutcome::MissedUntil(last_sequence),
-            Err(error) => DeliveryOutcome::Failed { error, last_sequence },
+            Err(error) => DeliveryOutcome::Failed { error, last_sequence, wanted_count },
         }
     }
 
