@@ -2,7 +2,7 @@
 //! refund, at the payment provider. The progress lasts for one leader term. A new leader rebuilds it from the
 //! provider's responses.
 
-use engine::types::saga::PaymentTask;
+use engine::types::saga::{PaymentTask, PaymentTaskReport, ProviderResult};
 use engine::types::text::ProviderErrorCode;
 use engine::{DurationMillis, UnixMillis};
 
@@ -68,6 +68,15 @@ pub(super) struct TaskProgress {
 }
 
 impl TaskProgress {
+    pub(super) fn report(
+        &self,
+        task: &PaymentTask,
+        last_seen_event: u64,
+        result: ProviderResult,
+    ) -> PaymentTaskReport {
+        PaymentTaskReport { reservation: task.reservation, attempt: task.attempt, last_seen_event, result }
+    }
+
     /// Returns whether the task must fetch before its next write. Once the step is older than
     /// `IDEMPOTENCY_KEY_AGE_MAX`, every write needs a fetch. The provider may have forgotten the idempotency
     /// key, and would then execute a retried write a second time.

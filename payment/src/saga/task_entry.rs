@@ -108,8 +108,7 @@ impl TaskEntry {
     /// Builds the report for the first pending result.
     pub(super) fn next_report(&self) -> Option<PaymentTaskReport> {
         let result = self.pending_results.front()?.clone();
-        let PaymentTask { reservation, attempt, .. } = self.task;
-        Some(PaymentTaskReport { reservation, attempt, last_seen_event: self.last_fetched_event, result })
+        Some(self.progress.report(&self.task, self.last_fetched_event, result))
     }
 
     /// Removes the first pending result once the shard has accepted its report or found it stale.
