@@ -165,7 +165,8 @@ fn detects_idempotency_keys_missing_from_snapshots() {
         3,
         "keys-not-in-snapshot",
         40,
-        &["failed to start: ", "idempotency", "replica agreement"],
+        // A node cannot load such a snapshot: it fails to start, or exits when its leader sends one.
+        &["failed to start: ", "exited unexpectedly: ", "idempotency", "replica agreement"],
     );
 }
 
