@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use config::tls_files::pem;
 use platform::signals::{self, ShutdownSignals};
 use serde_json::json;
-use simulator::{ClockMode, FaultScript, Options, ScriptError, Simulator};
+use simulator::{Account, ClockMode, FaultScript, Options, ScriptError, Simulator};
 use tempfile::NamedTempFile;
 
 use crate::output;
@@ -83,7 +83,12 @@ pub fn run(args: &Args) -> Result<(), Error> {
 
 async fn serve(args: &Args) -> Result<(), Error> {
     let mut signals = ShutdownSignals::install()?;
-    let options = Options::new(&args.data);
+    let mut options = Options::new(&args.data);
+    options.accounts.extend([
+        Account::live(1),
+        Account::live(2),
+        Account { is_activated: false, ..Account::live(3) },
+    ]);
     let mut listen_address = options.listen;
     listen_address.set_port(args.port);
     let faults = args.faults.as_deref().map(read_fault_script).transpose()?.unwrap_or_default();
@@ -137,8 +142,9 @@ fn unix_millis(time: SystemTime) -> i64 {
 
 /// Prints the accounts and URL, followed by the `ready` line.
 fn print_ready(args: &Args, running_simulator: &simulator::RunningSimulator) {
+    // Scripts configure every listed account, so the live ones, which refuse test cards, are only in the docs.
+    let accounts = running_simulator.accounts().iter().filter(|account| !account.is_live());
     if args.json {
-        let accounts = running_simulator.accounts().iter();
         let accounts = accounts.map(|account| {
             json!({"id": account.id, "secret_key": account.secret_key, "publishable_key": account.publishable_key})
         });
@@ -150,7 +156,7 @@ fn print_ready(args: &Args, running_simulator: &simulator::RunningSimulator) {
         return;
     }
 
-    for account in running_simulator.accounts() {
+    for account in accounts {
         let id = &account.id;
         let secret = &account.secret_key;
         let publishable = &account.publishable_key;

@@ -8,17 +8,21 @@ use http::header::AUTHORIZATION;
 use subtle::ConstantTimeEq;
 
 use crate::object::{ApiError, ErrorType};
+use crate::permissions::Permissions;
 
 #[derive(Clone)]
 pub struct Account {
     /// Account id (`acct_…`).
     pub id: String,
-    /// Secret key (`sk_test_…`), with full access to the account.
+    /// Secret key (`sk_test_…` or `sk_live_…`), with full access to the account. With `rk_` in place of `sk_`, it
+    /// is a restricted key, whose permissions suffixes such as `.review_read` change.
     pub secret_key: String,
     /// Publishable key (`pk_test_…`). It can tokenize cards and retrieve an intent by its client secret.
     pub publishable_key: String,
     /// Id of the platform account that may act for this one through the `Stripe-Account` header.
     pub platform_account_id: Option<String>,
+    /// Whether the merchant has activated the account. Only live mode requires that.
+    pub is_activated: bool,
 }
 
 impl Account {
@@ -30,7 +34,40 @@ impl Account {
             secret_key: format!("sk_test_flashsale_{number:04}"),
             publishable_key: format!("pk_test_flashsale_{number:04}"),
             platform_account_id: None,
+            is_activated: true,
         }
+    }
+
+    /// Returns an account in live mode, such as `acct_1flashsalelive0001` with `sk_live_flashsale_0001`. It shares no
+    /// objects with the sandbox of the same number.
+    pub fn live(number: u16) -> Account {
+        Account {
+            id: format!("acct_1flashsalelive{number:04}"),
+            secret_key: format!("sk_live_flashsale_{number:04}"),
+            publishable_key: format!("pk_live_flashsale_{number:04}"),
+            ..Account::numbered(number)
+        }
+    }
+
+    pub fn is_live(&self) -> bool {
+        self.secret_key.starts_with("sk_live_")
+    }
+
+    /// Returns the kind of `key`, or `None` if it is not this account's.
+    fn key_kind(&self, key: &str) -> Option<ApiKeyKind> {
+        let is_same = |one: &str, other: &str| bool::from(one.as_bytes().ct_eq(other.as_bytes()));
+        if is_same(&self.secret_key, key) {
+            return Some(ApiKeyKind::Secret);
+        }
+        if is_same(&self.publishable_key, key) {
+            return Some(ApiKeyKind::Publishable);
+        }
+
+        let mut parts = key.strip_prefix("rk_")?.split('.');
+        if !is_same(self.secret_key.strip_prefix("sk_")?, parts.next()?) {
+            return None;
+        }
+        Permissions::parse(parts).map(ApiKeyKind::Restricted)
     }
 }
 
@@ -46,6 +83,7 @@ impl fmt::Debug for Account {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ApiKeyKind {
     Secret,
+    Restricted(Permissions),
     Publishable,
 }
 
@@ -60,14 +98,10 @@ pub(crate) struct Caller {
 /// Authenticates a request by its API key and `Stripe-Account` header.
 pub(crate) fn authenticate(accounts: &[Account], headers: &HeaderMap) -> Result<Caller, ApiError> {
     let key = api_key(headers).ok_or_else(missing_key_error)?;
-    let key_match = accounts.iter().enumerate().find_map(|(index, account)| {
-        let matches_key = |account_key: &str| bool::from(account_key.as_bytes().ct_eq(key.as_bytes()));
-        if matches_key(&account.secret_key) {
-            Some((index, account, ApiKeyKind::Secret))
-        } else {
-            matches_key(&account.publishable_key).then_some((index, account, ApiKeyKind::Publishable))
-        }
-    });
+    let key_match = accounts
+        .iter()
+        .enumerate()
+        .find_map(|(index, account)| Some((index, account, account.key_kind(&key)?)));
     let (index, key_owner, key_kind) = key_match.ok_or_else(|| invalid_key_error(&key))?;
 
     let Some(account_header) = headers.get("stripe-account") else {

@@ -1,7 +1,7 @@
 //! A report of every payment intent, charge, refund, dispute and idempotency key that the Stripe simulator
 //! stores. Tests compare the report with the records of the application under test.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use serde::Serialize;
 
@@ -46,6 +46,8 @@ pub struct AuditTotals {
     pub deliveries_owed: u64,
     /// Number of stored idempotency keys.
     pub keys: u64,
+    /// Number of writes that were answered with a 500 and are still to be executed.
+    pub late_requests: u64,
     /// Invariant violations. Empty unless the simulator itself has a bug.
     pub violations: Vec<String>,
 }
@@ -71,6 +73,8 @@ pub struct AuditedIntent {
     pub charges: Vec<AuditedCharge>,
     /// Refunds of all charges.
     pub refunds: Vec<AuditedRefund>,
+    /// Number of refunds that have not failed, for each value of `metadata[refund]`. More than one was paid twice.
+    pub refund_counts: BTreeMap<String, u64>,
     /// Disputes of all charges, oldest first.
     pub disputes: Vec<AuditedDispute>,
 }
@@ -142,6 +146,7 @@ pub(crate) fn compute_totals(store: &AccountStore) -> AuditTotals {
         events: to_u64(store.events.rows().len()),
         deliveries_owed: to_u64(store.pending_webhook_deliveries.len()),
         keys: to_u64(store.idempotency_keys.stored_responses().count()),
+        late_requests: to_u64(store.late_requests.len()),
         ..AuditTotals::default()
     };
 
@@ -218,6 +223,14 @@ fn audited_intent(store: &AccountStore, intent: &Intent, charges: &[&Charge]) ->
     let ids = charges.iter().flat_map(|charge| &charge.refunds);
     let refunds: Vec<&Refund> = ids.filter_map(|id| store.refunds.get(id)).collect();
     let succeeded = refunds.iter().filter(|refund| refund.status == RefundStatus::Succeeded);
+
+    let mut refund_counts = BTreeMap::new();
+    for refund in refunds.iter().filter(|refund| refund.status != RefundStatus::Failed) {
+        if let Some(reference) = refund.metadata.get("refund") {
+            *refund_counts.entry(reference.clone()).or_default() += 1;
+        }
+    }
+
     AuditedIntent {
         id: intent.id.clone(),
         order: intent.order,
@@ -230,6 +243,7 @@ fn audited_intent(store: &AccountStore, intent: &Intent, charges: &[&Charge]) ->
         metadata: intent.metadata.clone(),
         charges: charges.iter().map(|charge| audited_charge(charge)).collect(),
         refunds: refunds.into_iter().map(audited_refund).collect(),
+        refund_counts,
         disputes: charges
             .iter()
             .flat_map(|charge| store.charge_disputes(charge))

@@ -26,6 +26,12 @@ pub(crate) enum CardBehavior {
     RefundsPending,
     /// Succeeds, and the bank opens these disputes when the charge is captured.
     Disputed(&'static [DisputeGrounds<'static>]),
+    /// Succeeds, and Radar places the payment in review.
+    ElevatedRisk,
+    /// Succeeds, and the bank issues an early fraud warning when the charge is captured.
+    ReportedAsFraud,
+    /// Stands in for a real card, which Stripe has no test id for. It is the only card that succeeds in live mode.
+    Real,
 }
 
 /// The grounds on which a bank opens a dispute.
@@ -55,6 +61,15 @@ impl TestCard {
     pub(crate) fn by_number(number: &str) -> Option<&'static TestCard> {
         let digits: String = number.chars().filter(|c| !c.is_whitespace() && *c != '-').collect();
         CARDS.iter().find(|card| card.number == digits)
+    }
+
+    /// Returns the decline for a test card in live mode, or for a real card in test mode.
+    pub(crate) fn decline_in_mode(&self, is_live: bool) -> Option<Decline> {
+        match (self.behavior == CardBehavior::Real, is_live) {
+            (false, true) => Some(LIVE_MODE_TEST_CARD),
+            (true, false) => Some(TEST_MODE_LIVE_CARD),
+            _ => None,
+        }
     }
 
     pub(crate) fn last4(&self) -> &'static str {
@@ -114,6 +129,14 @@ const PROCESSING_ERROR: Decline = Decline {
     message: "An error occurred while processing your card. Try again in a little bit.",
 };
 const DO_NOT_HONOR: Decline = card_declined("do_not_honor", "Your card was declined.");
+const LIVE_MODE_TEST_CARD: Decline = card_declined(
+    "live_mode_test_card",
+    "Your card was declined. Your request was in live mode, but used a known test card.",
+);
+const TEST_MODE_LIVE_CARD: Decline = card_declined(
+    "test_mode_live_card",
+    "Your card was declined. Your request was in test mode, but used a non test (live) card.",
+);
 /// The decline for an off-session payment with a card that requires authentication.
 pub(crate) const AUTHENTICATION_REQUIRED: Decline = Decline {
     code: "authentication_required",
@@ -133,6 +156,8 @@ const DECLINES: &[Decline] = &[
     PROCESSING_ERROR,
     DO_NOT_HONOR,
     AUTHENTICATION_REQUIRED,
+    LIVE_MODE_TEST_CARD,
+    TEST_MODE_LIVE_CARD,
 ];
 
 const FRAUD_CHARGEBACK: DisputeGrounds<'static> = DisputeGrounds { reason: "fraudulent", is_inquiry: false };
@@ -175,6 +200,10 @@ const CARDS: &[TestCard] = &[
     card("pm_card_chargeDeclinedVelocityLimitExceeded", "4000000000006975", "visa", CardBehavior::Declines(VELOCITY_EXCEEDED)),
     card("pm_card_chargeCustomerFail", "4000000000000341", "visa", CardBehavior::Declines(GENERIC_DECLINE)),
     card("pm_card_radarBlock", "4100000000000019", "visa", CardBehavior::Declines(FRAUDULENT)),
+    card("pm_card_chargeDeclinedFraudulent", "4100000000000019", "visa", CardBehavior::Declines(FRAUDULENT)),
+    card("pm_card_riskLevelElevated", "4000000000009235", "visa", CardBehavior::ElevatedRisk),
+    card("pm_card_createIssuerFraudRecord", "4000000000005423", "visa", CardBehavior::ReportedAsFraud),
+    card("pm_card_real", "4000123456789017", "visa", CardBehavior::Real),
     card("pm_card_authenticationRequired", "4000002760003184", "visa", CardBehavior::RequiresAuthentication),
     card("pm_card_authenticationRequiredOnSetup", "4000002500003155", "visa", CardBehavior::RequiresAuthentication),
     card("pm_card_authenticationRequiredChargeDeclinedInsufficientFunds", "4000008260003178", "visa", CardBehavior::DeclinesAfterAuthentication(INSUFFICIENT_FUNDS)),

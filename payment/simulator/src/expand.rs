@@ -15,6 +15,8 @@ pub(crate) enum ObjectKind {
     Charge,
     Refund,
     Dispute,
+    /// A review or an early fraud warning.
+    Radar,
     PaymentMethod,
     /// A value with no expandable properties.
     Leaf,
@@ -24,13 +26,16 @@ impl ObjectKind {
     /// Returns the type that a property expands to, or `None` if it is not expandable.
     fn expanded_kind(self, name: &str) -> Option<ObjectKind> {
         match (self, name) {
-            (ObjectKind::Intent, "latest_charge") | (ObjectKind::Refund | ObjectKind::Dispute, "charge") => {
+            (ObjectKind::Intent, "latest_charge")
+            | (ObjectKind::Refund | ObjectKind::Dispute | ObjectKind::Radar, "charge") => {
                 Some(ObjectKind::Charge)
             }
+            (ObjectKind::Intent | ObjectKind::Charge, "review") => Some(ObjectKind::Radar),
             (ObjectKind::Intent, "payment_method") => Some(ObjectKind::PaymentMethod),
-            (ObjectKind::Charge | ObjectKind::Refund | ObjectKind::Dispute, "payment_intent") => {
-                Some(ObjectKind::Intent)
-            }
+            (
+                ObjectKind::Charge | ObjectKind::Refund | ObjectKind::Dispute | ObjectKind::Radar,
+                "payment_intent",
+            ) => Some(ObjectKind::Intent),
             // The objects that the following properties expand to have no expandable properties. In the
             // simulator, all of these properties except `refunds` and `customer` are always null.
             (ObjectKind::Charge, "refunds") => Some(ObjectKind::Leaf),

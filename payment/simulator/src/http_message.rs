@@ -39,13 +39,11 @@ impl IncomingRequest {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 
-    /// Returns whether the body can be decoded as a form: it is empty, or its content type is absent or
-    /// URL-encoded.
+    /// Returns whether the request declares a form. Like `stripe-mock`, this requires the header even without a body.
     pub(crate) fn has_form_body(&self) -> bool {
-        self.body.is_empty()
-            || self
-                .header("content-type")
-                .is_none_or(|content_type| content_type.starts_with("application/x-www-form-urlencoded"))
+        self.header("content-type").is_some_and(|content_type| {
+            self.body.is_empty() || content_type.starts_with("application/x-www-form-urlencoded")
+        })
     }
 }
 

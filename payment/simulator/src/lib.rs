@@ -39,6 +39,7 @@ mod in_process;
 mod ledger;
 mod object;
 mod options;
+mod permissions;
 mod rate_limit;
 mod render_json;
 mod server;

@@ -5,8 +5,9 @@ use serde_json::{Map, Value, json};
 use crate::card::TEST_CARD_EXPIRY;
 use crate::expand::ExpandPaths;
 use crate::object::{
-    AcceptedMethods, Charge, ChargeStatus, ConfirmationToken, Customer, Dispute, EVIDENCE_FIELDS, Event,
-    EventObject, Intent, LastPaymentError, NextAction, Refund, WebhookEndpoint,
+    AcceptedMethods, Charge, ChargeStatus, ConfirmationToken, Customer, Dispute, EVIDENCE_FIELDS,
+    EarlyFraudWarning, Event, EventObject, Intent, LastPaymentError, NextAction, Refund, Review,
+    WebhookEndpoint,
 };
 use crate::store::AccountStore;
 
@@ -29,7 +30,7 @@ impl Renderer<'_> {
                 self.payment_method(id)
             });
         let customer = expandable_field(intent.customer.as_deref(), expand, "customer", |id, _| {
-            self.store.customers.get(id).map_or(Value::Null, customer)
+            self.store.customers.get(id).map_or(Value::Null, |customer| self.customer(customer))
         });
 
         json!({
@@ -54,7 +55,7 @@ impl Renderer<'_> {
             "description": intent.description,
             "last_payment_error": intent.failure.as_ref().map(|failure| self.last_payment_error(failure)),
             "latest_charge": latest_charge,
-            "livemode": false,
+            "livemode": self.store.is_live,
             "metadata": intent.metadata,
             "next_action": self.next_action(intent),
             "on_behalf_of": null,
@@ -69,7 +70,7 @@ impl Renderer<'_> {
             "payment_method_types": ["card"],
             "processing": null,
             "receipt_email": intent.receipt_email,
-            "review": null,
+            "review": self.review_field(self.store.latest_charge(intent), expand),
             "setup_future_usage": null,
             "shipping": null,
             "source": null,
@@ -142,7 +143,7 @@ impl Renderer<'_> {
             "failure_code": charge.failure_code,
             "failure_message": charge.failure_message,
             "fraud_details": {},
-            "livemode": false,
+            "livemode": self.store.is_live,
             "metadata": charge.metadata,
             "on_behalf_of": null,
             "outcome": charge_outcome(charge),
@@ -156,7 +157,7 @@ impl Renderer<'_> {
             // Since API version 2025-03-31.basil, releasing all or part of an authorization does not count as
             // a refund.
             "refunded": charge.captured && charge.amount_refunded >= charge.amount_captured,
-            "review": null,
+            "review": self.review_field(Some(charge), expand),
             "shipping": null,
             "source": null,
             "source_transfer": null,
@@ -265,7 +266,7 @@ impl Renderer<'_> {
                 "submission_count": dispute.submission_count,
             },
             "is_charge_refundable": !dispute.status.is_charged_back(),
-            "livemode": false,
+            "livemode": self.store.is_live,
             "metadata": dispute.metadata,
             "payment_intent": self.intent_field(&dispute.intent, expand),
             "payment_method_details": {
@@ -275,6 +276,61 @@ impl Renderer<'_> {
             "reason": dispute.reason,
             "status": dispute.status,
         })
+    }
+
+    pub(crate) fn review(&self, review: &Review, expand: &ExpandPaths) -> Value {
+        json!({
+            "id": review.id,
+            "object": "review",
+            "billing_zip": null,
+            "charge": self.charge_field(&review.charge, expand),
+            "closed_reason": review.closed_reason,
+            "created": review.created,
+            "ip_address": null,
+            "ip_address_location": null,
+            "livemode": self.store.is_live,
+            "open": review.closed_reason.is_none(),
+            "opened_reason": review.opened_reason,
+            "payment_intent": self.intent_field(&review.intent, expand),
+            "reason": review.closed_reason.as_ref().unwrap_or(&review.opened_reason),
+            "session": null,
+        })
+    }
+
+    pub(crate) fn early_fraud_warning(&self, warning: &EarlyFraudWarning, expand: &ExpandPaths) -> Value {
+        json!({
+            "id": warning.id,
+            "object": "radar.early_fraud_warning",
+            "actionable": warning.actionable,
+            "charge": self.charge_field(&warning.charge, expand),
+            "created": warning.created,
+            "fraud_type": warning.fraud_type,
+            "livemode": self.store.is_live,
+            "payment_intent": self.intent_field(&warning.intent, expand),
+        })
+    }
+
+    pub(crate) fn account(&self) -> Value {
+        json!({
+            "id": self.store.id,
+            "object": "account",
+            "charges_enabled": self.store.is_activated,
+            "country": "US",
+            "default_currency": "usd",
+            "details_submitted": self.store.is_activated,
+            "payouts_enabled": self.store.is_activated,
+            "type": "standard",
+        })
+    }
+
+    /// Renders the expandable `review` field of a charge or of its intent.
+    fn review_field(&self, charge: Option<&Charge>, expand: &ExpandPaths) -> Value {
+        expandable_field(
+            charge.and_then(|charge| charge.review.as_deref()),
+            expand,
+            "review",
+            |id, nested| self.store.reviews.get(id).map_or(Value::Null, |review| self.review(review, nested)),
+        )
     }
 
     /// Renders the expandable `charge` field of another object.
@@ -303,7 +359,7 @@ impl Renderer<'_> {
             "object": "confirmation_token",
             "created": token.created,
             "expires_at": token.expires_at,
-            "livemode": false,
+            "livemode": self.store.is_live,
             "mandate_data": null,
             "payment_intent": token.intent,
             "payment_method_options": null,
@@ -342,7 +398,7 @@ impl Renderer<'_> {
             },
             "created": stored.map_or(0, |method| method.created),
             "customer": stored.and_then(|method| method.customer.as_ref()),
-            "livemode": false,
+            "livemode": self.store.is_live,
             "metadata": {},
             "type": "card",
         })
@@ -361,6 +417,8 @@ impl Renderer<'_> {
             EventObject::Charge(charge) => self.charge(charge, &unexpanded),
             EventObject::Refund(refund) => self.refund(refund, &unexpanded),
             EventObject::Dispute(dispute) => self.dispute(dispute, &unexpanded),
+            EventObject::Review(review) => self.review(review, &unexpanded),
+            EventObject::EarlyFraudWarning(warning) => self.early_fraud_warning(warning, &unexpanded),
         };
         json!({
             "id": event.id,
@@ -368,52 +426,52 @@ impl Renderer<'_> {
             "api_version": version,
             "created": event.created,
             "data": { "object": object },
-            "livemode": false,
+            "livemode": self.store.is_live,
             "pending_webhooks": self.store.pending_webhook_count(&event.id),
             "request": { "id": event.request, "idempotency_key": event.idempotency_key },
             "type": event.event_type,
         })
     }
-}
 
-pub(crate) fn customer(customer: &Customer) -> Value {
-    json!({
-        "id": customer.id,
-        "object": "customer",
-        "created": customer.created,
-        "default_source": null,
-        "description": customer.description,
-        "email": customer.email,
-        "livemode": false,
-        "metadata": customer.metadata,
-        "name": customer.name,
-        "shipping": null,
-    })
-}
+    pub(crate) fn customer(&self, customer: &Customer) -> Value {
+        json!({
+            "id": customer.id,
+            "object": "customer",
+            "created": customer.created,
+            "default_source": null,
+            "description": customer.description,
+            "email": customer.email,
+            "livemode": self.store.is_live,
+            "metadata": customer.metadata,
+            "name": customer.name,
+            "shipping": null,
+        })
+    }
 
-/// Renders a webhook endpoint. Callers include the signing secret only when it has just been created or
-/// rotated.
-pub(crate) fn webhook_endpoint(endpoint: &WebhookEndpoint, should_include_secret: bool) -> Value {
-    if endpoint.deleted {
-        return json!({ "id": endpoint.id, "object": "webhook_endpoint", "deleted": true });
+    /// Renders a webhook endpoint. Callers include the signing secret only when it has just been created or
+    /// rotated.
+    pub(crate) fn webhook_endpoint(&self, endpoint: &WebhookEndpoint, should_include_secret: bool) -> Value {
+        if endpoint.deleted {
+            return json!({ "id": endpoint.id, "object": "webhook_endpoint", "deleted": true });
+        }
+        let mut rendered = json!({
+            "id": endpoint.id,
+            "object": "webhook_endpoint",
+            "api_version": endpoint.api_version,
+            "application": null,
+            "created": endpoint.created,
+            "description": endpoint.description,
+            "enabled_events": endpoint.enabled_events,
+            "livemode": self.store.is_live,
+            "metadata": endpoint.metadata,
+            "status": if endpoint.disabled { "disabled" } else { "enabled" },
+            "url": endpoint.url,
+        });
+        if should_include_secret {
+            rendered["secret"] = json!(endpoint.secret.0);
+        }
+        rendered
     }
-    let mut rendered = json!({
-        "id": endpoint.id,
-        "object": "webhook_endpoint",
-        "api_version": endpoint.api_version,
-        "application": null,
-        "created": endpoint.created,
-        "description": endpoint.description,
-        "enabled_events": endpoint.enabled_events,
-        "livemode": false,
-        "metadata": endpoint.metadata,
-        "status": if endpoint.disabled { "disabled" } else { "enabled" },
-        "url": endpoint.url,
-    });
-    if should_include_secret {
-        rendered["secret"] = json!(endpoint.secret.0);
-    }
-    rendered
 }
 
 /// Renders an expandable field: the id, or the full object if `name` is expanded.
@@ -439,7 +497,11 @@ fn automatic_payment_methods(accepted_methods: AcceptedMethods) -> Value {
 }
 
 fn charge_outcome(charge: &Charge) -> Value {
+    let is_reviewed = charge.review.is_some();
     let (kind, network_status, seller_message) = match charge.status {
+        ChargeStatus::Succeeded if is_reviewed => {
+            ("manual_review", "approved_by_network", "Stripe evaluated this payment as having elevated risk.")
+        }
         ChargeStatus::Succeeded => ("authorized", "approved_by_network", "Payment complete."),
         ChargeStatus::Failed => (
             "issuer_declined",
@@ -452,9 +514,9 @@ fn charge_outcome(charge: &Charge) -> Value {
         "network_advice_code": null,
         "network_decline_code": null,
         "network_status": network_status,
-        "reason": charge.decline_code,
-        "risk_level": "normal",
-        "risk_score": 20,
+        "reason": if is_reviewed { Some("elevated_risk_level") } else { charge.decline_code.as_deref() },
+        "risk_level": if is_reviewed { "elevated" } else { "normal" },
+        "risk_score": if is_reviewed { 70 } else { 20 },
         "seller_message": seller_message,
         "type": kind,
     })

@@ -152,7 +152,7 @@ pub(crate) struct InitialState {
 
 impl InitialState {
     pub(crate) fn empty(accounts: &[Account], ledger: Ledger) -> InitialState {
-        let stores = accounts.iter().map(|account| AccountStore::new(&account.id)).collect();
+        let stores = accounts.iter().map(AccountStore::new).collect();
         InitialState { stores, id_counters: IdCounters::default(), newest_entry_at_ms: 0, ledger }
     }
 

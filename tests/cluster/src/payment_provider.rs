@@ -35,9 +35,11 @@ impl PaymentProviderSimulator {
     pub async fn start(cluster: &Cluster, faults: &str) -> PaymentProviderSimulator {
         let faults =
             FaultScript::parse(&format!("seed = {}\n{faults}", cluster.seed)).expect("valid fault script");
+        let live_accounts =
+            [Account::live(1), Account::live(2), Account { is_activated: false, ..Account::live(3) }];
         let options = Options {
             listen: cluster.ports.payment_provider_address(),
-            accounts: (1..=PAYMENT_ACCOUNT_COUNT).map(Account::numbered).collect(),
+            accounts: (1..=PAYMENT_ACCOUNT_COUNT).map(Account::numbered).chain(live_accounts).collect(),
             faults,
             // Retry quickly, so that a restarted node soon receives the webhooks it missed.
             webhooks: WebhookOptions {
@@ -48,7 +50,7 @@ impl PaymentProviderSimulator {
         };
         let simulator = Simulator::start(options).await.expect("simulator port is free");
         let (node_ids, mut webhook_secrets) = (cluster.api.client.members(), BTreeMap::new());
-        for (number, account) in (1..).zip(simulator.accounts()) {
+        for (number, account) in (1..).zip(simulator.accounts().iter().filter(|account| !account.is_live())) {
             let node = node_ids[usize::from(number - 1) % node_ids.len()];
             let url = format!("http://{}{PROVIDER_WEBHOOK_PATH}", cluster.ports.http_address(node));
             let secret = simulator

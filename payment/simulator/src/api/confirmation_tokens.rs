@@ -14,6 +14,9 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
     let setup_future_usage = fields.take_one_of("setup_future_usage", &["off_session", "on_session"])?;
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
+        if txn.store.is_live {
+            return Err(ApiError::invalid_request("Test helpers are only available in test mode."));
+        }
         if txn.store.find_test_card(&payment_method).is_none() {
             return Err(ApiError::resource_missing(400, "PaymentMethod", &payment_method, "payment_method"));
         }

@@ -3,7 +3,6 @@
 use super::operation::{Operation, TargetIntent};
 use crate::form::FormFields;
 use crate::object::{ApiError, Customer, Metadata};
-use crate::render_json;
 use crate::store::{Change, Transaction};
 
 pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, ApiError> {
@@ -16,7 +15,7 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let (id, serial) = txn.next_id("cus");
         let customer = Customer { id, serial, created: txn.now_secs(), email, name, description, metadata };
-        let rendered = render_json::customer(&customer);
+        let rendered = txn.renderer().customer(&customer);
         txn.put(Change::Customer(Box::new(customer)));
         Ok(rendered)
     }))
@@ -25,7 +24,7 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
 pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiError> {
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
-        let customer = txn.store.customers.get(&id).map(render_json::customer);
+        let customer = txn.store.customers.get(&id).map(|customer| txn.renderer().customer(customer));
         customer.ok_or_else(|| ApiError::resource_missing(404, "customer", &id, "id"))
     }))
 }

@@ -2,6 +2,7 @@
 
 use super::operation::{Operation, TargetIntent};
 use super::pagination::PageParams;
+use super::radar;
 use crate::card::{CardBehavior, DisputeGrounds};
 use crate::expand::{ExpandPaths, ObjectKind};
 use crate::form::FormFields;
@@ -47,16 +48,23 @@ pub(crate) fn open_dispute(
     if !grounds.is_inquiry {
         emit(txn, &dispute, "charge.dispute.funds_withdrawn");
     }
+    radar::resolve(txn, charge, "disputed");
     dispute
 }
 
-/// Opens disputes on a newly captured charge if it was paid with a test card that triggers disputes.
-pub(super) fn open_test_card_disputes(txn: &mut Transaction<'_>, mut charge: Charge) {
-    let behavior = txn.store.find_test_card(&charge.payment_method).map(|card| card.behavior);
-    let Some(CardBehavior::Disputed(all_grounds)) = behavior else { return };
-    let amount = charge.amount_captured;
-    for &grounds in all_grounds {
-        open_dispute(txn, &mut charge, amount, grounds);
+/// Opens the disputes, or issues the early fraud warning, that the test card of a newly captured charge triggers.
+pub(super) fn report_test_card(txn: &mut Transaction<'_>, mut charge: Charge) {
+    match txn.store.find_test_card(&charge.payment_method).map(|card| card.behavior) {
+        Some(CardBehavior::Disputed(all_grounds)) => {
+            let amount = charge.amount_captured;
+            for &grounds in all_grounds {
+                open_dispute(txn, &mut charge, amount, grounds);
+            }
+        }
+        Some(CardBehavior::ReportedAsFraud) => {
+            radar::issue_warning(txn, &mut charge);
+        }
+        _ => {}
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::operation::{Operation, TargetIntent};
 use super::pagination::PageParams;
+use super::radar;
 use crate::card::CardBehavior;
 use crate::currency::format_amount;
 use crate::expand::{ExpandPaths, ObjectKind};
@@ -69,7 +70,11 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
         txn.put_charge(charge.clone());
 
         txn.emit_event("refund.created", EventObject::Refund(Box::new(refund.clone())));
-        txn.emit_event("charge.refunded", EventObject::Charge(Box::new(charge)));
+        txn.emit_event("charge.refunded", EventObject::Charge(Box::new(charge.clone())));
+        if charge.refundable_amount() == 0 {
+            let is_fraud = refund.reason.as_deref() == Some("fraudulent");
+            radar::resolve(txn, &charge, if is_fraud { "refunded_as_fraud" } else { "refunded" });
+        }
         Ok(txn.renderer().refund(&refund, &expand))
     }))
 }

@@ -2,14 +2,16 @@
 
 use http::Method;
 
-use super::operation::Operation;
+use super::operation::{Operation, TargetIntent};
 use super::{
-    charges, confirmation_tokens, customers, disputes, events, intents, payment_methods, refunds,
+    charges, confirmation_tokens, customers, disputes, events, intents, payment_methods, radar, refunds,
     webhook_endpoints,
 };
+use crate::api_version::ApiVersion;
 use crate::faults::ApiCallKind;
-use crate::form::FormFields;
+use crate::form::{DecodedForm, FormFields};
 use crate::object::{ApiError, ErrorType};
+use crate::store::{Change, LateRequest, Transaction};
 
 /// Parses the id in the path and the request parameters into an operation.
 type ParseFn = fn(String, FormFields) -> Result<Operation, ApiError>;
@@ -54,6 +56,10 @@ const ROUTES: &[Route] = &[
     route("GET /v1/disputes/{id}", ApiCallKind::Other, disputes::retrieve),
     route("POST /v1/disputes/{id}", ApiCallKind::Other, disputes::update),
     route("POST /v1/disputes/{id}/close", ApiCallKind::Other, disputes::close),
+    route("GET /v1/reviews", ApiCallKind::Other, radar::list_reviews),
+    route("GET /v1/reviews/{id}", ApiCallKind::Other, radar::retrieve_review),
+    route("GET /v1/radar/early_fraud_warnings", ApiCallKind::Other, radar::list_warnings),
+    route("GET /v1/account", ApiCallKind::Other, retrieve_account),
     route("GET /v1/events", ApiCallKind::Other, events::list),
     route("GET /v1/events/{id}", ApiCallKind::Other, events::retrieve),
     route("POST /v1/webhook_endpoints", ApiCallKind::Other, webhook_endpoints::create),
@@ -86,6 +92,28 @@ pub(crate) fn find_route<'p>(method: &Method, path: &'p str) -> Result<(&'static
             ),
         )
     })
+}
+
+fn retrieve_account(_: String, fields: FormFields) -> Result<Operation, ApiError> {
+    fields.reject_unknown()?;
+    Ok(Operation::new(TargetIntent::None, |txn| Ok(txn.renderer().account())))
+}
+
+/// Executes a write that was answered with a 500, unless that has happened already.
+pub(crate) fn execute_late_request(txn: &mut Transaction<'_>, serial: u64) {
+    let Some(request) = txn.store.late_requests.get(&serial).cloned() else { return };
+    txn.put(Change::LateExecuted(serial));
+
+    // The write can fail like any other, for example if nothing is left to refund. Its client never learns the result.
+    if let Err(error) = parse_late_request(&request).and_then(|operation| (operation.execute)(txn)) {
+        tracing::info!(path = request.path, error = error.message, "a late request failed");
+    }
+}
+
+fn parse_late_request(request: &LateRequest) -> Result<Operation, ApiError> {
+    let (route, id) = find_route(&Method::POST, &request.path)?;
+    let params = DecodedForm::decode(request.body.as_bytes())?.params;
+    (route.parse)(id.to_owned(), FormFields::with_version(ApiVersion::parse(&request.api_version)?, params))
 }
 
 /// Matches `path` against `pattern` and returns the id, which is empty if the pattern has none.

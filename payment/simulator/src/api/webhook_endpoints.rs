@@ -5,7 +5,6 @@ use super::pagination::PageParams;
 use crate::api_version::ApiVersion;
 use crate::form::{FormFields, MetadataUpdate};
 use crate::object::{ApiError, EVENT_TYPES, Metadata, SigningSecret, WebhookEndpoint};
-use crate::render_json;
 use crate::store::Transaction;
 
 /// Maximum number of endpoints per account, as at Stripe.
@@ -116,7 +115,7 @@ pub(super) fn create(_: String, mut fields: FormFields) -> Result<Operation, Api
             ..new_endpoint(txn, url, events)
         };
         txn.put_endpoint(endpoint.clone());
-        Ok(render_json::webhook_endpoint(&endpoint, true))
+        Ok(txn.renderer().webhook_endpoint(&endpoint, true))
     }))
 }
 
@@ -135,14 +134,14 @@ pub(super) fn update(id: String, mut fields: FormFields) -> Result<Operation, Ap
             endpoint.description = Some(description).filter(|text| !text.is_empty());
         }
         txn.put_endpoint(endpoint.clone());
-        Ok(render_json::webhook_endpoint(&endpoint, false))
+        Ok(txn.renderer().webhook_endpoint(&endpoint, false))
     }))
 }
 
 pub(super) fn retrieve(id: String, fields: FormFields) -> Result<Operation, ApiError> {
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
-        Ok(render_json::webhook_endpoint(&find_endpoint(txn, &id)?, false))
+        Ok(txn.renderer().webhook_endpoint(&find_endpoint(txn, &id)?, false))
     }))
 }
 
@@ -151,7 +150,7 @@ pub(super) fn delete(id: String, fields: FormFields) -> Result<Operation, ApiErr
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let endpoint = WebhookEndpoint { deleted: true, ..find_endpoint(txn, &id)? };
         txn.put_endpoint(endpoint.clone());
-        Ok(render_json::webhook_endpoint(&endpoint, false))
+        Ok(txn.renderer().webhook_endpoint(&endpoint, false))
     }))
 }
 
@@ -160,7 +159,7 @@ pub(super) fn list(_: String, mut fields: FormFields) -> Result<Operation, ApiEr
     fields.reject_unknown()?;
     Ok(Operation::new(TargetIntent::None, move |txn| {
         let table = &txn.store.webhook_endpoints;
-        let to_json = |endpoint: &WebhookEndpoint| render_json::webhook_endpoint(endpoint, false);
+        let to_json = |endpoint: &WebhookEndpoint| txn.renderer().webhook_endpoint(endpoint, false);
         page.render_list(
             table,
             "/v1/webhook_endpoints",

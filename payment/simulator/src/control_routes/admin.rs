@@ -1,14 +1,14 @@
-//! The payment simulator's control endpoints. They read and advance its clock, count injected faults, and
-//! rotate webhook secrets.
+//! The payment simulator's control endpoints. They read and advance its clock, count and replace injected faults,
+//! execute late requests, and rotate webhook secrets.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::api::find_endpoint;
+use crate::api::{execute_late_request, find_endpoint};
+use crate::faults::FaultScript;
 use crate::form::FormFields;
 use crate::object::{ApiError, RetiringSecret, SigningSecret};
-use crate::render_json;
 use crate::shared_state::SimulatedProvider;
 
 /// Maximum clock advance per call: one year.
@@ -20,6 +20,35 @@ const OVERLAP_SECONDS_MAX: i64 = 24 * 60 * 60;
 pub(super) fn fault_counts(provider: &SimulatedProvider, fields: FormFields) -> Result<Value, ApiError> {
     fields.reject_unknown()?;
     Ok(json!({ "struck": provider.lock_state().faults.fire_counts() }))
+}
+
+/// Replaces the fault script, and resets the counters.
+pub(super) fn set_faults(provider: &SimulatedProvider, mut fields: FormFields) -> Result<Value, ApiError> {
+    let script = fields.take_text_or_unset("script")?.ok_or_else(|| fields.missing_error("script"))?;
+    fields.reject_unknown()?;
+    let script = FaultScript::parse(&script)
+        .map_err(|error| ApiError::invalid_request(error.to_string()).with_param("script"))?;
+
+    let mut state = provider.lock_state();
+    state.faults = script.into_injector(provider.seed);
+    Ok(json!({ "struck": state.faults.fire_counts() }))
+}
+
+/// Executes the account's late requests before they are due, so that a test on the system clock need not wait.
+pub(super) fn execute_late_requests(
+    provider: &SimulatedProvider,
+    account_index: usize,
+    fields: FormFields,
+) -> Result<Value, ApiError> {
+    fields.reject_unknown()?;
+    let context = provider.internal_context(provider.clock.now_ms());
+    provider.transact(&mut provider.lock_state(), account_index, &context, |txn| {
+        let serials = Vec::from_iter(txn.store.late_requests.keys().copied());
+        for serial in &serials {
+            execute_late_request(txn, *serial);
+        }
+        Ok(json!({ "executed": serials.len() }))
+    })
 }
 
 pub(super) fn get_clock(provider: &SimulatedProvider, fields: FormFields) -> Result<Value, ApiError> {
@@ -68,6 +97,6 @@ pub(super) fn rotate_webhook_secret(
         endpoint.retiring =
             Some(RetiringSecret { secret: old_secret, until: now.saturating_add(overlap_secs * 1_000) });
         txn.put_endpoint(endpoint.clone());
-        Ok(render_json::webhook_endpoint(&endpoint, true))
+        Ok(txn.renderer().webhook_endpoint(&endpoint, true))
     })
 }

@@ -1,10 +1,10 @@
 //! The simulator's control routes, which are not part of the Stripe API. They serve the 3-D Secure page, list
 //! an account's stored objects (`audit`), read and advance the simulated clock, and count injected faults.
-//! They also open disputes and roll webhook secrets, which in reality needs a bank or Stripe's dashboard.
+//! They also open disputes and reviews and roll webhook secrets, which in reality needs a bank or Stripe's dashboard.
 
 mod admin;
 mod audit;
-mod dispute;
+mod fraud;
 mod three_d_secure;
 
 use http::Method;
@@ -55,12 +55,27 @@ fn dispatch(
         ("GET", ["audit", "intents"]) => audit::list_intents(provider, account_index, fields),
         ("GET", ["audit", "keys"]) => audit::list_idempotency_keys(provider, account_index, fields),
         ("GET", ["faults"]) => admin::fault_counts(provider, fields),
+        ("POST", ["faults"]) => admin::set_faults(provider, fields),
+        ("POST", ["late_requests", "execute"]) => {
+            admin::execute_late_requests(provider, account_index, fields)
+        }
         ("GET", ["clock"]) => admin::get_clock(provider, fields),
         ("POST", ["clock", "advance"]) => admin::advance_clock(provider, fields),
         ("POST", ["webhook_endpoints", id, "roll"]) => {
             admin::rotate_webhook_secret(provider, account_index, id, fields)
         }
-        ("POST", ["payment_intents", id, "dispute"]) => dispute::open(provider, account_index, id, fields),
+        ("POST", ["payment_intents", id, "dispute"]) => {
+            fraud::open_dispute(provider, account_index, id, fields)
+        }
+        ("POST", ["payment_intents", id, "review"]) => {
+            fraud::open_review(provider, account_index, id, fields)
+        }
+        ("POST", ["payment_intents", id, "review", "close"]) => {
+            fraud::close_review(provider, account_index, id, fields)
+        }
+        ("POST", ["payment_intents", id, "early_fraud_warning"]) => {
+            fraud::issue_warning(provider, account_index, id, fields)
+        }
         _ => Err(ApiError { status: 404, ..ApiError::invalid_request("Unknown simulator endpoint.") }),
     }
 }

@@ -32,6 +32,8 @@ pub(crate) enum RequestFault {
     ErrorBefore(Option<bool>),
     /// Like `ErrorBefore`, but executes the request first.
     ErrorAfter(Option<bool>),
+    /// Like `ErrorBefore`, but executes a write `delay_ms` later, as Stripe may when it repairs a failed request.
+    ErrorLate { should_retry: Option<bool>, delay_ms: i64 },
     /// Executes the request with a forced outcome.
     Override(OutcomeOverride),
 }

@@ -123,6 +123,10 @@ impl RawRule {
             }
             "error_before" => RequestFault::ErrorBefore(self.take_should_retry()?),
             "error_after" => RequestFault::ErrorAfter(self.take_should_retry()?),
+            "error_late" => RequestFault::ErrorLate {
+                should_retry: self.take_should_retry()?,
+                delay_ms: self.take_seconds()? * 1_000,
+            },
             "decline" => RequestFault::Override(OutcomeOverride::Decline(self.take_decline()?)),
             "authenticate" => RequestFault::Override(OutcomeOverride::Authenticate),
             "hold_ends" => RequestFault::Override(OutcomeOverride::AuthorizationExpiry(self.take_seconds()?)),

@@ -6,5 +6,5 @@
 mod decode;
 mod fields;
 
-pub(crate) use decode::DecodedForm;
+pub(crate) use decode::{DecodedForm, FormValue};
 pub(crate) use fields::{FormFields, MetadataUpdate};

@@ -46,6 +46,10 @@ pub(crate) struct Charge {
     /// without this field.
     #[serde(default)]
     pub(crate) disputes: Vec<String>,
+    /// Id of the charge's review, open or closed.
+    pub(crate) review: Option<String>,
+    /// Id of the charge's early fraud warning.
+    pub(crate) early_fraud_warning: Option<String>,
 }
 
 impl Charge {

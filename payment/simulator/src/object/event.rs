@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::charge::Charge;
 use super::dispute::Dispute;
 use super::intent::Intent;
+use super::radar::{EarlyFraudWarning, Review};
 use super::refund::Refund;
 
 /// All event types that the simulator emits.
@@ -26,9 +27,13 @@ pub(crate) const EVENT_TYPES: &[&str] = &[
     "payment_intent.payment_failed",
     "payment_intent.requires_action",
     "payment_intent.succeeded",
+    "radar.early_fraud_warning.created",
+    "radar.early_fraud_warning.updated",
     "refund.created",
     "refund.failed",
     "refund.updated",
+    "review.closed",
+    "review.opened",
 ];
 
 /// Returns whether an event type equals `pattern`, in which a trailing `*` matches any suffix.
@@ -44,6 +49,8 @@ pub(crate) enum EventObject {
     Charge(Box<Charge>),
     Refund(Box<Refund>),
     Dispute(Box<Dispute>),
+    Review(Box<Review>),
+    EarlyFraudWarning(Box<EarlyFraudWarning>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -10,6 +10,7 @@ mod dispute;
 mod error;
 mod event;
 mod intent;
+mod radar;
 mod refund;
 mod webhook_endpoint;
 
@@ -23,6 +24,7 @@ pub(crate) use error::{ApiError, ErrorType, PaymentErrorDetails};
 pub(crate) use event::{EVENT_TYPES, Event, EventObject, matches_event_type};
 pub use intent::IntentStatus;
 pub(crate) use intent::{AcceptedMethods, CaptureMethod, Intent, LastPaymentError, Metadata, NextAction};
+pub(crate) use radar::{EarlyFraudWarning, Review};
 pub use refund::RefundStatus;
 pub(crate) use refund::{Refund, ScheduledTransition};
 pub(crate) use webhook_endpoint::{RetiringSecret, SigningSecret, WebhookEndpoint};

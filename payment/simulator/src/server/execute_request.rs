@@ -12,7 +12,7 @@ use crate::http_message::EchoedRequestInfo;
 use crate::idempotency::StoredResponse;
 use crate::object::{ApiError, ErrorType};
 use crate::shared_state::{ProviderState, SimulatedProvider};
-use crate::store::{AccountStore, Change, Transaction, TransactionContext};
+use crate::store::{AccountStore, Change, LateRequest, Transaction, TransactionContext};
 
 /// A request that is ready to be executed or replayed.
 pub(super) struct AdmittedRequest {
@@ -21,6 +21,7 @@ pub(super) struct AdmittedRequest {
     path: String,
     /// Digest of the request's parameters, to detect the reuse of an idempotency key for a different request.
     params_digest: String,
+    late_request: Option<LateRequest>,
     /// The stored response, if this request is a replay.
     pub(super) response_to_replay: Option<StoredResponse>,
     pub(super) fault: Option<RequestFault>,
@@ -88,6 +89,7 @@ pub(super) fn admit(
         in_flight_guard,
         path: path.to_owned(),
         params_digest: parsed.params_digest,
+        late_request: parsed.late_request,
         response_to_replay,
         fault,
     })
@@ -150,7 +152,8 @@ pub(super) fn execute(
         return (response, provider.ledger.last_entry_number());
     }
 
-    let AdmittedRequest { operation, in_flight_guard, path, params_digest, fault, .. } = admitted;
+    let AdmittedRequest { operation, in_flight_guard, path, params_digest, late_request, fault, .. } =
+        admitted;
     let now = provider.clock.now_ms();
     let context = TransactionContext {
         request_id: Some(echoed_info.request_id.clone()),
@@ -166,6 +169,10 @@ pub(super) fn execute(
     let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
     let response = provider.transact(&mut state, in_flight_guard.account_index, &context, |txn| {
+        if let (Some(RequestFault::ErrorLate { delay_ms, .. }), Some(request)) = (&fault, late_request) {
+            txn.schedule_late_request(request, *delay_ms);
+        }
+
         let (status, body, should_retry) = match run_operation(txn, operation, fault.as_ref()) {
             Ok(value) => (200, value, None),
             Err(error) => (error.status, error.body(), error.should_retry),
@@ -200,7 +207,9 @@ fn run_operation(
     operation: Operation,
     fault: Option<&RequestFault>,
 ) -> Result<Value, ApiError> {
-    if let Some(RequestFault::ErrorBefore(should_retry)) = fault {
+    if let Some(RequestFault::ErrorBefore(should_retry) | RequestFault::ErrorLate { should_retry, .. }) =
+        fault
+    {
         return Err(internal_error(*should_retry));
     }
     let result = if txn.is_ledger_full() { Err(ApiError::ledger_full()) } else { (operation.execute)(txn) };

@@ -4,14 +4,16 @@
 use http::Method;
 use tokio::time::Instant;
 
-use crate::account::{ApiKeyKind, Caller, authenticate};
+use crate::account::{Account, ApiKeyKind, Caller, authenticate};
 use crate::api::{self, Operation, Route};
 use crate::api_version::ApiVersion;
+use crate::faults::ApiCallKind;
 use crate::form::{DecodedForm, FormFields};
 use crate::http_message::IncomingRequest;
 use crate::idempotency::KEY_LENGTH_MAX;
 use crate::object::ApiError;
 use crate::shared_state::SimulatedProvider;
+use crate::store::LateRequest;
 
 /// An authenticated request with valid parameters.
 pub(super) struct ParsedRequest {
@@ -22,6 +24,8 @@ pub(super) struct ParsedRequest {
     pub(super) idempotency_key: Option<String>,
     /// Digest of the request's parameters, to detect the reuse of an idempotency key for a different request.
     pub(super) params_digest: String,
+    /// What a fault needs to execute a POST request later.
+    pub(super) late_request: Option<LateRequest>,
 }
 
 /// Parses a request, running the checks in the same order as Stripe.
@@ -34,13 +38,39 @@ pub(super) fn parse_request(
     let (route, object_id) = api::find_route(&request.method, &request.path)?;
     let parse_operation = match caller.key_kind {
         ApiKeyKind::Secret => route.parse,
+        ApiKeyKind::Restricted(permissions) => {
+            permissions.check_request(&request.method, &request.path)?;
+            route.parse
+        }
         ApiKeyKind::Publishable => route.publishable_key_parser.ok_or_else(ApiError::secret_key_required)?,
     };
     provider.lock_state().rate_limiter.admit(caller.account_index, route.method_and_path, Instant::now())?;
+
     let idempotency_key = read_idempotency_key(request)?;
     let form = decode_form(request)?;
+    if let ApiKeyKind::Restricted(permissions) = caller.key_kind {
+        permissions.check_expansions(&form.params)?;
+    }
+    if let Some(account) = provider.accounts.get(caller.account_index) {
+        check_activated(account, route)?;
+    }
+
     let operation = parse_operation(object_id.to_owned(), FormFields::with_version(version, form.params))?;
-    Ok(ParsedRequest { caller, route, operation, idempotency_key, params_digest: form.digest })
+    let late_request = (request.method == Method::POST).then(|| LateRequest {
+        path: request.path.clone(),
+        body: String::from_utf8_lossy(&request.body).into_owned(),
+        api_version: version.name().to_owned(),
+    });
+    Ok(ParsedRequest { caller, route, operation, idempotency_key, params_digest: form.digest, late_request })
+}
+
+fn check_activated(account: &Account, route: &Route) -> Result<(), ApiError> {
+    let is_charge = matches!(route.call_kind, ApiCallKind::Create | ApiCallKind::Confirm);
+    if is_charge && account.is_live() && !account.is_activated {
+        let error = ApiError::invalid_request("Your account cannot currently make live charges.");
+        return Err(error.with_code("testmode_charges_only"));
+    }
+    Ok(())
 }
 
 /// Returns the API version in the `Stripe-Version` header, or the default version if the header is absent.

@@ -1,13 +1,15 @@
 //! The state of one simulated Stripe account.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::change::{Change, PendingDelivery};
+use super::change::{Change, LateRequest, PendingDelivery};
 use super::table::ObjectTable;
+use crate::account::Account;
 use crate::card::{PaymentMethod, TestCard};
 use crate::idempotency::IdempotencyKeys;
 use crate::object::{
-    Charge, ConfirmationToken, Customer, Dispute, Event, Intent, IntentStatus, Refund, WebhookEndpoint,
+    Charge, ConfirmationToken, Customer, Dispute, EarlyFraudWarning, Event, Intent, IntentStatus, Refund,
+    Review, WebhookEndpoint,
 };
 
 /// A scheduled change to an object.
@@ -17,22 +19,30 @@ pub(crate) enum Timer {
     AuthorizationExpiry(String),
     /// Applies the scheduled status change of the refund with this id.
     RefundTransition(String),
+    /// Executes the late request with this serial number.
+    LateRequest(u64),
 }
 
 /// The objects, idempotency keys and scheduled work of one account.
 #[derive(Debug, Default)]
 pub(crate) struct AccountStore {
     pub(crate) id: String,
+    pub(crate) is_live: bool,
+    pub(crate) is_activated: bool,
     pub(crate) intents: ObjectTable<Intent>,
     pub(crate) charges: ObjectTable<Charge>,
     pub(crate) refunds: ObjectTable<Refund>,
     pub(crate) disputes: ObjectTable<Dispute>,
+    pub(crate) reviews: ObjectTable<Review>,
+    pub(crate) early_fraud_warnings: ObjectTable<EarlyFraudWarning>,
     pub(crate) customers: ObjectTable<Customer>,
     pub(crate) confirmation_tokens: ObjectTable<ConfirmationToken>,
     pub(crate) events: ObjectTable<Event>,
     pub(crate) webhook_endpoints: ObjectTable<WebhookEndpoint>,
     pub(crate) payment_methods: ObjectTable<PaymentMethod>,
     pub(crate) idempotency_keys: IdempotencyKeys,
+    /// The late requests that are still to be executed, by serial number.
+    pub(crate) late_requests: BTreeMap<u64, LateRequest>,
     pub(crate) pending_webhook_deliveries: HashMap<u64, PendingDelivery>,
     /// Number of pending webhook deliveries per event id.
     pending_count_by_event: HashMap<String, u64>,
@@ -44,8 +54,13 @@ pub(crate) struct AccountStore {
 }
 
 impl AccountStore {
-    pub(crate) fn new(id: &str) -> AccountStore {
-        AccountStore { id: id.to_owned(), ..AccountStore::default() }
+    pub(crate) fn new(account: &Account) -> AccountStore {
+        AccountStore {
+            id: account.id.clone(),
+            is_live: account.is_live(),
+            is_activated: account.is_activated,
+            ..AccountStore::default()
+        }
     }
 
     /// Applies a change, either from a transaction or from replaying the write-ahead log.
@@ -70,6 +85,8 @@ impl AccountStore {
                 self.refunds.put(*refund);
             }
             Change::Dispute(dispute) => self.disputes.put(*dispute),
+            Change::Review(review) => self.reviews.put(*review),
+            Change::EarlyFraudWarning(warning) => self.early_fraud_warnings.put(*warning),
             Change::Customer(customer) => self.customers.put(*customer),
             Change::ConfirmationToken(token) => self.confirmation_tokens.put(*token),
             Change::Event(event) => self.events.put(*event),
@@ -78,6 +95,13 @@ impl AccountStore {
             Change::Key(record) => self.idempotency_keys.insert(*record),
             Change::Delivery(delivery) => self.schedule_delivery(delivery),
             Change::Delivered(serial) => self.remove_delivery(serial),
+            Change::Late { serial, due, request } => {
+                self.timers.insert((due, Timer::LateRequest(serial)));
+                self.late_requests.insert(serial, request);
+            }
+            Change::LateExecuted(serial) => {
+                self.late_requests.remove(&serial);
+            }
         }
     }
 

@@ -4,7 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::card::PaymentMethod;
 use crate::idempotency::StoredResponse;
-use crate::object::{Charge, ConfirmationToken, Customer, Dispute, Event, Intent, Refund, WebhookEndpoint};
+use crate::object::{
+    Charge, ConfirmationToken, Customer, Dispute, EarlyFraudWarning, Event, Intent, Refund, Review,
+    WebhookEndpoint,
+};
 
 /// A change to a simulated Stripe account: the new value of an object, or the end of a webhook delivery.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -14,6 +17,8 @@ pub(crate) enum Change {
     Charge(Box<Charge>),
     Refund(Box<Refund>),
     Dispute(Box<Dispute>),
+    Review(Box<Review>),
+    EarlyFraudWarning(Box<EarlyFraudWarning>),
     Customer(Box<Customer>),
     ConfirmationToken(Box<ConfirmationToken>),
     Event(Box<Event>),
@@ -24,6 +29,22 @@ pub(crate) enum Change {
     Delivery(PendingDelivery),
     /// The delivery with this serial number was acknowledged or abandoned.
     Delivered(u64),
+    /// A write that was answered with a 500, and is executed at `due` (in milliseconds).
+    Late {
+        serial: u64,
+        due: i64,
+        request: LateRequest,
+    },
+    /// The late request with this serial number was executed.
+    LateExecuted(u64),
+}
+
+/// A POST request, kept to be executed after its response.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct LateRequest {
+    pub(crate) path: String,
+    pub(crate) body: String,
+    pub(crate) api_version: String,
 }
 
 /// The changes of one transaction, written to the ledger atomically.

@@ -12,7 +12,7 @@ mod timer;
 mod transaction;
 
 pub(crate) use account::{AccountStore, Timer};
-pub(crate) use change::{Change, LedgerEntry, PendingDelivery};
+pub(crate) use change::{Change, LateRequest, LedgerEntry, PendingDelivery};
 pub(crate) use intent_numbers::IntentNumberAllocator;
 pub(crate) use table::{ObjectTable, StoredObject};
 pub(crate) use timer::fire_timer;

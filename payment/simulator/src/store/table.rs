@@ -3,7 +3,10 @@
 use std::collections::HashMap;
 
 use crate::card::PaymentMethod;
-use crate::object::{Charge, ConfirmationToken, Customer, Dispute, Event, Intent, Refund, WebhookEndpoint};
+use crate::object::{
+    Charge, ConfirmationToken, Customer, Dispute, EarlyFraudWarning, Event, Intent, Refund, Review,
+    WebhookEndpoint,
+};
 
 /// An object that can be stored in an [`ObjectTable`].
 pub(crate) trait StoredObject {
@@ -31,6 +34,8 @@ impl_stored_object!(
     Charge,
     Refund,
     Dispute,
+    Review,
+    EarlyFraudWarning,
     Customer,
     ConfirmationToken,
     Event,

@@ -1,7 +1,8 @@
-//! Fires the simulator's timers, which expire authorizations and change the status of refunds.
+//! Fires the simulator's timers, which expire authorizations, change the status of refunds and execute late requests.
 
 use super::account::Timer;
 use super::transaction::Transaction;
+use crate::api::execute_late_request;
 use crate::object::{EventObject, IntentStatus, RefundStatus};
 
 /// Fires a timer that was set for `due_at_ms`. Does nothing if the authorization or refund is no longer due
@@ -14,6 +15,7 @@ pub(crate) fn fire_timer(txn: &mut Transaction<'_>, due_at_ms: i64, timer: &Time
             expire_authorization(txn, intent_id)
         }
         Timer::RefundTransition(refund_id) => transition_refund(txn, due_at_ms, refund_id),
+        Timer::LateRequest(serial) => execute_late_request(txn, *serial),
         Timer::AuthorizationExpiry(_) => {}
     }
 }

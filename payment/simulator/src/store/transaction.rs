@@ -1,7 +1,7 @@
 //! Transactions: the changes that one request or timer writes atomically to the ledger (write-ahead log).
 
 use super::account::AccountStore;
-use super::change::{Change, LedgerEntry, PendingDelivery};
+use super::change::{Change, LateRequest, LedgerEntry, PendingDelivery};
 use super::intent_numbers::IntentNumberAllocator;
 use crate::api_version::DEFAULT_API_VERSION_NAME;
 use crate::card::PaymentMethod;
@@ -81,9 +81,16 @@ impl<'a> Transaction<'a> {
 
     /// Marks the sequence number that was reserved for the new intent as used, and returns it.
     pub(crate) fn assign_intent_number(&mut self) -> u64 {
-        let number = self.context.intent_number.expect("create request has a reserved order number");
+        // A late request gave up its number when it was answered.
+        let number = self.context.intent_number.unwrap_or_else(|| self.id_counters.intent_numbers.reserve());
         self.id_counters.intent_numbers.assign(number);
         number
+    }
+
+    pub(crate) fn schedule_late_request(&mut self, request: LateRequest, delay_ms: i64) {
+        self.id_counters.last_serial += 1;
+        let due = self.context.now_ms.saturating_add(delay_ms);
+        self.put(Change::Late { serial: self.id_counters.last_serial, due, request });
     }
 
     pub(crate) fn put_intent(&mut self, intent: Intent) {
@@ -167,6 +174,8 @@ impl<'a> Transaction<'a> {
             EventObject::Charge(charge) => &charge.intent,
             EventObject::Refund(refund) => &refund.intent,
             EventObject::Dispute(dispute) => &dispute.intent,
+            EventObject::Review(review) => &review.intent,
+            EventObject::EarlyFraudWarning(warning) => &warning.intent,
         };
         self.store.intents.get(intent).map_or(0, |intent| intent.order)
     }

@@ -122,6 +122,11 @@ impl TestClient {
         self.send(self.http.post(self.full_url(path)).header("content-type", content_type).body(body)).await
     }
 
+    /// Sends a POST without `Content-Type`.
+    pub(crate) async fn post_untyped(&self, path: &str, body: &'static str) -> TestResponse {
+        self.send(self.http.post(self.full_url(path)).body(body)).await.expect("POST request failed")
+    }
+
     fn full_url(&self, path: &str) -> String {
         if path.starts_with("http") { path.to_owned() } else { format!("{}{path}", self.base_url) }
     }

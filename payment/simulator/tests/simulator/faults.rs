@@ -7,7 +7,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::client::TestClient;
-use crate::fixture::{INTENT_PARAMS, SimulatorFixture, authorize, create_intent, intent_status};
+use crate::fixture::{
+    INTENT_PARAMS, SimulatorFixture, authorize, authorize_and_capture, create_intent, intent_status,
+};
 
 async fn capture(client: &TestClient, id: &str) -> Result<u16, ()> {
     let response = client
@@ -45,6 +47,7 @@ async fn faults_apply_before_or_after_execution() {
         // The 500 is stored under the idempotency key, so a retry with that key can never capture this
         // intent.
         ("kind = 'error_before'", Ok(500), authorized, Ok(500), authorized),
+        ("kind = 'error_late'\nseconds = 1", Ok(500), authorized, Ok(500), authorized),
         ("kind = 'error_after'", Ok(500), captured, Ok(500), captured),
     ] {
         let actual = capture_twice(fault).await;
@@ -243,4 +246,43 @@ async fn request_completes_after_client_disconnects() {
         assert!(Instant::now() < deadline, "intent was never created");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
+}
+
+#[tokio::test]
+async fn late_refund_is_paid_beside_one_under_a_new_key_even_after_a_restart() {
+    let fixture =
+        SimulatorFixture::with_faults("[[fault]]\nkind = 'error_late'\nstep = 'refund'\nseconds = 60").await;
+    let id = authorize_and_capture(&fixture.client(), "pm_card_visa").await;
+    let refund = [("payment_intent", id.as_str()), ("amount", "500"), ("metadata[refund]", "r1")];
+    fixture.client().with_idempotency_key("first").post("/v1/refunds", &refund).await.assert_status(500);
+
+    let fixture = fixture.restart().await;
+    let count = || fixture.simulator.audit().accounts[0].intents[0].refund_counts["r1"];
+    fixture.client().with_idempotency_key("second").post_ok("/v1/refunds", &refund).await;
+    fixture.advance_secs(59);
+    assert_eq!(count(), 1);
+    fixture.advance_secs(1);
+    assert_eq!(count(), 2);
+    fixture.client().with_idempotency_key("first").post("/v1/refunds", &refund).await.assert_status(500);
+
+    let fixture = fixture.restart().await;
+    assert_eq!(fixture.simulator.audit().accounts[0].totals.refunded, 1_000);
+}
+
+#[tokio::test]
+async fn control_routes_set_a_fault_and_execute_its_late_request_once() {
+    let fixture = SimulatorFixture::new().await;
+    let client = fixture.client();
+    client
+        .post("/_simulator/faults", &[("script", "[[fault]]\nkind = 'error_late'")])
+        .await
+        .assert_status(400);
+    client.post_ok("/_simulator/faults", &[("script", "[[fault]]\nkind = 'error_late'\nseconds = 60")]).await;
+    create_intent(&client, &[]).await.assert_status(500);
+    assert_eq!(client.get_ok("/_simulator/audit").await.int_at("/totals/late_requests"), 1);
+
+    assert_eq!(client.post_ok("/_simulator/late_requests/execute", &[]).await.int_at("/executed"), 1);
+    fixture.advance_secs(60);
+    let totals = &fixture.simulator.audit().accounts[0].totals;
+    assert_eq!((totals.intents, totals.late_requests), (1, 0));
 }

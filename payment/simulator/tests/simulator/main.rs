@@ -16,6 +16,7 @@ mod idempotency;
 mod intents;
 mod list_endpoints;
 mod parameters;
+mod radar;
 mod rate_limits;
 mod refunds;
 mod restart_recovery;

@@ -153,3 +153,12 @@ async fn every_response_has_its_own_request_id() {
         .collect();
     assert_eq!(ids.len(), responses.len());
 }
+
+#[tokio::test]
+async fn post_without_content_type_is_refused() {
+    let fixture = SimulatorFixture::new().await;
+    for body in ["", "name=Ann"] {
+        let refused = fixture.client().post_untyped("/v1/customers", body).await.assert_status(400);
+        assert!(refused.text.contains("content type"), "{}", refused.text);
+    }
+}

@@ -2,7 +2,8 @@
 
 use super::params::ConfirmParams;
 use crate::api::confirmation_tokens::mark_token_used;
-use crate::api::disputes::open_test_card_disputes;
+use crate::api::disputes::report_test_card;
+use crate::api::radar::open_review;
 use crate::card::{AUTHENTICATION_REQUIRED, CardBehavior, Decline, TestCard};
 use crate::expand::ExpandPaths;
 use crate::faults::OutcomeOverride;
@@ -37,6 +38,9 @@ pub(super) fn authorize(
         intent.hold_seconds = Some(seconds);
     }
     if let Some(OutcomeOverride::Decline(decline)) = txn.context.outcome_override {
+        return Err(decline_payment(txn, intent, decline));
+    }
+    if let Some(decline) = card.decline_in_mode(txn.store.is_live) {
         return Err(decline_payment(txn, intent, decline));
     }
 
@@ -86,10 +90,14 @@ fn approve(txn: &mut Transaction<'_>, mut intent: Intent) -> Intent {
     intent.failure = None;
     txn.put_intent(intent.clone());
     txn.put_charge(charge.clone());
+    let card = txn.store.find_test_card(&charge.payment_method);
+    if card.is_some_and(|card| card.behavior == CardBehavior::ElevatedRisk) {
+        open_review(txn, &mut charge, "rule");
+    }
 
     txn.emit_event("charge.succeeded", EventObject::Charge(Box::new(charge.clone())));
     if charge.captured {
-        open_test_card_disputes(txn, charge);
+        report_test_card(txn, charge);
     }
 
     let event_type = if is_manual_capture {
@@ -193,6 +201,8 @@ fn new_charge(txn: &mut Transaction<'_>, intent: &Intent) -> Charge {
         metadata: intent.metadata.clone(),
         refunds: Vec::new(),
         disputes: Vec::new(),
+        review: None,
+        early_fraud_warning: None,
     }
 }
 

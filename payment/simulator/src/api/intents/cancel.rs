@@ -2,6 +2,7 @@
 
 use super::status_checks::{find_intent, is_confirmable, unexpected_state_error};
 use crate::api::operation::{Operation, TargetIntent};
+use crate::api::radar::close_review;
 use crate::expand::{ExpandPaths, ObjectKind};
 use crate::form::FormFields;
 use crate::object::{ApiError, EventObject, IntentStatus};
@@ -29,6 +30,9 @@ pub(in crate::api) fn cancel(id: String, mut fields: FormFields) -> Result<Opera
         intent.action = None;
         txn.put_intent(intent.clone());
         txn.emit_event("payment_intent.canceled", EventObject::Intent(Box::new(intent.clone())));
+        if let Some(charge) = txn.store.latest_charge(&intent).cloned() {
+            close_review(txn, &charge, "canceled");
+        }
         Ok(txn.renderer().intent(&intent, &expand))
     }))
 }

@@ -3,7 +3,7 @@
 
 use super::params::IntentDetails;
 use super::status_checks::{embed_intent_in_error, find_intent, unexpected_state_error};
-use crate::api::disputes::open_test_card_disputes;
+use crate::api::disputes::report_test_card;
 use crate::api::operation::{Operation, TargetIntent};
 use crate::currency::format_amount;
 use crate::expand::{ExpandPaths, ObjectKind};
@@ -33,7 +33,7 @@ pub(in crate::api) fn capture(id: String, mut fields: FormFields) -> Result<Oper
         txn.put_intent(intent.clone());
         txn.put_charge(charge.clone());
         txn.emit_event("charge.captured", EventObject::Charge(Box::new(charge.clone())));
-        open_test_card_disputes(txn, charge);
+        report_test_card(txn, charge);
         txn.emit_event("payment_intent.succeeded", EventObject::Intent(Box::new(intent.clone())));
         Ok(txn.renderer().intent(&intent, &expand))
     }))

@@ -1,6 +1,6 @@
 //! Parameters shared by the simulated Stripe calls that create, update, confirm or capture a payment intent.
 
-use crate::card::TestCard;
+use crate::card::{CardBehavior, TestCard};
 use crate::currency;
 use crate::form::{FormFields, MetadataUpdate};
 use crate::object::{ApiError, CaptureMethod, ConfirmationToken, Intent};
@@ -213,6 +213,14 @@ pub(super) fn find_card(
     let card = card.ok_or_else(|| {
         ApiError::resource_missing(400, "PaymentMethod", payment_method_id, "payment_method")
     })?;
+    if txn.store.is_live && card.payment_method_id == payment_method_id && card.behavior != CardBehavior::Real
+    {
+        return Err(ApiError::invalid_request(format!(
+            "You cannot use the test ID '{payment_method_id}' in livemode. If you are testing your integration, please \
+             use your testmode API keys instead."
+        )));
+    }
+
     let owning_customer =
         txn.store.payment_methods.get(payment_method_id).and_then(|stored| stored.customer.as_deref());
     match (owning_customer, customer) {
