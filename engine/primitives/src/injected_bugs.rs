@@ -51,6 +51,8 @@ pub enum Bug {
     CodeUseUncounted,
     /// The cancellation of a sale takes a partly refunded order for a refunded one.
     RemainderNotRefunded,
+    /// A partial refund gets a new idempotency key after a server error.
+    RefundSentAgain,
     /// The short path refuses an attempt although its key has a stored result.
     WinnerRefused,
     /// A leader does not fence the keys that it refuses on the short path.
@@ -80,7 +82,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    pub const ALL: [Bug; 34] = [
+    pub const ALL: [Bug; 35] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -102,6 +104,7 @@ impl Bug {
         Bug::PartialCart,
         Bug::CodeUseUncounted,
         Bug::RemainderNotRefunded,
+        Bug::RefundSentAgain,
         Bug::WinnerRefused,
         Bug::UnfencedShortPath,
         Bug::UnconfirmedShortPath,
@@ -140,6 +143,7 @@ impl Bug {
             Bug::PartialCart => "partial-cart",
             Bug::CodeUseUncounted => "code-use-uncounted",
             Bug::RemainderNotRefunded => "remainder-not-refunded",
+            Bug::RefundSentAgain => "refund-sent-again",
             Bug::WinnerRefused => "winner-refused",
             Bug::UnfencedShortPath => "unfenced-short-path",
             Bug::UnconfirmedShortPath => "unconfirmed-short-path",

@@ -103,6 +103,7 @@ impl Shard {
         let refund = self.refunds.at(slot);
         let reservation = self.orders.at(refund.order).reservation;
         self.pending_payment_tasks.update_refund(reservation, slot, refund.is_open(self.now));
+        self.pending_payment_tasks.update_unknown_refund(slot, refund.is_outcome_unknown());
         let expiry = refund.open_until().filter(|until| *until != UnixMillis::NEVER);
         if let Some(until) = expiry {
             self.pending_payment_tasks.add_refund_poll_expiry(reservation, until);

@@ -16,7 +16,7 @@ use crate::types::command::{CasRegister, InitShard, RecordLoss};
 use crate::types::idempotency::keyed_hash;
 use crate::types::limits::{DUE_TIMERS_MAX, LOSSES_MAX, RESTORED_PAYMENT_GRACE};
 use crate::types::recovery::Loss;
-use crate::types::saga::{PaymentTask, PaymentTaskStep};
+use crate::types::saga::{PaymentTask, PaymentTaskStep, ShopId};
 use crate::types::{
     Batch, Command, EventPayload, Feature, InvalidField, Recovery, Refusal, Stock, UnixMillis,
 };
@@ -30,6 +30,13 @@ impl Shard {
     pub fn identity(&self) -> Option<u64> {
         let hash_key = self.hash_key.as_ref().filter(|_| self.is_initialized())?;
         Some(if self.recovery.backup_time.is_some() { self.restore_id() } else { derive_id(hash_key) })
+    }
+
+    /// Returns the id that new payments carry. Unlike the [identity](Shard::identity), it survives a restore, which
+    /// keeps the hash key.
+    pub(super) fn shop_id(&self) -> Option<ShopId> {
+        let hash = keyed_hash(self.hash_key.as_ref()?, b"shop");
+        Some(ShopId(u64::from_le_bytes(hash.as_chunks().0[0])))
     }
 
     /// Returns `false` for a new or restored shard that has yet to apply [`Command::InitShard`].
@@ -165,9 +172,10 @@ impl Shard {
     pub(super) fn runnable_task(&self, task: PaymentTask) -> Option<PaymentTask> {
         match task.step {
             _ if !self.is_paused() => Some(task),
-            PaymentTaskStep::Poll { .. } | PaymentTaskStep::Recheck { .. } | PaymentTaskStep::Sync { .. } => {
-                Some(task)
-            }
+            PaymentTaskStep::Poll { .. }
+            | PaymentTaskStep::Recheck { .. }
+            | PaymentTaskStep::Sync { .. }
+            | PaymentTaskStep::FindRefund { .. } => Some(task),
             PaymentTaskStep::Confirm { intent, .. } => {
                 Some(PaymentTask { step: PaymentTaskStep::Poll { intent }, ..task })
             }

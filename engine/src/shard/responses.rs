@@ -8,7 +8,7 @@ use super::commands::erase_buyer;
 use crate::containers::StorageSlot;
 use crate::state::orders::saga::Saga;
 use crate::types::sign_in::SignInOutcome;
-use crate::types::view::{Grant, PaymentView, RefundStatus, RefundView, ReservationStatus};
+use crate::types::view::{Grant, PaymentView, RefundOutcome, RefundStatus, RefundView, ReservationStatus};
 use crate::types::{
     BuyerId, CommandSuccess, OrderId, Query, RefundId, Refusal, ReservationId, ShardResponse, UnixMillis,
 };
@@ -109,7 +109,8 @@ impl Shard {
 
     fn refund_response(&self, id: RefundId, status: RefundStatus) -> ShardResponse {
         let Some(slot) = self.refunds.find(id) else { return ShardResponse::Empty };
-        let mut view = RefundView { status, error: None, ..self.refund_view(slot) };
+        let mut view =
+            RefundView { status, error: None, outcome: RefundOutcome::default(), ..self.refund_view(slot) };
         view.price.amount = self.refunds.at(slot).requested_amount();
         ShardResponse::Refund(Box::new(view))
     }
@@ -162,6 +163,7 @@ impl Shard {
             Query::GatePlace(name, visitor) => self.gate_place(name, visitor).map(ShardResponse::GatePlace),
             Query::CasRegister => Some(ShardResponse::CasRegister(Box::new(self.cas_register.clone()))),
             Query::Recovery => Some(ShardResponse::Recovery(Box::new(self.recovery.clone()))),
+            Query::ShopId => self.shop_id().map(ShardResponse::ShopId),
             Query::Sale(group) => Some(ShardResponse::Sale(Box::new(self.sale(group)?))),
             Query::ListedSales => Some(ShardResponse::Sales(self.listed_sales())),
             Query::Withdrawals { after, limit } => {

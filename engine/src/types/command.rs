@@ -130,6 +130,8 @@ pub enum Command {
     CreateToken(Box<StaffToken>),
     SetOrderNote(OrderId, Option<OrderNote>),
     RecordLoss(RecordLoss),
+    /// Records a refund whose outcome is unknown as failed, so that its amount can be refunded again.
+    AbandonRefund(OrderId, RefundId),
 }
 
 /// Records a [`Loss`](super::recovery::Loss), unless the shard knows its id.

@@ -162,6 +162,7 @@ impl Command {
             Command::SetOrderNote(..) => Feature::OrderNotes.version(),
             Command::ResendConfirmation(_) => Feature::ResentConfirmations.version(),
             Command::RecordLoss(_) => Feature::LossNotices.version(),
+            Command::AbandonRefund(..) => Feature::UnknownRefunds.version(),
             Command::InitShard(_)
             | Command::UpgradeStateMachine(_)
             | Command::PauseProduct(_)
@@ -221,7 +222,9 @@ impl Command {
                 }
                 SignInCommand::RevokeAll => default_policy,
             },
-            Command::SyncOrder(order) | Command::RequestWithdrawal(order, _) => CommandPolicy {
+            Command::SyncOrder(order)
+            | Command::RequestWithdrawal(order, _)
+            | Command::AbandonRefund(order, _) => CommandPolicy {
                 required_object: Some(RequiredObject::Order(*order)),
                 is_idempotent: true,
                 ..default_policy
@@ -409,6 +412,7 @@ impl Command {
             | Command::Storefront(_)
             | Command::CreateToken(_)
             | Command::SetOrderNote(..)
+            | Command::AbandonRefund(..)
             | Command::EraseBuyer(_) => {}
         }
 

@@ -174,6 +174,10 @@ features! {
     7 => {
         /// A shard records that it may have lost writes, and its consumers are told.
         LossNotices,
+        /// The provider gets an id that tells this shop's payments from another's.
+        ShopIds,
+        /// A refund that the provider may still make waits for an operator, instead of being sent again.
+        UnknownRefunds,
     }
 }
 

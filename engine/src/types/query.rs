@@ -16,6 +16,7 @@ use super::operator::{Activity, ActivityQuery, Revocation, StaffToken};
 use super::quota::QuotaView;
 use super::recovery::Recovery;
 use super::report::ReportView;
+use super::saga::ShopId;
 use super::sale::SaleView;
 use super::sign_in::SignInOutcome;
 use super::storefront::{ImageId, StorefrontView};
@@ -108,6 +109,7 @@ pub enum Query {
     /// A page of the staff tokens, after this many.
     StaffTokens(usize),
     OrderNote(OrderId),
+    ShopId,
 }
 
 impl Query {
@@ -144,6 +146,7 @@ impl Query {
             Query::Storefront(_) | Query::ImagePart(..) => Feature::Storefront.version(),
             Query::StaffTokens(_) => Feature::StaffTokens.version(),
             Query::OrderNote(_) => Feature::OrderNotes.version(),
+            Query::ShopId => Feature::ShopIds.version(),
         }
     }
 }
@@ -197,4 +200,5 @@ pub enum ShardResponse {
     /// Each token, and when it was revoked.
     StaffTokens(Vec<(StaffToken, Option<UnixMillis>)>),
     OrderNote(Option<OrderNote>),
+    ShopId(ShopId),
 }

@@ -226,6 +226,8 @@ pub enum ConflictingStatus {
     ImagesFull,
     TokenNameTaken,
     TooManyTokens,
+    /// The refund to abandon is queued, or the provider has made or refused it.
+    RefundOutcomeKnown(super::view::RefundStatus),
 }
 
 /// The invalid field in a [`Refusal::Invalid`].

@@ -4,6 +4,8 @@
 //! so a new leader needs no handover. Each result is proposed as a [`PaymentTaskReport`] and validated
 //! against the state when it is applied, so it is safe for two leaders to run the same task.
 
+use std::fmt;
+
 use bincode::{Decode, Encode};
 
 use super::feature::{Feature, INITIAL_STATE_MACHINE_VERSION};
@@ -60,7 +62,26 @@ pub struct IntentOptions {
     /// The quantity and the product's name. `None` for a payment that started before state machine version 3,
     /// whose request bodies must not change.
     pub item: OmittedIfDefault<Option<(u32, ProductName)>>,
+    pub extension: IntentOptionsExtension,
     pub has_return_url: bool,
+}
+
+crate::extension! {
+    pub struct IntentOptionsExtension {
+        /// `None` for a payment that started before state machine version 7.
+        1 => pub shop: Option<ShopId>,
+    }
+}
+
+/// Tells a shop's payments from those of another shop on the same provider account. Each shard has its own, so that a
+/// payment depends on no other shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct ShopId(pub u64);
+
+impl fmt::Display for ShopId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
 }
 
 /// An operation to run at the provider. It holds every input of the provider request, so retries on any node
@@ -147,6 +168,8 @@ pub enum PaymentTaskStep {
     /// Read the captured amount, refunds and disputes of an order's intent, which can change in the
     /// provider's dashboard or at the buyer's bank. Report them as [`ProviderResult::PaymentObserved`].
     Sync { intent: IntentId, order: OrderId },
+    /// Look for a refund whose outcome is unknown among the intent's refunds. It must not be sent again.
+    FindRefund { refund: RefundId, intent: IntentId },
 }
 
 /// The pending tasks of one reservation and its order.
@@ -169,8 +192,8 @@ pub struct PaymentTaskReport {
     pub result: ProviderResult,
 }
 
-/// The observed state of an intent or refund at the provider. No variant means "unknown": if the outcome of a
-/// call is unknown, the task is retried instead of reported.
+/// The observed state of an intent or refund at the provider. If the outcome of a call is unknown, the task is
+/// retried instead of reported, for as long as that is safe.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ProviderResult {
     /// The first request of this payment attempt is about to be sent.
@@ -228,6 +251,8 @@ pub enum ProviderResult {
         /// A hash of the card's fingerprint.
         card: CardHash,
     },
+    /// The provider does not list the refund but may still make it, and a second request could pay it twice.
+    RefundUnknown(RefundId),
 }
 
 impl ProviderResult {
@@ -264,6 +289,7 @@ impl ProviderResult {
             StartedWithWindow(_) | RequestFailed(_) | TimedOut => Feature::PaymentOptions.version(),
             PartiallyCaptured(_) | RefundReduced(..) | PaymentObserved(_) => Feature::PaymentSync.version(),
             ProviderResult::CardAuthorized { .. } => Feature::CardLimits.version(),
+            ProviderResult::RefundUnknown(_) => Feature::UnknownRefunds.version(),
             _ => INITIAL_STATE_MACHINE_VERSION,
         }
     }

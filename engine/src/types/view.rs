@@ -313,9 +313,18 @@ pub struct RefundView {
     pub extension: RestockOptions,
     /// Whether units go back on sale: those of `lines`, or else all once the order is fully refunded.
     pub restock: bool,
+    pub outcome: RefundOutcome,
     pub status: RefundStatus,
     pub error: Option<ProviderErrorCode>,
     pub created_at: UnixMillis,
+}
+
+crate::extension! {
+    pub struct RefundOutcome {
+        /// Whether the refund is pending, and the provider has neither made nor refused it. It stays so until the
+        /// provider lists it, or an operator abandons it.
+        1 => pub is_unknown: bool,
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -383,6 +392,7 @@ pub struct AlarmCounts {
     pub disputed: OmittedIfDefault<u64>,
     /// Payments whose units were released, although the provider has not confirmed the cancellation.
     pub unsettled: u64,
+    pub extension: AlarmCountsExtension,
     /// Payments that were captured although they should have been cancelled, and are not yet refunded.
     pub compensating: u64,
     /// Orders whose capture failed. Each is counted for a day.
@@ -392,12 +402,23 @@ pub struct AlarmCounts {
     pub refund_returned: u64,
 }
 
+crate::extension! {
+    #[derive(Copy)]
+    pub struct AlarmCountsExtension {
+        /// Refunds whose outcome is unknown.
+        1 => pub refund_unknown: u64,
+    }
+}
+
 impl AlarmCounts {
     /// Returns the field-wise saturating sum.
     pub fn saturating_add(self, other: AlarmCounts) -> AlarmCounts {
         AlarmCounts {
             disputed: OmittedIfDefault(self.disputed.saturating_add(*other.disputed)),
             unsettled: self.unsettled.saturating_add(other.unsettled),
+            extension: AlarmCountsExtension {
+                refund_unknown: self.extension.refund_unknown.saturating_add(other.extension.refund_unknown),
+            },
             compensating: self.compensating.saturating_add(other.compensating),
             capture_failed: self.capture_failed.saturating_add(other.capture_failed),
             refund_returned: self.refund_returned.saturating_add(other.refund_returned),

@@ -8,8 +8,15 @@ use utoipa::openapi::{Object, ObjectBuilder, Type};
 
 use crate::{schemas, time_text};
 
-const ORDER_ACTIONS: [&str; 6] =
-    ["put_order_note", "refund_order", "resend_confirmation", "return_units", "sync_order", "update_order"];
+const ORDER_ACTIONS: [&str; 7] = [
+    "abandon_refund",
+    "put_order_note",
+    "refund_order",
+    "resend_confirmation",
+    "return_units",
+    "sync_order",
+    "update_order",
+];
 
 /// A change by an operator.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]

@@ -238,6 +238,11 @@ pub struct RefundJson {
     #[serde(default)]
     #[schema(required)]
     pub lines: Vec<RefundLineJson>,
+    /// Whether the refund is `pending` after a request that the provider has neither completed nor refused. It is not
+    /// sent again, and waits until the provider lists it or an operator abandons it.
+    #[serde(default)]
+    #[schema(required)]
+    pub outcome_unknown: bool,
 }
 
 /// The units of one product in a refund.
@@ -261,6 +266,7 @@ impl From<&RefundView> for RefundJson {
             currency: refund.price.currency.to_string(),
             restock: refund.restock,
             status: refund.status.into(),
+            outcome_unknown: refund.outcome.is_unknown,
             failure_reason: refund.error.as_deref().map(String::from),
             created_at: time_text(refund.created_at),
             source: if *refund.is_made_at_provider { "provider" } else { "api" }.to_string(),

@@ -86,6 +86,18 @@ pub struct AlarmCounts {
     #[serde(default)]
     #[schema(required)]
     pub disputed: u64,
+    /// Refunds whose outcome is unknown.
+    #[serde(default)]
+    #[schema(required)]
+    pub refund_unknown: u64,
+}
+
+/// The ids that tell the shop's payments from those of others on the same provider account.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(as = ShopIds)]
+pub struct ShopIdsJson {
+    /// The id of each shard, in the order of their numbers. It is null until the shard has rules version 7.
+    pub data: Vec<Option<String>>,
 }
 
 /// The kind of a payment alarm. Each kind is described by the field of the same name in `Alarms`.
@@ -102,6 +114,8 @@ pub enum AlarmKind {
     RefundReturned,
     /// See [`AlarmCounts::disputed`].
     Disputed,
+    /// See [`AlarmCounts::refund_unknown`].
+    RefundUnknown,
 }
 
 crate::api_enum!(AlarmKind {
@@ -110,6 +124,7 @@ crate::api_enum!(AlarmKind {
     CaptureFailed => "capture_failed",
     RefundReturned => "refund_returned",
     Disputed => "disputed",
+    RefundUnknown => "refund_unknown",
 });
 
 /// A payment that needs an operator's attention.
@@ -132,13 +147,15 @@ pub struct OpenAlarm {
 impl PaymentAudit {
     /// Builds the report section from the engine's totals and open alarms.
     pub fn new(stats: &PaymentStats, engine_alarms: OpenAlarms) -> PaymentAudit {
-        let OpenAlarms { unsettled, compensating, capture_failed, refund_returned, disputed } = engine_alarms;
+        let OpenAlarms { unsettled, compensating, capture_failed, refund_returned, disputed, extension } =
+            engine_alarms;
         let alarms_by_kind = [
             (AlarmKind::Unsettled, unsettled),
             (AlarmKind::Compensating, compensating),
             (AlarmKind::CaptureFailed, capture_failed),
             (AlarmKind::RefundReturned, refund_returned),
             (AlarmKind::Disputed, disputed.0),
+            (AlarmKind::RefundUnknown, extension.refund_unknown),
         ];
         let open_alarms =
             alarms_by_kind.into_iter().flat_map(|(kind, open)| OpenAlarm::from_list(kind, open)).collect();
@@ -173,8 +190,22 @@ impl From<&PaymentStats> for PaymentCounts {
 
 impl From<view::AlarmCounts> for AlarmCounts {
     fn from(alarms: view::AlarmCounts) -> AlarmCounts {
-        let view::AlarmCounts { unsettled, compensating, capture_failed, refund_returned, disputed } = alarms;
-        AlarmCounts { unsettled, compensating, capture_failed, refund_returned, disputed: *disputed }
+        let view::AlarmCounts {
+            unsettled,
+            compensating,
+            capture_failed,
+            refund_returned,
+            disputed,
+            extension,
+        } = alarms;
+        AlarmCounts {
+            unsettled,
+            compensating,
+            capture_failed,
+            refund_returned,
+            disputed: *disputed,
+            refund_unknown: extension.refund_unknown,
+        }
     }
 }
 

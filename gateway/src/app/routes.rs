@@ -99,6 +99,7 @@ pub(crate) fn router(
     orders::refund_preview::declare_routes(&mut table);
     orders::exports::declare_routes(&mut table);
     orders::withdrawals::declare_routes(&mut table);
+    orders::shop_ids::declare_routes(&mut table);
 
     table.start_section(
         "Events",

@@ -6,4 +6,5 @@ pub(crate) mod exports;
 pub(crate) mod notes;
 pub(crate) mod refund_preview;
 pub(crate) mod routes;
+pub(crate) mod shop_ids;
 pub(crate) mod withdrawals;

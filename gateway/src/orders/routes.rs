@@ -18,7 +18,7 @@ use crate::handler::responses::{self, json_response};
 use crate::handler::route_table::{RouteCategory, RouteTable};
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::identity::{ApiTokenCaller, ReadPermission, Role};
-use crate::http::path_id::PathId;
+use crate::http::path_id::{PathId, PathIds};
 use crate::http::problem::{ErrorCode, Problem};
 use crate::reservations::lists::{list_for_buyer, skip_shards_parameter};
 
@@ -63,6 +63,17 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .requires_auth(AuthRequirement::Role(Role::Viewer))
         .json_response::<RefundJson>(200, "Returns the refund.")
         .register(table, RouteCategory::Operator, get_refund);
+
+    post("/v1/orders/{id}/refunds/{refund_id}/abandon", "abandon_refund", "Abandon a refund")
+        .requires_auth(AuthRequirement::Role(Role::Support))
+        .description(
+            "Marks a refund with `outcome_unknown` as `failed`, so that its amount can be refunded again. It \
+             cancels nothing at the payment provider, so first ask the provider whether it will make the refund.",
+        )
+        .requires_empty_body()
+        .json_response::<RefundJson>(200, "Returns the refund.")
+        .error_codes(&[ErrorCode::Conflict])
+        .register(table, RouteCategory::Operator, abandon_refund);
 
     post("/v1/orders/{id}/returns", "return_units", "Return units of an order")
         .requires_auth(AuthRequirement::SupportOrService)
@@ -169,8 +180,25 @@ async fn list_refunds(PathId(order): PathId<OrderId>, request: ApiRequest) -> Re
 /// Returns a refund, read linearizably.
 async fn get_refund(PathId(id): PathId<RefundId>, request: ApiRequest) -> Result<Response, Problem> {
     let context = request.authorize()?;
+    read_refund(&context, id, request.deadline).await
+}
+
+/// Repeating it has no effect, so it needs no idempotency key.
+async fn abandon_refund(
+    PathIds(order, id): PathIds<OrderId, RefundId>,
+    mut request: ApiRequest,
+) -> Result<Response, Problem> {
+    request.expect_empty_body().await?;
+    let context = request.authorize()?;
+    let shard = context.check_shard_exists(order.shard())?;
+
+    context.submit_for_order(shard, Command::AbandonRefund(order, id), None, request.deadline).await?;
+    read_refund(&context, id, request.deadline).await
+}
+
+async fn read_refund(context: &HandlerContext, id: RefundId, deadline: Instant) -> Result<Response, Problem> {
     let shard = context.check_shard_exists(id.shard())?;
-    let response = context.query(shard, Query::Refund(id), request.deadline).await?;
+    let response = context.query(shard, Query::Refund(id), deadline).await?;
     let ShardResponse::Refund(refund) = response else { return Err(Problem::unexpected_response(&response)) };
     Ok(json_response(StatusCode::OK, &RefundJson::from(&*refund)))
 }

@@ -71,7 +71,7 @@ async fn audit_counts_payments_and_lists_alarms() {
         "paying": 1,
         "refunds": { "pending": 0, "failed": 0 },
         "takings": [{ "currency": "usd", "pending": 99_900, "captured": 99_900, "refunded": 0, "refunding": 0 }],
-        "alarms": { "unsettled": 1, "compensating": 0, "capture_failed": 1, "refund_returned": 0, "disputed": 0 },
+        "alarms": { "unsettled": 1, "compensating": 0, "capture_failed": 1, "refund_returned": 0, "disputed": 0, "refund_unknown": 0 },
     });
     let payments_of = |id: &str| {
         let products = audit["products"].as_array().expect("JSON array");

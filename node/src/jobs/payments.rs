@@ -126,6 +126,12 @@ impl ReportWriter for NodeReportWriter {
         mut report: PaymentTaskReport,
     ) -> Result<ReportStatus, ReportError> {
         let orders = self.0.upgrade().ok_or(ReportError::NotProposed)?;
+        // The saga reports it again at each poll, so it is recorded after the upgrade.
+        if let ProviderResult::RefundUnknown(refund) = report.result
+            && !orders.replicas.has(Feature::UnknownRefunds, shard)
+        {
+            report.result = ProviderResult::RefundUnchanged(refund);
+        }
         if !orders.replicas.has(Feature::CardLimits, shard) {
             report.result = report.result.without_card();
         }

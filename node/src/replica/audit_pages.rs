@@ -179,6 +179,7 @@ mod tests {
                 compensating: max,
                 capture_failed: max,
                 refund_returned: max,
+                extension: engine::view::AlarmCountsExtension { refund_unknown: max },
             },
             totals: Vec::new(),
         }

@@ -20,7 +20,10 @@ use super::form::{FormEncoder, escape_path_segment};
 /// The provider binds an idempotency key to the first body sent with it. After an upgrade, it may therefore
 /// refuse a retry whose body has a newer version. The caller then fetches the intent or refund, and continues
 /// with a new key.
-pub const REQUEST_BODY_VERSION: u16 = 3;
+pub const REQUEST_BODY_VERSION: u16 = 4;
+
+/// The body version for payments that started before version 7 of the shard's state machine.
+const BODY_VERSION_WITHOUT_SHOP: u16 = 3;
 
 /// The body version for tasks without [`PaymentTask::intent_options`]. Those tasks belong to payments that
 /// started under version 1 of the shard's state machine.
@@ -76,15 +79,20 @@ impl ProviderCall {
                 .with_field(&["payment_method_types", "0"], "card"),
         };
 
+        let shop = options.and_then(|options| options.extension.shop);
+        let body_version = match (options, shop) {
+            (None, _) => BODY_VERSION_WITHOUT_OPTIONS,
+            (Some(_), None) => BODY_VERSION_WITHOUT_SHOP,
+            (Some(_), Some(_)) => REQUEST_BODY_VERSION,
+        };
+
         let item = options.and_then(|options| options.item.as_ref());
         let form = form
             .with_field(&["metadata", "reservation"], task.reservation)
             .with_field(&["metadata", "product"], &task.product)
             .with_field(&["metadata", "try"], task.attempt)
-            .with_field(
-                &["metadata", "body"],
-                options.map_or(BODY_VERSION_WITHOUT_OPTIONS, |_| REQUEST_BODY_VERSION),
-            )
+            .with_field(&["metadata", "body"], body_version)
+            .with_optional_field(&["metadata", "shop"], shop)
             .with_optional_field(
                 &["metadata", "reference"],
                 options.and_then(|options| options.reference.as_ref()),

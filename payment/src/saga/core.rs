@@ -139,7 +139,10 @@ impl SagaCore {
             let attempt_number = entry.task.attempt;
             let is_repeat = entry.last_alarm_cause.as_ref().is_some_and(|previous| cause.repeats(previous));
             entry.last_alarm_cause = Some(cause.clone());
-            self.actions.push(SagaAction::Alarm(Alarm { reservation, attempt_number, cause, is_repeat }));
+            // Live keys cannot recheck a sandbox's refunds, which is no fault of the setup.
+            let is_request_failure = cause.is_request_failure() && !entry.is_refund_recheck();
+            let alarm = Alarm { reservation, attempt_number, cause, is_repeat, is_request_failure };
+            self.actions.push(SagaAction::Alarm(alarm));
         }
 
         match decision {
@@ -254,7 +257,7 @@ impl SagaCore {
         if !entry.is_refund_recheck() {
             return self.advance(now, job, entry);
         }
-        let delay = self.jitter.full_jitter(self.retry_policy.poll_interval(&entry.task, 0));
+        let delay = self.jitter.full_jitter(self.retry_policy.poll_interval(&entry.task, 0, now));
         entry.progress.poll_count = 1;
         self.schedule_wakeup(now, job, entry, delay);
     }
@@ -344,8 +347,8 @@ impl SagaCore {
             entry.restart_fetch();
             return self.advance(now, job, entry);
         }
-        let delay =
-            self.jitter.equal_jitter(self.retry_policy.poll_interval(&entry.task, entry.progress.poll_count));
+        let interval = self.retry_policy.poll_interval(&entry.task, entry.progress.poll_count, now);
+        let delay = self.jitter.equal_jitter(interval);
         entry.progress.poll_count = entry.progress.poll_count.saturating_add(1);
         entry.progress.failure_count = 0;
         entry.progress.must_back_off = false;

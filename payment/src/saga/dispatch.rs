@@ -16,8 +16,13 @@ pub(super) fn on_outcome(
     let is_order_sync = matches!(handler.task.step, PaymentTaskStep::Sync { .. });
     let is_refund = matches!(
         handler.task.step,
-        PaymentTaskStep::Compensate { .. } | PaymentTaskStep::Refund { .. } | PaymentTaskStep::Recheck { .. }
+        PaymentTaskStep::Compensate { .. }
+            | PaymentTaskStep::Refund { .. }
+            | PaymentTaskStep::FindRefund { .. }
+            | PaymentTaskStep::Recheck { .. }
     );
+
+    handler.alarms.extend(intent::key_mismatch(&outcome));
 
     match outcome {
         CallOutcome::Retry(retry)
@@ -48,6 +53,7 @@ pub(super) fn on_outcome(
             }
         },
         CallOutcome::Refused(refused) => match refused.error.code_or_kind() {
+            code if is_read && is_refund => refund::on_fetch_refused(handler, code),
             code if is_read => handler.on_fetch_refused(code),
             code if is_refund => refund::on_refund_call_refused(handler, code),
             _ if intent::is_merchant_side_error(handler.task, &refused) => {

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use super::outcome_handler::{AlarmCause, OutcomeHandler, TaskDecision};
 use super::progress::StepRefusal;
 use super::sanitize;
-use crate::client::{Intent, IntentStatus, RefusedRequest};
+use crate::client::{CallOutcome, Intent, IntentStatus, RefusedRequest};
 
 /// Error code: the intent's status does not allow the step. A fetch reveals the actual status.
 const UNEXPECTED_STATE_CODE: &str = "payment_intent_unexpected_state";
@@ -50,6 +50,7 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, is_fetch: bool, intent
         PaymentTaskStep::Start
         | PaymentTaskStep::Compensate { .. }
         | PaymentTaskStep::Refund { .. }
+        | PaymentTaskStep::FindRefund { .. }
         | PaymentTaskStep::Recheck { .. }
         | PaymentTaskStep::Sync { .. } => handler.on_invalid_response("unexpected intent for this step"),
     }
@@ -79,6 +80,23 @@ pub(super) fn is_merchant_side_error(task: &PaymentTask, refused: &RefusedReques
     matches!(task.step, PaymentTaskStep::Create { .. } | PaymentTaskStep::Confirm { .. })
         && refused.error.code_or_kind() != UNEXPECTED_STATE_CODE
         && !refused.is_caused_by_buyer()
+}
+
+/// Returns an alarm for an error that every buyer gets if the shop has the wrong keys. The attempt still counts as
+/// declined, because one buyer can cause the same error with a made-up payment method.
+pub(super) fn key_mismatch(outcome: &CallOutcome) -> Option<AlarmCause> {
+    match outcome {
+        CallOutcome::Refused(refused)
+            if refused.is_caused_by_buyer()
+                && matches!(refused.error.code_or_kind(), "resource_missing" | "livemode_mismatch") =>
+        {
+            Some(AlarmCause::UnknownPaymentMethod)
+        }
+        CallOutcome::Declined(decline) if decline.code == "test_mode_live_card" => {
+            Some(AlarmCause::RealCardInTestMode)
+        }
+        _ => None,
+    }
 }
 
 /// Alerts the operator and fails the payment attempt. If the refused call was a confirmation, fetches the

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
-use engine::{ReservationId, UnixMillis};
+use engine::{RefundId, ReservationId, UnixMillis};
 
 use super::progress::{FetchState, StepRefusal, TaskProgress};
 use super::sanitize;
@@ -36,6 +36,10 @@ impl OutcomeHandler<'_> {
     /// Handles an idempotency key that can no longer succeed, by switching to a new key. The earlier write
     /// may have taken effect, so the object is fetched first. The exception is a write that creates the
     /// intent, which is simply retried.
+    ///
+    /// After a server error, the provider can also complete the write later. A second intent is never confirmed, and
+    /// the provider refuses a second confirmation, capture or cancellation. Refunds have their own check before the
+    /// new key is used.
     pub(super) fn on_key_exhausted(&mut self, is_fetch: bool, status: u16) -> TaskDecision {
         if status < 500 {
             self.alarms.push(AlarmCause::Refused("idempotency_error".to_owned()));
@@ -112,6 +116,8 @@ pub struct Alarm {
     pub cause: AlarmCause,
     /// Whether the task's previous alarm had the same cause.
     pub is_repeat: bool,
+    /// Whether a payment or refund cannot go on until an operator corrects the keys or the account.
+    pub is_request_failure: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -146,9 +152,37 @@ pub enum AlarmCause {
         "the provider refused a payment request ({0}); check the request in the provider's logs, and the account's settings"
     )]
     RequestFailed(Box<RefusedRequest>),
+    #[error(
+        "the provider does not know the buyer's payment method; if that happens to many buyers, `publishable_key` and `secret_key` belong to different accounts or modes"
+    )]
+    UnknownPaymentMethod,
+    #[error(
+        "a buyer used a real card, but the account has test keys; change to live keys before a real sale"
+    )]
+    RealCardInTestMode,
+    #[error(
+        "the provider may still make refund {0}, so it is not sent again; see docs/operate/alerts.md#refund-of-unknown-outcome"
+    )]
+    RefundUnknown(RefundId),
 }
 
 impl AlarmCause {
+    /// Returns whether the provider refused a call because of the request or the shop's account.
+    pub(super) fn is_request_failure(&self) -> bool {
+        matches!(
+            self,
+            AlarmCause::RequestFailed(_)
+                | AlarmCause::KeyRefused(_)
+                | AlarmCause::Misconfigured(_)
+                | AlarmCause::Refused(_)
+        )
+    }
+
+    /// Returns whether a payment was declined in the way that wrong keys cause.
+    pub fn suggests_wrong_keys(&self) -> bool {
+        matches!(self, AlarmCause::UnknownPaymentMethod | AlarmCause::RealCardInTestMode)
+    }
+
     /// Compares causes, except for the ids of requests.
     pub(super) fn repeats(&self, previous: &AlarmCause) -> bool {
         match (self, previous) {

@@ -52,7 +52,9 @@ impl PaymentPhase {
             | PaymentTaskStep::Poll { .. } => Some(PaymentPhase::Authorize),
             PaymentTaskStep::Capture { .. } => Some(PaymentPhase::Capture),
             PaymentTaskStep::Cancel { .. } => Some(PaymentPhase::Cancel),
-            PaymentTaskStep::Compensate { .. } | PaymentTaskStep::Refund { .. } => Some(PaymentPhase::Refund),
+            PaymentTaskStep::Compensate { .. }
+            | PaymentTaskStep::Refund { .. }
+            | PaymentTaskStep::FindRefund { .. } => Some(PaymentPhase::Refund),
             PaymentTaskStep::Sync { .. } => Some(PaymentPhase::Sync),
             PaymentTaskStep::Recheck { .. } => None,
         }

@@ -92,6 +92,7 @@ pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMi
         PaymentTaskStep::Refund { refund, intent, amount, provider_refund: None, .. } => {
             NextStep::Call(ProviderCall::create_refund(task, *refund, intent, *amount, exhausted_key_count))
         }
+        PaymentTaskStep::FindRefund { intent, .. } => list_refunds(task, intent, progress),
         PaymentTaskStep::Sync { intent, .. } => match progress.fetch_state {
             FetchState::ListRefunds => list_refunds(task, intent, progress),
             FetchState::ListDisputes => NextStep::Call(ProviderCall::list_disputes(&task.account, intent)),

@@ -2,11 +2,11 @@
 //! refund, and a compensation, which automatically returns funds that were captured without an order.
 
 use engine::RefundId;
-use engine::types::saga::{PaymentTaskStep, ProviderResult};
+use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::types::text::ProviderRefundId;
 
 use super::outcome_handler::{AlarmCause, OutcomeHandler, TaskDecision};
-use super::progress::FetchState;
+use super::progress::{FetchState, idempotency_keys_may_have_expired};
 use super::sanitize;
 use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};
 
@@ -200,12 +200,50 @@ fn find_operator_refund(handler: &mut OutcomeHandler<'_>, id: RefundId) -> TaskD
     if let Some(refund) = handler.progress.listed_refunds.iter().find(is_match).cloned() {
         return on_refund(handler, &refund);
     }
-    let Some(refusal) = handler.progress.refusal.take() else { return handler.proceed_to_write() };
+    let Some(refusal) = handler.progress.refusal.take() else { return on_refund_not_listed(handler, id) };
     if let Some(amount) = reduced_refund_amount(handler) {
         return TaskDecision::Report(vec![ProviderResult::RefundReduced(id, amount)]);
     }
     handler.alarms.push(AlarmCause::RefundFailed(refusal.code.to_string()));
     TaskDecision::Report(vec![ProviderResult::RefundFailed(id, refusal.code)])
+}
+
+/// Sends a refund that the provider neither lists nor has refused, unless that could pay it twice.
+///
+/// The provider can complete a request long after it has answered with a server error. Only the first idempotency key
+/// protects against that, and only until it expires. An earlier leader may have got such an error without recording it.
+fn on_refund_not_listed(handler: &mut OutcomeHandler<'_>, id: RefundId) -> TaskDecision {
+    if matches!(handler.task.step, PaymentTaskStep::FindRefund { .. }) {
+        return TaskDecision::PollLater;
+    }
+
+    let has_first_key = handler.progress.exhausted_key_count == 0
+        && !idempotency_keys_may_have_expired(handler.task, handler.now);
+    if has_first_key || may_use_new_key(handler.task) {
+        return handler.proceed_to_write();
+    }
+
+    handler.alarms.push(AlarmCause::RefundUnknown(id));
+    TaskDecision::Report(vec![ProviderResult::RefundUnknown(id)])
+}
+
+/// Returns whether two requests for the task's refund cannot pay the buyer more than they are owed.
+///
+/// The provider never refunds more than it captured, and a compensation is owed all of that. The order's other refunds
+/// do not count, because one that fails makes room again.
+fn may_use_new_key(task: &PaymentTask) -> bool {
+    #[cfg(feature = "injected-bugs")]
+    if engine::injected_bugs::is_active(engine::injected_bugs::Bug::RefundSentAgain) {
+        return true;
+    }
+
+    match task.step {
+        PaymentTaskStep::Compensate { .. } => true,
+        PaymentTaskStep::Refund { amount, remainder_of, .. } => {
+            amount > remainder_of.unwrap_or(task.price.amount) / 2
+        }
+        _ => false,
+    }
 }
 
 /// Returns a smaller amount for a "refund all that remains" request, if the provider's refunds show that less
@@ -217,6 +255,21 @@ fn reduced_refund_amount(handler: &OutcomeHandler<'_>) -> Option<u64> {
     let unfailed_refunds = handler.progress.listed_refunds.iter().filter(|refund| refund.has_not_failed());
     let remaining = unfailed_refunds.filter_map(|refund| refund.amount).fold(captured, u64::saturating_sub);
     (1..amount).contains(&remaining).then_some(remaining)
+}
+
+/// Leaves a refund to an operator if the provider has not known its payment for a day, as after the change from a
+/// sandbox's keys to live ones. Only then can the refund be abandoned.
+pub(super) fn on_fetch_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
+    let retry = handler.on_fetch_refused(code);
+    match handler.task.step {
+        PaymentTaskStep::Refund { refund, provider_refund: None, .. }
+            if code == RESOURCE_MISSING_CODE
+                && idempotency_keys_may_have_expired(handler.task, handler.now) =>
+        {
+            TaskDecision::Report(vec![ProviderResult::RefundUnknown(refund)])
+        }
+        _ => retry,
+    }
 }
 
 pub(super) fn on_refund_call_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
@@ -233,9 +286,11 @@ pub(super) fn on_refund_call_refused(handler: &mut OutcomeHandler<'_>, code: &st
         handler.alarms.push(AlarmCause::Refused(code.to_owned()));
     }
     if !is_recorded {
-        // The provider would replay this refusal for the same idempotency key, so switch to the next key.
+        // The provider may replay this refusal for the same idempotency key, so switch to the next key if that is safe.
         // List the refunds first, to check that a refund is still needed.
-        handler.progress.exhausted_key_count = handler.progress.exhausted_key_count.saturating_add(1);
+        let new_key_count = u32::from(may_use_new_key(handler.task));
+        handler.progress.exhausted_key_count =
+            handler.progress.exhausted_key_count.saturating_add(new_key_count);
         handler.progress.require_fetch();
     }
     TaskDecision::Retry(None)
@@ -248,6 +303,9 @@ fn refund_kind(handler: &OutcomeHandler<'_>) -> Option<RefundKind> {
         }
         PaymentTaskStep::Refund { refund: refund_id, provider_refund, .. } => {
             Some(RefundKind::Operator { id: *refund_id, is_recorded: provider_refund.is_some() })
+        }
+        PaymentTaskStep::FindRefund { refund, .. } => {
+            Some(RefundKind::Operator { id: *refund, is_recorded: false })
         }
         PaymentTaskStep::Recheck { refund: Some(refund_id), .. } => {
             Some(RefundKind::Operator { id: *refund_id, is_recorded: true })

@@ -21,8 +21,11 @@ pub struct RetryPolicy {
     pub initial_poll_interval: DurationMillis,
     /// Maximum interval between polls of an intent. Webhook events trigger earlier polls.
     pub intent_poll_interval_max: DurationMillis,
-    /// Maximum interval between polls of a refund, which may be pending for days.
+    /// Maximum interval between polls of a refund, which may be pending for weeks. Stripe allows 500 reads per
+    /// transaction in 30 days, and its events trigger earlier polls.
     pub refund_poll_interval_max: DurationMillis,
+    /// Maximum backoff for polls of a succeeded refund.
+    pub recheck_backoff_max: DurationMillis,
     /// Interval between polls of a succeeded refund, which the buyer's bank can still reject.
     pub refund_recheck_interval: DurationMillis,
     /// Time that a buyer has to authorize a payment. It has no jitter.
@@ -39,7 +42,8 @@ impl Default for RetryPolicy {
             settlement_backoff_max: DurationMillis::from_secs(60),
             initial_poll_interval: DurationMillis::from_secs(2),
             intent_poll_interval_max: DurationMillis::from_secs(20),
-            refund_poll_interval_max: DurationMillis::from_secs(600),
+            refund_poll_interval_max: DurationMillis::from_secs(12 * 3_600),
+            recheck_backoff_max: DurationMillis::from_secs(600),
             refund_recheck_interval: DurationMillis::from_secs(24 * 3_600),
             payment_window: engine::limits::DEFAULT_PAYMENT_WINDOW,
             redirect_window: DurationMillis::from_secs(600),
@@ -80,22 +84,31 @@ impl RetryPolicy {
             | PaymentTaskStep::Poll { .. } => self.authorize_backoff_max,
             // A succeeded refund is polled for 30 days, in case the bank rejects it. If the merchant closes
             // its provider account during that time, every call fails, so retry less often.
-            PaymentTaskStep::Recheck { .. } => self.refund_poll_interval_max,
+            PaymentTaskStep::Recheck { .. } => self.recheck_backoff_max,
             _ => self.settlement_backoff_max,
         };
         exponential_delay(self.initial_backoff, failure_count.saturating_sub(1), cap)
     }
 
     /// Returns the interval before the next poll, after `poll_count` earlier polls.
-    pub(super) fn poll_interval(&self, task: &PaymentTask, poll_count: u32) -> DurationMillis {
-        let cap = match task.step {
-            PaymentTaskStep::Recheck { .. } => return self.refund_recheck_interval,
-            PaymentTaskStep::Refund { .. } | PaymentTaskStep::Compensate { .. } => {
-                self.refund_poll_interval_max
+    pub(super) fn poll_interval(
+        &self,
+        task: &PaymentTask,
+        poll_count: u32,
+        now: UnixMillis,
+    ) -> DurationMillis {
+        let doubled = |cap| exponential_delay(self.initial_poll_interval, poll_count, cap);
+        match task.step {
+            PaymentTaskStep::Recheck { .. } => self.refund_recheck_interval,
+            // A new leader or an event resets `poll_count`, so the refund's age also counts.
+            PaymentTaskStep::Refund { .. }
+            | PaymentTaskStep::FindRefund { .. }
+            | PaymentTaskStep::Compensate { .. } => {
+                let by_age = DurationMillis(now.since(task.step_started_at).0 / 2);
+                doubled(self.refund_poll_interval_max).max(by_age.min(self.refund_poll_interval_max))
             }
-            _ => self.intent_poll_interval_max,
-        };
-        exponential_delay(self.initial_poll_interval, poll_count, cap)
+            _ => doubled(self.intent_poll_interval_max),
+        }
     }
 }
 

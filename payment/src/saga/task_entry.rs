@@ -159,7 +159,9 @@ impl TaskEntry {
             && !self.has_new_event()
         {
             self.pending_results.push_back(match &self.task.step {
-                PaymentTaskStep::Refund { refund, .. } => ProviderResult::RefundUnchanged(*refund),
+                PaymentTaskStep::Refund { refund, .. } | PaymentTaskStep::FindRefund { refund, .. } => {
+                    ProviderResult::RefundUnchanged(*refund)
+                }
                 _ => ProviderResult::Unchanged,
             });
         }

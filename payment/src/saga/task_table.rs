@@ -34,6 +34,7 @@ impl JobId {
     pub(super) fn for_task(shard: ShardId, task: &PaymentTask) -> JobId {
         let kind = match &task.step {
             PaymentTaskStep::Refund { refund, .. }
+            | PaymentTaskStep::FindRefund { refund, .. }
             | PaymentTaskStep::Recheck { refund: Some(refund), .. } => JobKind::Refund(*refund),
             PaymentTaskStep::Sync { order, .. } => JobKind::OrderSync(*order),
             _ => JobKind::PaymentAttempt(task.attempt),

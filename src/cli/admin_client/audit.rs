@@ -168,7 +168,9 @@ fn has_payments(payments: &PaymentCounts) -> bool {
 }
 
 fn alarm_count(alarms: &AlarmCounts) -> u64 {
-    alarms.unsettled + alarms.compensating + alarms.capture_failed + alarms.refund_returned + alarms.disputed
+    let AlarmCounts { unsettled, compensating, capture_failed, refund_returned, disputed, refund_unknown } =
+        alarms;
+    unsettled + compensating + capture_failed + refund_returned + disputed + refund_unknown
 }
 
 fn format_totals(totals: &CurrencyTotals) -> String {

@@ -108,6 +108,17 @@ pub enum Command {
         #[command(flatten)]
         connection: ConnectionArgs,
     },
+    /// Marks a refund whose outcome is unknown as failed, so that its amount can be refunded again.
+    ///
+    /// It cancels nothing at the payment provider, so first ask the provider whether it will make the refund.
+    AbandonRefund {
+        /// The order's id or number.
+        id: String,
+        /// The refund's id, from `flashsale order show`.
+        refund: String,
+        #[command(flatten)]
+        connection: ConnectionArgs,
+    },
     /// Puts returned units of an order back on sale. It refunds no money; use `refund` for that.
     Return {
         /// The order's id or number.
@@ -201,6 +212,11 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 _ = print_units(&id, &connection).await;
             }
             Ok(())
+        }
+        Command::AbandonRefund { id, refund, connection } => {
+            let id = resolve_number(id, &connection).await?;
+            let path = order_path(&id, &format!("/refunds/{}/abandon", url_path::encode_segment(&refund)));
+            connection.call_and_print(ApiRequest::post(path, None), format_refund).await
         }
         Command::Return { id, quantity, product, connection } => {
             let id = resolve_number(id, &connection).await?;
@@ -566,10 +582,21 @@ fn format_refunds(refunds: Vec<RefundJson>) -> String {
     let mut table =
         Table::new(["refund", "status", "amount", "source", "restock", "created", "failure", "lines"]);
     for RefundJson {
-        id, status, amount, currency, source, restock, failure_reason, created_at, lines, ..
+        id,
+        status,
+        amount,
+        currency,
+        source,
+        restock,
+        failure_reason,
+        created_at,
+        lines,
+        outcome_unknown,
+        ..
     } in refunds
     {
         let amount = format_with_currency(amount, &currency);
+        let status = if outcome_unknown { format!("{status}, outcome unknown") } else { status.to_string() };
         let failure = failure_reason.unwrap_or_default();
         let exact_units = lines.iter().filter_map(|line| line.restock_quantity).reduce(|a, b| a + b);
         let restock =

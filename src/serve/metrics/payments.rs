@@ -69,6 +69,8 @@ fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWork
         help,
         saga_stats.rejected_payment_request_count,
     )?;
+    let help = "Payments declined for an unknown payment method, or for a real card with test keys";
+    writer.write_counter("flashsale_payment_key_mismatches", help, saga_stats.key_mismatch_count)?;
 
     let PollerStats { completed_polls, failed_polls } = worker.event_poller.stats();
     let polls = [([("result", "completed")], completed_polls), ([("result", "failed")], failed_polls)];

@@ -61,13 +61,14 @@ pub(super) fn write_request_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
     writer.write_labeled_gauge("flashsale_frozen_products", help, frozen)?;
 
     let alarms = local_shards(node).flat_map(|(shard, stats)| {
-        let AlarmCounts { unsettled, compensating, capture_failed, refund_returned, disputed: _ } =
+        let AlarmCounts { unsettled, compensating, capture_failed, refund_returned, extension, disputed: _ } =
             stats.payment_alarm_counts();
         let kinds = [
             ("unsettled", unsettled),
             ("compensating", compensating),
             ("capture_failed", capture_failed),
             ("refund_returned", refund_returned),
+            ("refund_unknown", extension.refund_unknown),
         ];
         kinds.map(|(kind, count)| ([("shard", shard.to_string()), ("kind", kind.to_owned())], count))
     });

@@ -3,6 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cluster::NODE_IDS;
+use serde_json::json;
 
 use super::case::{Case, EMPTY};
 
@@ -19,5 +20,29 @@ pub(super) async fn loss_notices(case: &Case<'_>) {
     for node in NODE_IDS {
         let request = case.request(&format!("GET events?after={cursor}"), EMPTY);
         assert_eq!(case.cluster.api.call(node, &request).await.status, 200);
+    }
+}
+
+pub(super) async fn shop_ids(case: &Case<'_>) {
+    let (_, intent) = case.buy_by_card().await;
+    let metadata = case.provider_metadata(&intent).await;
+    let ids = case.ok("GET shop-ids", EMPTY).await;
+
+    case.expect(&metadata["body"], json!(["3", "4"]));
+    assert_eq!(metadata["shop"].is_string(), case.is_active);
+    assert!(ids["data"].as_array().expect("a list").contains(&metadata["shop"]), "{ids}");
+}
+
+/// `e2e/payments/unknown_refunds.rs` covers such a refund, also before the activation.
+pub(super) async fn unknown_refunds(case: &Case<'_>) {
+    let order = case.order(EMPTY).await;
+    let refund = case.ok(&format!("POST {order}/refunds"), json!({"amount": 100})).await;
+    assert_eq!(refund["outcome_unknown"], false);
+
+    let line = format!("POST {order}/refunds/{}/abandon", refund["id"].as_str().expect("an id"));
+    if case.is_active {
+        assert_eq!(case.call(&line, EMPTY).await.status, 409);
+    } else {
+        case.needs_upgrade(&line, EMPTY).await;
     }
 }

@@ -52,6 +52,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::EditReservation(command) => edit_reservation::run(ctx, command),
         Command::AbandonPayment(command) => abandon_payment::run(ctx, command),
         Command::ReturnUnits(command) => return_units::run(ctx, command),
+        Command::AbandonRefund(order, id) => refund::abandon(ctx, *order, *id),
         Command::SyncOrder(order) => sync_order_payment::on_operator_request(ctx, *order),
         Command::PaymentChanged(command) => sync_order_payment::on_provider_event(ctx, command),
         Command::AdvanceProviderCursor(account, cursor) => {

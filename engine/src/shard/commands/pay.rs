@@ -11,7 +11,7 @@ use crate::state::reservation::Reservation;
 use crate::types::ProductName;
 use crate::types::command::Pay;
 
-use crate::types::saga::{IntentOptions, PaymentParams};
+use crate::types::saga::{IntentOptions, IntentOptionsExtension, PaymentParams};
 use crate::types::view::ReservationStatus;
 use crate::types::{CommandSuccess, ConflictingStatus, Feature, OrderId, PaymentMode, Refusal};
 
@@ -64,6 +64,9 @@ pub(super) fn start_payment_attempt(
             item: OmittedIfDefault(
                 ctx.shard.has(Feature::PaymentItems).then(|| (hold.quantity, item_name(ctx.shard, hold))),
             ),
+            extension: IntentOptionsExtension {
+                shop: ctx.shard.shop_id().filter(|_| ctx.shard.has(Feature::ShopIds)),
+            },
             has_return_url: params.return_url.is_some(),
         };
         AttemptSettings {

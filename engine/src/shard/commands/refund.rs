@@ -4,13 +4,18 @@
 //! only recorded here. A refund through the payment provider starts here and completes in `saga/refund.rs`.
 
 use crate::containers::StorageSlot;
-use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
+use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget, OK_NO_RESPONSE};
 use crate::shard::{Shard, line_refunds};
 use crate::state::orders::order::Order;
 use crate::state::orders::refund::{ProviderRefund, Refund as Record, RefundOrigin};
 use crate::types::command::Refund;
 use crate::types::view::{CaptureStatus, OrderStatus};
-use crate::types::{CommandSuccess, ConflictingStatus, Feature, InvalidField, Refusal};
+use crate::types::{
+    CommandSuccess, ConflictingStatus, Feature, InvalidField, OrderId, ProviderErrorCode, RefundId, Refusal,
+};
+
+/// The error of a refund that an operator has abandoned.
+const ABANDONED_CODE: &str = "abandoned";
 
 pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> HandlerResult {
     let order_slot = ctx.shard.orders.find(command.order).ok_or(Refusal::NotFound)?;
@@ -46,6 +51,24 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Refund) -> Han
 
     let slot = record_complete_refund(ctx, refund);
     Ok((CommandSuccess::Refunded(command.id), IdempotencyTarget::Refund(slot)))
+}
+
+/// Fails a refund whose outcome is unknown. If the provider makes it after all, a sync records it as a new refund.
+pub(super) fn abandon(ctx: &mut ApplyContext<'_>, order: OrderId, id: RefundId) -> HandlerResult {
+    ctx.check_operator_idempotency_key_limit()?;
+    let slot = ctx.shard.refunds.find(id).ok_or(Refusal::NotFound)?;
+    let refund = ctx.shard.refund_view(slot);
+    if refund.order != order {
+        return Err(Refusal::NotFound);
+    }
+    ctx.check_idempotency_key_unused()?;
+
+    if refund.outcome.is_unknown {
+        ctx.on_refund_failed(slot, &ProviderErrorCode::new(ABANDONED_CODE).expect("a valid code"));
+    } else if refund.error.as_deref() != Some(ABANDONED_CODE) {
+        return Err(Refusal::Conflict(ConflictingStatus::RefundOutcomeKnown(refund.status)));
+    }
+    OK_NO_RESPONSE
 }
 
 /// Returns whether the order is cancelled, or its whole amount is refunded or being refunded. An order with a

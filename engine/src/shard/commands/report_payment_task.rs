@@ -75,6 +75,7 @@ fn refund_id(result: &ProviderResult) -> Option<RefundId> {
         | ProviderResult::RefundSucceeded(refund)
         | ProviderResult::RefundReduced(refund, _)
         | ProviderResult::RefundUnchanged(refund)
+        | ProviderResult::RefundUnknown(refund)
         | ProviderResult::RefundFailed(refund, _) => Some(*refund),
         _ => None,
     }

@@ -32,7 +32,8 @@ impl ApplyContext<'_> {
         match &report.result {
             ProviderResult::RefundCreated(_, id) => self.on_refund_created(refund_slot, id)?,
             ProviderResult::RefundSucceeded(_) => self.on_refund_succeeded(refund_slot)?,
-            ProviderResult::RefundFailed(_, code) => self.on_refund_failed(refund_slot, code)?,
+            ProviderResult::RefundFailed(_, code) => self.on_refund_failed(refund_slot, code),
+            ProviderResult::RefundUnknown(_) => self.on_refund_unknown(refund_slot)?,
             ProviderResult::RefundReduced(_, amount) => self.on_refund_reduced(refund_slot, *amount)?,
             ProviderResult::RefundUnchanged(_) => {}
             _ => return Err(InvalidTransition),
@@ -87,12 +88,12 @@ impl ApplyContext<'_> {
 
     /// Records that a refund failed. Even a succeeded refund can fail, if the bank returns it. Units that
     /// were already restocked stay on sale.
-    fn on_refund_failed(&mut self, refund_slot: StorageSlot, code: &ProviderErrorCode) -> TransitionResult {
+    pub(in crate::shard) fn on_refund_failed(&mut self, refund_slot: StorageSlot, code: &ProviderErrorCode) {
         let refund = self.shard.refunds.at(refund_slot);
         let order_slot = refund.order;
         let status = refund.status();
         if status == RefundStatus::Failed {
-            return Ok(());
+            return;
         }
         self.finish_refund(refund_slot, RefundStatus::Failed, Some(code));
         if status == RefundStatus::Succeeded {
@@ -110,6 +111,20 @@ impl ApplyContext<'_> {
         // that is not recorded yet. Also, after a leader change both leaders may have sent this refund, and
         // the provider may have rejected the old leader's request but accepted the new leader's.
         self.request_payment_sync(order_slot);
+    }
+
+    /// Stops sending a refund. The record must outlast the leader and the idempotency key, which both know that the
+    /// provider may still make it.
+    fn on_refund_unknown(&mut self, refund_slot: StorageSlot) -> TransitionResult {
+        let refund = self.shard.refunds.at(refund_slot);
+        if !refund.provider_refund.as_ref().is_some_and(|provider| provider.awaits_creation()) {
+            return Err(InvalidTransition);
+        }
+
+        if !refund.is_outcome_unknown() {
+            self.change_provider_refund(refund_slot, |refund| refund.outcome.is_unknown = true);
+            self.emit_refund_event(refund_slot);
+        }
         Ok(())
     }
 
@@ -117,12 +132,11 @@ impl ApplyContext<'_> {
     /// and the provider has less left than the shard had recorded.
     fn on_refund_reduced(&mut self, refund_slot: StorageSlot, amount: u64) -> TransitionResult {
         let refund = self.shard.refunds.at(refund_slot);
-        let is_pending_without_provider_id = refund
-            .provider_refund
-            .as_ref()
-            .is_some_and(|provider| provider.status == RefundStatus::Pending && provider.id.is_none());
+        // Another amount has another idempotency key, so it would be a second request.
+        let may_be_sent = !refund.is_outcome_unknown()
+            && refund.provider_refund.as_ref().is_some_and(|provider| provider.awaits_creation());
         let is_remainder = matches!(refund.origin(), RefundOrigin::Remainder(_));
-        if !is_pending_without_provider_id || !is_remainder || !(1..refund.amount).contains(&amount) {
+        if !may_be_sent || !is_remainder || !(1..refund.amount).contains(&amount) {
             return Err(InvalidTransition);
         }
         self.request_payment_sync(refund.order);
@@ -206,6 +220,7 @@ impl ApplyContext<'_> {
         self.shard.change_refund(refund_slot, |refund| {
             if let Some(provider_refund) = refund.provider_refund.as_deref_mut() {
                 change(provider_refund);
+                provider_refund.outcome.is_unknown &= provider_refund.awaits_creation();
             }
         });
     }

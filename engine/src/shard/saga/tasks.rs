@@ -9,7 +9,7 @@ use crate::state::orders::refund::RefundOrigin;
 use crate::state::orders::saga::{PaymentAttempt, PaymentStage};
 use crate::state::reservation::Reservation;
 use crate::types::saga::{PaymentTask, PaymentTaskStep, SagaTasks};
-use crate::types::view::{AlarmCounts, CaptureStatus};
+use crate::types::view::{AlarmCounts, AlarmCountsExtension, CaptureStatus};
 use crate::types::{Money, ReservationId, UnixMillis};
 
 impl Shard {
@@ -60,6 +60,9 @@ impl Shard {
         AlarmCounts {
             disputed: OmittedIfDefault(self.orders.disputed_count()),
             refund_returned: self.orders.failed_refund_after_restock_count(),
+            extension: AlarmCountsExtension {
+                refund_unknown: self.pending_payment_tasks.unknown_refund_count(),
+            },
             ..self.sagas.alarms()
         }
     }
@@ -147,6 +150,7 @@ impl Shard {
         let amount = refund.amount;
         let provider_refund = provider_state.id.clone();
         let step = match provider_refund {
+            None if refund.is_outcome_unknown() => PaymentTaskStep::FindRefund { refund: refund.id, intent },
             Some(provider_refund) if deadline != UnixMillis::NEVER => {
                 PaymentTaskStep::Recheck { provider_refund, refund: Some(refund.id) }
             }

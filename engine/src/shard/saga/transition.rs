@@ -97,6 +97,7 @@ impl ApplyContext<'_> {
             | ProviderResult::RefundSucceeded(_)
             | ProviderResult::RefundFailed(..)
             | ProviderResult::RefundReduced(..)
+            | ProviderResult::RefundUnknown(_)
             | ProviderResult::PaymentObserved(_)
             | ProviderResult::RefundUnchanged(_) => Err(InvalidTransition),
         }

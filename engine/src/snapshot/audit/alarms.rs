@@ -6,7 +6,7 @@ use super::CappedList;
 use crate::codec::OmittedIfDefault;
 use crate::state::orders::order::Order;
 use crate::state::orders::saga::Saga;
-use crate::types::view::AlarmCounts;
+use crate::types::view::{AlarmCounts, AlarmCountsExtension};
 use crate::types::{IntentId, ProductId, ReservationId};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -27,6 +27,7 @@ pub struct OpenAlarms {
     /// Payments whose reserved units were released, although the provider has not confirmed that the payment
     /// intent is cancelled.
     pub unsettled: CappedList<OpenAlarm>,
+    pub extension: OpenAlarmsExtension,
     /// Payments that were captured although they should have been cancelled, and are not yet refunded.
     pub compensating: CappedList<OpenAlarm>,
     /// Orders whose capture failed.
@@ -35,11 +36,32 @@ pub struct OpenAlarms {
     pub refund_returned: CappedList<OpenAlarm>,
 }
 
+crate::extension! {
+    pub struct OpenAlarmsExtension {
+        /// The payment of each refund whose outcome is unknown.
+        1 => pub refund_unknown: CappedList<OpenAlarm>,
+    }
+}
+
+impl OpenAlarm {
+    /// Returns `None` unless the provider took the order's payment.
+    pub(super) fn for_order(order: &Order, product: &ProductId) -> Option<OpenAlarm> {
+        let payment = order.provider_payment.as_ref()?;
+        Some(OpenAlarm {
+            reservation: order.reservation,
+            attempt: payment.attempt_number,
+            product: product.clone(),
+            intent: Some(payment.intent.clone()),
+        })
+    }
+}
+
 impl OpenAlarms {
     pub fn counts(&self) -> AlarmCounts {
         AlarmCounts {
             disputed: OmittedIfDefault(self.disputed.count),
             unsettled: self.unsettled.count,
+            extension: AlarmCountsExtension { refund_unknown: self.extension.refund_unknown.count },
             compensating: self.compensating.count,
             capture_failed: self.capture_failed.count,
             refund_returned: self.refund_returned.count,
@@ -50,6 +72,7 @@ impl OpenAlarms {
     pub fn append(&mut self, other: OpenAlarms) {
         self.disputed.0.append(other.disputed.0);
         self.unsettled.append(other.unsettled);
+        self.extension.refund_unknown.append(other.extension.refund_unknown);
         self.compensating.append(other.compensating);
         self.capture_failed.append(other.capture_failed);
         self.refund_returned.append(other.refund_returned);
@@ -57,20 +80,14 @@ impl OpenAlarms {
 
     /// Adds one alarm if the order has an open dispute, and one if its refund failed after a restock.
     pub(super) fn add_order_alarms(&mut self, order: &Order, product: &ProductId) {
-        let Some(payment) = &order.provider_payment else { return };
         let kinds = [
             (order.has_failed_refund_after_restock(), &mut self.refund_returned),
             (order.has_open_dispute(), &mut self.disputed.0),
         ];
         for (_, alarms) in kinds.into_iter().filter(|(is_open, _)| *is_open) {
-            let product = product.clone();
-            let intent = Some(payment.intent.clone());
-            alarms.add(OpenAlarm {
-                reservation: order.reservation,
-                attempt: payment.attempt_number,
-                product,
-                intent,
-            });
+            if let Some(alarm) = OpenAlarm::for_order(order, product) {
+                alarms.add(alarm);
+            }
         }
     }
 

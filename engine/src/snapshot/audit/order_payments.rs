@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 
-use super::{CappedList, OpenAlarms};
+use super::{CappedList, OpenAlarm, OpenAlarms};
 use crate::containers::{NO_SLOT, StorageSlot};
 use crate::snapshot::StateSnapshot;
 use crate::state::orders::order::{Order, ProviderPayment};
@@ -97,6 +97,14 @@ impl StateSnapshot {
             });
             for kind in payment_mismatches.chain(refund_mismatches(order, refund_sums)) {
                 add_mismatch(order.reservation, Some(order.id), kind);
+            }
+        }
+
+        let unknown_refunds = self.refunds.iter().filter(|refund| refund.is_outcome_unknown());
+        let orders = unknown_refunds.map(|refund| self.orders.at(refund.order));
+        for order in orders.filter(|order| is_selected(order.product)) {
+            if let Some(alarm) = OpenAlarm::for_order(order, &self.products.at(order.product).id) {
+                audit.alarms.extension.refund_unknown.add(alarm);
             }
         }
 

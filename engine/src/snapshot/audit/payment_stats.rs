@@ -79,6 +79,7 @@ impl PaymentStats {
     }
 
     fn count_refund(&mut self, provider_refund: &ProviderRefund) {
+        self.alarms.extension.refund_unknown += u64::from(provider_refund.outcome.is_unknown);
         match provider_refund.status {
             RefundStatus::Pending => self.refunds_pending += 1,
             RefundStatus::Failed => self.refunds_failed += 1,

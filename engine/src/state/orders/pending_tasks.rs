@@ -13,6 +13,8 @@ pub(crate) struct PendingTaskIndex {
     open_payment_sagas: BTreeSet<ReservationId>,
     /// The open refunds, by reservation. The reservation itself may already have been deleted.
     refunds_by_reservation: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
+    /// The open refunds whose outcome is unknown.
+    unknown_refunds: BTreeSet<StorageSlot>,
     /// The orders whose payment must be read from the provider, by reservation. Here too, the reservation may
     /// already have been deleted.
     orders_to_sync_by_reservation: BTreeMap<ReservationId, BTreeSet<StorageSlot>>,
@@ -36,6 +38,18 @@ impl PendingTaskIndex {
     pub(crate) fn update_refund(&mut self, reservation: ReservationId, refund: StorageSlot, is_open: bool) {
         insert_or_remove_slot(&mut self.refunds_by_reservation, reservation, refund, is_open);
         self.changed_reservations.insert(reservation);
+    }
+
+    pub(crate) fn update_unknown_refund(&mut self, refund: StorageSlot, is_unknown: bool) {
+        if is_unknown {
+            self.unknown_refunds.insert(refund);
+        } else {
+            self.unknown_refunds.remove(&refund);
+        }
+    }
+
+    pub(crate) fn unknown_refund_count(&self) -> u64 {
+        self.unknown_refunds.len() as u64
     }
 
     pub(crate) fn update_order_sync(

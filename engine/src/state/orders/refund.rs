@@ -12,7 +12,7 @@ use crate::containers::{StorageSlot, hashing};
 use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::command::RestockOptions;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
-use crate::types::view::{RefundStatus, RefundView};
+use crate::types::view::{RefundOutcome, RefundStatus, RefundView};
 use crate::types::{
     Currency, Money, OrderId, ProductId, ProviderErrorCode, ProviderRefundId, RefundId, UnixMillis,
 };
@@ -22,6 +22,7 @@ use crate::types::{
 pub(crate) struct ProviderRefund {
     pub(crate) status: RefundStatus,
     pub(crate) origin: OmittedIfDefault<RefundOrigin>,
+    pub(crate) outcome: RefundOutcome,
     /// The provider's refund id, once the refund exists there.
     pub(crate) id: Option<ProviderRefundId>,
     pub(crate) error: Option<ProviderErrorCode>,
@@ -47,11 +48,17 @@ impl ProviderRefund {
         ProviderRefund {
             status: RefundStatus::Pending,
             origin: OmittedIfDefault(origin),
+            outcome: RefundOutcome::default(),
             id: None,
             error: None,
             event_counter: ProviderEventCounter::default(),
             seen_events: RecentEventHashes::default(),
         }
+    }
+
+    /// Returns whether the refund is pending, and is not known to exist at the provider.
+    pub(crate) fn awaits_creation(&self) -> bool {
+        self.status == RefundStatus::Pending && self.id.is_none()
     }
 
     /// Returns whether the provider's id is known and a webhook event has arrived since the last poll.
@@ -92,6 +99,10 @@ impl Refund {
     /// Returns the amount at the time of the request, before any reduction.
     pub(crate) fn requested_amount(&self) -> u64 {
         if let RefundOrigin::Remainder(requested) = self.origin() { requested } else { self.amount }
+    }
+
+    pub(crate) fn is_outcome_unknown(&self) -> bool {
+        self.provider_refund.as_ref().is_some_and(|provider| provider.outcome.is_unknown)
     }
 
     pub(crate) fn restocks_whole_order(&self) -> bool {
@@ -141,6 +152,7 @@ impl Refund {
             is_made_at_provider: OmittedIfDefault(self.origin() == RefundOrigin::AtProvider),
             extension: self.restock_options.clone(),
             restock: self.wants_restock,
+            outcome: RefundOutcome { is_unknown: self.is_outcome_unknown() },
             status: self.status(),
             error: self.provider_refund.as_ref().and_then(|provider| provider.error.clone()),
             created_at: self.created_at,

@@ -52,6 +52,8 @@ enum Step {
     Wait(u64),
     RefundPart(usize),
     FinishRefund(usize, bool),
+    LoseRefundOutcome(usize),
+    AbandonRefund(usize),
     Dispute(usize, &'static str),
     Correct(usize, &'static str),
     Resend(usize),
@@ -85,6 +87,8 @@ struct Purchase {
     is_restocked: bool,
     refunded: u64,
     pending_refund: Option<u64>,
+    /// Whether the outcome of the pending refund is unknown.
+    is_refund_unknown: bool,
     dispute: Option<&'static str>,
     city: &'static str,
     note: Option<&'static str>,
@@ -146,6 +150,8 @@ fn cancellations_corrections_and_activity_match_model() {
         2 => select(vec![HOUR, 25 * HOUR]).prop_map(Step::Wait),
         6 => choice().prop_map(Step::RefundPart),
         14 => (choice(), any::<bool>()).prop_map(|(choice, succeeds)| Step::FinishRefund(choice, succeeds)),
+        5 => choice().prop_map(Step::LoseRefundOutcome),
+        5 => choice().prop_map(Step::AbandonRefund),
         5 => (choice(), select(vec!["needs_response", "won", "lost"])).prop_map(|(choice, status)| Step::Dispute(choice, status)),
         5 => (choice(), select(vec!["", "Bonn", "Ulm"])).prop_map(|(choice, city)| Step::Correct(choice, city)),
         8 => (choice(), prop::bool::weighted(0.8)).prop_map(|(choice, is_owner)| Step::CancelOrder(choice, is_owner)),
@@ -233,6 +239,7 @@ impl Model {
                 let (amount, id) = (purchase.pending_refund.take()?, pending_refunds(subject, order)[0].id);
                 let created = ProviderResult::RefundCreated(id, parse_valid(&format!("re-{number}")));
                 subject.send(report(order, created)).expect("accepted");
+                purchase.is_refund_unknown = false;
                 if succeeds {
                     purchase.add_refunded(amount);
                     subject.send(report(order, ProviderResult::RefundSucceeded(id))).expect("accepted");
@@ -241,6 +248,29 @@ impl Model {
                 let failed = ProviderResult::RefundFailed(id, parse_valid("declined"));
                 subject.send(report(order, failed)).expect("accepted");
                 subject.send(payment_read(order, purchase)).expect("accepted");
+                return None;
+            }
+            Step::LoseRefundOutcome(choice) => {
+                let (order, purchase) = self.choose(choice, |it| it.pending_refund.is_some())?;
+                purchase.is_refund_unknown = true;
+                let unknown = ProviderResult::RefundUnknown(pending_refunds(subject, order)[0].id);
+                subject.send(report(order, unknown)).expect("accepted");
+                return None;
+            }
+            Step::AbandonRefund(choice) => {
+                let (order, purchase) = self.choose(choice, |it| it.pending_refund.is_some())?;
+                let command = Command::AbandonRefund(order_id(order), pending_refunds(subject, order)[0].id);
+                if !std::mem::take(&mut purchase.is_refund_unknown) {
+                    return Some((
+                        command,
+                        conflict(ConflictingStatus::RefundOutcomeKnown(RefundStatus::Pending)),
+                    ));
+                }
+
+                purchase.pending_refund = None;
+                let read = payment_read(order, purchase);
+                self.send_recorded(subject, number, command, None);
+                subject.send(read).expect("accepted");
                 return None;
             }
             Step::Dispute(choice, status) => {
@@ -425,6 +455,7 @@ impl Model {
             is_restocked: false,
             refunded: 0,
             pending_refund: None,
+            is_refund_unknown: false,
             dispute: None,
             city: "",
             note: None,
@@ -476,8 +507,11 @@ impl Model {
             assert_eq!(order.refunded_amount, purchase.refunded);
             assert_eq!(order.buyer.is_erased(), purchase.buyer.is_none());
             assert_eq!(order.metadata.iter().next().map_or("", |(_, city)| city), purchase.city);
-            let pending = pending_refunds(subject, number).into_iter().map(|refund| refund.price.amount);
-            assert_eq!(Vec::from_iter(pending), Vec::from_iter(purchase.pending_refund));
+            let pending = pending_refunds(subject, number)
+                .into_iter()
+                .map(|it| (it.price.amount, it.outcome.is_unknown));
+            let expected = purchase.pending_refund.map(|amount| (amount, purchase.is_refund_unknown));
+            assert_eq!(Vec::from_iter(pending), Vec::from_iter(expected));
             assert_eq!(activity_numbers(subject, &Query::OrderActivity(order.id)), purchase.activity);
             let note = ShardResponse::OrderNote(purchase.note.map(parse_valid));
             assert_eq!(subject.shard.query(&Query::OrderNote(order.id)), Ok(note));
@@ -491,6 +525,8 @@ impl Model {
                 .filter(|event| event.payload == EventPayload::ConfirmationRequest(order.id));
             assert_eq!(requests.count(), purchase.resend_count);
         }
+        let unknown_count = self.purchases.values().filter(|it| it.is_refund_unknown).count() as u64;
+        assert_eq!(subject.shard.alarms().extension.refund_unknown, unknown_count);
         let reasons = self.purchases.iter().filter(|_| self.cancelled_by.is_some());
         let listed = reasons.filter_map(|(&number, it)| it.attention_reason().zip(subject.order(number)));
         let query = Query::OrdersNeedingAttention { group: parse_valid("x"), after: None, limit: u8::MAX };

@@ -352,6 +352,7 @@ const AFTER_SALE_SITUATIONS: &[(&str, &str)] = &[
     ("CancelFreeOrder", "done, NotFound, Conflict(OrderNotCancellable)"),
     ("ForceEraseBuyer", "done, Conflict(BuyerHasOpenHold), Conflict(BuyerHasOpenPayment)"),
     ("ResendConfirmation", "done, Conflict(SaleCancelled), Conflict(Order(Refunded))"),
+    ("AbandonRefund", "done, Conflict(RefundOutcomeKnown(Pending))"),
     ("CancelSale", "done"),
     ("Revoke", "done"),
     ("SetOrderNote", "done, Conflict(BuyerErased)"),

@@ -71,6 +71,9 @@ impl FakePaymentProvider {
                     Some(_) => ProviderResult::RefundSucceeded(*refund),
                 }
             }
+            PaymentTaskStep::FindRefund { .. } => {
+                unreachable!("this provider reports every refund's outcome")
+            }
             PaymentTaskStep::Sync { intent, order } => self.observe_payment(intent, *order),
             PaymentTaskStep::Recheck { provider_refund, refund } => {
                 match (self.decide_late_refund_failure(provider_refund, roll), refund) {

@@ -21,6 +21,7 @@ pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<Com
             Command::EditOrder(words.parse_order_id(), MetadataPatch::Merge(parse::parse_metadata(words)))
         }
         "resend" => Command::ResendConfirmation(words.parse_order_id()),
+        "abandon-refund" => Command::AbandonRefund(words.parse_order_id(), words.parse_refund_id()),
         "set-note" => Command::SetOrderNote(words.parse_order_id(), words.next_word().map(parse_valid)),
         "create-token" => create_token(words.parse("a number"), words.next_word()?),
         "clear-order" => Command::EditOrder(words.parse_order_id(), MetadataPatch::Clear),

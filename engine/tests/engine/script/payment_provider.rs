@@ -67,6 +67,7 @@ fn parse_provider_result(word: &str, words: &mut Tokenizer<'_>) -> Option<Provid
         "refund-succeeded" => ProviderResult::RefundSucceeded(words.parse_refund_id()),
         "refund-failed" => ProviderResult::RefundFailed(words.parse_refund_id(), words.parse("a reason")),
         "refund-unchanged" => ProviderResult::RefundUnchanged(words.parse_refund_id()),
+        "refund-unknown" => ProviderResult::RefundUnknown(words.parse_refund_id()),
         "unchanged" => ProviderResult::Unchanged,
         "started-with" => ProviderResult::StartedWithWindow(words.parse_duration()),
         "request-failed" => ProviderResult::RequestFailed(words.parse("a reason")),

@@ -88,6 +88,7 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         ShardResponse::Buyers(buyers) => format_list(buyers, ToString::to_string),
         ShardResponse::Storefront(view) => storefront::format_view(view),
         ShardResponse::ImagePart(bytes) => format!("{} bytes", bytes.len()),
+        ShardResponse::ShopId(id) => id.to_string(),
         ShardResponse::OrderNote(note) => note.as_deref().unwrap_or("no note").to_owned(),
         ShardResponse::StaffTokens(page) => format_list(page, |(token, revoked_at)| {
             token.name.to_string() + &format_optional(" revoked at ", revoked_at.map(clock::format_time))
@@ -248,6 +249,9 @@ pub(crate) fn format_payment_task(task: &PaymentTask) -> String {
             let refund_suffix = format_optional(" of ", refund.map(id_names::refund_name));
             format!("recheck {provider_refund}{refund_suffix} periodically")
         }
+        PaymentTaskStep::FindRefund { refund, intent } => {
+            format!("look for {} among the refunds of {intent}", id_names::refund_name(*refund))
+        }
         PaymentTaskStep::Sync { intent, order } => {
             format!("read {intent} for {}", id_names::order_name(*order))
         }
@@ -278,13 +282,15 @@ fn format_intent_options(price: Money, options: &IntentOptions) -> String {
 }
 
 pub(crate) fn format_alarm_counts(alarms: &AlarmCounts) -> String {
-    let AlarmCounts { disputed, unsettled, compensating, capture_failed, refund_returned } = alarms;
+    let AlarmCounts { disputed, unsettled, compensating, capture_failed, refund_returned, extension } =
+        alarms;
     let returned = match refund_returned {
         0 => String::new(),
         count => format!(", {count} refunds returned"),
     };
     format!("{unsettled} unsettled, {compensating} compensating, {capture_failed} captures failed{returned}")
         + &format_optional(", disputed orders: ", Some(**disputed).filter(|&count| count > 0))
+        + &format_optional(", unknown refunds: ", Some(extension.refund_unknown).filter(|&count| count > 0))
 }
 
 pub(crate) fn format_payment_totals(totals: &PaymentTotals) -> String {
@@ -319,12 +325,13 @@ pub(crate) fn format_open_alarms(open: &OpenAlarms) -> Vec<String> {
     let lines = |kind: &'static str, open: &CappedList<OpenAlarm>| {
         open.items.iter().map(|alarm| line(kind, alarm)).collect::<Vec<_>>()
     };
-    let OpenAlarms { disputed, unsettled, compensating, capture_failed, refund_returned } = open;
+    let OpenAlarms { disputed, unsettled, compensating, capture_failed, refund_returned, extension } = open;
     [
         lines("unsettled", unsettled),
         lines("compensating", compensating),
         lines("capture failed", capture_failed),
         lines("refund returned", refund_returned),
+        lines("refund unknown", &extension.refund_unknown),
         lines("disputed", disputed),
     ]
     .concat()
@@ -397,7 +404,8 @@ pub(crate) fn format_refund(view: &RefundView) -> String {
     let error = format_optional(", ", view.error.as_ref());
     let status = variant_to_words(view.status);
     let lines: String = view.lines.iter().map(|(product, units)| format!(", {units} x {product}")).collect();
-    format!("{id} {status}: {} of {order}{lines}{restock}{error}", format_money(view.price))
+    let outcome = if view.outcome.is_unknown { ", outcome unknown" } else { "" };
+    format!("{id} {status}: {} of {order}{lines}{restock}{error}{outcome}", format_money(view.price))
 }
 
 fn format_stock_adjustment(view: &engine::view::Adjustment) -> String {
@@ -510,6 +518,9 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
             format!("conflict, address limit until {}", clock::format_time(*until))
         }
         ConflictingStatus::SignIn(conflict) => format!("conflict, {}", variant_to_words(conflict)),
+        ConflictingStatus::RefundOutcomeKnown(status) => {
+            format!("conflict, the outcome is not unknown, it is {}", variant_to_words(status))
+        }
         ConflictingStatus::CapturePending(_) => "conflict, the capture is pending".into(),
         ConflictingStatus::NoProviderPayment(_) => "conflict, the order has no provider payment".into(),
     }

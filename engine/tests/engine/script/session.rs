@@ -177,6 +177,7 @@ impl ScriptSession {
             "stats" => print::format_sales_stats(&self.sales_stats[&words.parse::<ProductId>("a product")]),
             "purge-time" => vec![shard.next_purge_time().map_or("none".into(), clock::format_time)],
             "recovery" => vec![self.format_query_result(&Query::Recovery)],
+            "shop-id" => vec![self.format_query_result(&Query::ShopId)],
             "register" => vec![self.format_query_result(&Query::CasRegister)],
             "can-erase" => vec![self.format_query_result(&Query::CanErase(words.parse("a buyer")))],
             "find" => {

@@ -47,8 +47,11 @@ impl ResponseObject for OrderJson {
 }
 
 impl ResponseObject for RefundJson {
-    const LINKS: &'static [LinkTarget] =
-        &[("get_refund", &[("id", "id")]), ("get_order", &[("id", "order_id")])];
+    const LINKS: &'static [LinkTarget] = &[
+        ("get_refund", &[("id", "id")]),
+        ("get_order", &[("id", "order_id")]),
+        ("abandon_refund", &[("id", "order_id"), ("refund_id", "id")]),
+    ];
 }
 
 impl ResponseObject for ReturnJson {

@@ -209,6 +209,11 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
                  is `captured`";
             return conflict_with_status(status, detail);
         }
+        ConflictingStatus::RefundOutcomeKnown(status) => {
+            let detail = "only a refund with `outcome_unknown` can be abandoned; this one is still being sent, or \
+                 the provider has made or refused it, so retrieve it again";
+            return conflict_with_status(status, detail);
+        }
         ConflictingStatus::NoProviderPayment(status) => {
             let detail = "the order has no payment at the payment provider; only an order whose `capture` is \
                  `pending` or `captured` can be synced";

@@ -384,6 +384,7 @@ fn payment_audit() -> PaymentAudit {
     };
     let alarms = OpenAlarms {
         disputed: Default::default(),
+        extension: Default::default(),
         unsettled: single_alarm_list(1, Some("pi_1")),
         compensating: single_alarm_list(2, Some("pi_2")),
         capture_failed: single_alarm_list(3, None),

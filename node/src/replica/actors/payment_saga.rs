@@ -13,7 +13,7 @@ use futures_util::{StreamExt, stream};
 use payment::Provider;
 use payment::client::CallOutcome;
 use payment::saga::{
-    AlarmCause, OperationId, PaymentPhase, ReportError, ReportStatus, ReportWriter, SagaAction, SagaCore,
+    OperationId, PaymentPhase, ReportError, ReportStatus, ReportWriter, SagaAction, SagaCore,
 };
 use raft::fatal_exit::{self, abort_on_panic};
 use telemetry::traces::{self, Span};
@@ -52,9 +52,11 @@ pub struct SagaStats {
     pub failed_report_count: u64,
     /// Number of alarms raised. An alarm means that a payment needs an operator's attention.
     pub alarm_count: u64,
-    /// Number of payment requests that the provider refused because of a problem with the request itself or
+    /// Number of calls that the provider refused because of a problem with the request itself or
     /// with the shop's merchant account, rather than with the buyer's card.
     pub rejected_payment_request_count: u64,
+    /// Number of payments that were declined in the way that wrong keys cause.
+    pub key_mismatch_count: u64,
     /// Number of pending tasks.
     pub pending_task_count: usize,
     /// Number of succeeded refunds that are still polled, because the buyer's bank can still reject them.
@@ -214,8 +216,8 @@ impl<J: ReportWriter> SagaActor<J> {
             SagaAction::Alarm(alarm) => {
                 self.stats.send_modify(|stats| {
                     stats.alarm_count += 1;
-                    stats.rejected_payment_request_count +=
-                        u64::from(matches!(alarm.cause, AlarmCause::RequestFailed(_)));
+                    stats.rejected_payment_request_count += u64::from(alarm.is_request_failure);
+                    stats.key_mismatch_count += u64::from(alarm.cause.suggests_wrong_keys());
                 });
                 if !alarm.is_repeat {
                     let reservation = alarm.reservation;

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU16, AtomicU64, Ordering};
 use std::time::Duration;
 
-use engine::view::AlarmCounts;
+use engine::view::{AlarmCounts, AlarmCountsExtension};
 use engine::{DurationMillis, Feature, OmittedIfDefault};
 use raft::types::LogId;
 use telemetry::metrics::{BucketLayout, Histogram};
@@ -57,7 +57,7 @@ pub struct ShardStats {
     active_state_machine_version: AtomicU16,
     agreed_state_machine_version: AtomicU16,
     is_paused: AtomicBool,
-    payment_alarm_counts: [AtomicU64; 5],
+    payment_alarm_counts: [AtomicU64; 6],
 }
 
 impl Default for ShardStats {
@@ -149,8 +149,10 @@ impl ShardStats {
     }
 
     pub(crate) fn set_payment_alarm_counts(&self, alarms: AlarmCounts) {
-        let AlarmCounts { disputed, unsettled, compensating, capture_failed, refund_returned } = alarms;
-        let counts = [*disputed, unsettled, compensating, capture_failed, refund_returned];
+        let AlarmCounts { disputed, unsettled, compensating, capture_failed, refund_returned, extension } =
+            alarms;
+        let counts =
+            [*disputed, unsettled, compensating, capture_failed, refund_returned, extension.refund_unknown];
         for (gauge, count) in self.payment_alarm_counts.iter().zip(counts) {
             gauge.store(count, Ordering::Relaxed);
         }
@@ -202,7 +204,7 @@ impl ShardStats {
 
     /// Returns how many payments need an operator's attention, by cause.
     pub fn payment_alarm_counts(&self) -> AlarmCounts {
-        let [disputed, unsettled, compensating, capture_failed, refund_returned] =
+        let [disputed, unsettled, compensating, capture_failed, refund_returned, refund_unknown] =
             self.payment_alarm_counts.each_ref().map(|count| count.load(Ordering::Relaxed));
         AlarmCounts {
             disputed: OmittedIfDefault(disputed),
@@ -210,6 +212,7 @@ impl ShardStats {
             compensating,
             capture_failed,
             refund_returned,
+            extension: AlarmCountsExtension { refund_unknown },
         }
     }
 

@@ -67,6 +67,7 @@ impl ClientDriver {
             let webhook_sender = WebhookSender::new(driver.new_client("post"), Rc::clone(&provider));
             driver.runtime.spawn(Rc::clone(&webhook_sender).run());
             driver.webhook_sender = Some(webhook_sender);
+            driver.runtime.spawn(support_staff::abandon_unknown_refunds(driver.new_client("refund alarms")));
             driver.spawn("dashboard", |client| payment_dashboard::run(client, provider));
         }
         for sale in &driver.env.access_sales {

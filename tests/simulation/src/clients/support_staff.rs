@@ -2,6 +2,7 @@
 //! payment to be read again from the payment provider.
 
 use engine::command::{Refund, RefundLines, RestockOptions, ReturnUnits};
+use engine::saga::PaymentTaskStep;
 use engine::{Command, CommandResult, OmittedIfDefault, OrderId, Query, RefundId, ReturnId, ShardResponse};
 use node::replica::shard::request::ShardOp;
 
@@ -19,6 +20,31 @@ pub(super) async fn run(client: SimClient) {
         change_number += 1;
         change_order(&client, order, change_number).await;
     }
+}
+
+/// Answers the alarms for refunds whose outcome is unknown, until the run ends. It sometimes abandons a refund that
+/// the provider is about to make.
+pub(super) async fn abandon_unknown_refunds(client: SimClient) {
+    loop {
+        client.sleep_random_ms(1_000, 8_000).await;
+        for (order, refund) in unknown_refunds(&client) {
+            client.submit(order.shard(), Command::AbandonRefund(order, refund), None).await;
+        }
+    }
+}
+
+fn unknown_refunds(client: &SimClient) -> Vec<(OrderId, RefundId)> {
+    let mut refunds = Vec::new();
+    for (_, reference) in client.env.checker.borrow().reference_shards() {
+        for task in reference.state().payment_tasks(None).flat_map(|saga| saga.tasks) {
+            if let PaymentTaskStep::FindRefund { refund, .. } = task.step
+                && let Ok(ShardResponse::Refund(view)) = reference.state().query(&Query::Refund(refund))
+            {
+                refunds.push((view.order, refund));
+            }
+        }
+    }
+    refunds
 }
 
 /// Sends up to five commands for `order`, each with some probability: return units, refund, read the payment

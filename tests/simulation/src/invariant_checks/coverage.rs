@@ -141,6 +141,7 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         Command::CreateToken(_) => "staff tokens",
         Command::Storefront(_) => "storefront commands",
         Command::SetOrderNote(..) => "order notes",
+        Command::AbandonRefund(..) => "refunds abandoned",
         Command::CountRefusals(_) => "refusal counts",
         Command::CancelSale(_) => "sales cancelled",
         Command::AdvanceProviderCursor(..) => "event polls with new events",
@@ -171,6 +172,7 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
             ProviderResult::RequestFailed(_) => "payment requests failed",
             ProviderResult::TimedOut => "payments timed out",
             ProviderResult::Compensated => "payments compensated",
+            ProviderResult::RefundUnknown(_) => "refunds of unknown outcome",
             ProviderResult::RefundReduced(..) => "refunds reduced",
             ProviderResult::PaymentObserved(ref payment)
                 if payment.disputes.len() > DISPUTES_PER_ORDER_MAX =>

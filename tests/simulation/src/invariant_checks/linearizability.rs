@@ -265,7 +265,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
             _ => None,
         },
         ShardOp::Query(Query::EventSequence | Query::ArchiveGeneration | Query::CanErase(_)) => None,
-        ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_) | Query::Recovery) => None,
+        ShardOp::Query(Query::Lane(_) | Query::LaneTerms(_) | Query::Recovery | Query::ShopId) => None,
         ShardOp::Query(Query::CasRegister | Query::Access(_) | Query::Entry(..)) => None,
         ShardOp::Query(Query::Entries { .. } | Query::KnownBuyers(_)) => None,
         ShardOp::Query(Query::Gates | Query::Gate(_) | Query::GatePlace(..)) => None,
