@@ -18,9 +18,8 @@ pub(super) fn check_paid_order(
     match (paid_order.capture, &intent.status) {
         (CaptureState::Failed, _) => {
             let reservation = paid_order.reservation.to_string();
-            check_intent_without_order(account, reservation, Some(paid_order.order), intent)
-                .into_iter()
-                .collect()
+            let origin = IntentOrigin { reservation, order: Some(paid_order.order), is_unproven: false };
+            check_intent_without_order(account, origin, intent).into_iter().collect()
         }
         (_, IntentStatus::Succeeded) => check_amount(paid_order, intent)
             .into_iter()
@@ -32,12 +31,22 @@ pub(super) fn check_paid_order(
     }
 }
 
+/// What is known about an intent that has no valid order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct IntentOrigin {
+    /// Reservation that the intent was created for.
+    pub(super) reservation: String,
+    /// The order that was created for this intent, if that order was cancelled because the capture failed.
+    pub(super) order: Option<OrderId>,
+    /// Whether the intent may be another shop's.
+    pub(super) is_unproven: bool,
+}
+
 /// Checks an intent that should have no captured or authorized funds, because its order is missing or
 /// cancelled.
 pub(super) fn check_intent_without_order(
     account: &AccountName,
-    reservation_id: String,
-    order: Option<OrderId>,
+    IntentOrigin { reservation, order, is_unproven }: IntentOrigin,
     intent: &Intent,
 ) -> Option<Difference> {
     let account = account.clone();
@@ -45,15 +54,9 @@ pub(super) fn check_intent_without_order(
     let held = uncaptured_amount(intent);
     let intent = intent.id.clone();
     if net_captured > 0 {
-        Some(Difference::CaptureWithoutOrder { account, intent, reservation: reservation_id, net_captured })
+        Some(Difference::CaptureWithoutOrder { account, intent, reservation, net_captured, is_unproven })
     } else if held > 0 {
-        Some(Difference::AuthorizationWithoutOrder {
-            account,
-            intent,
-            reservation: reservation_id,
-            order,
-            held,
-        })
+        Some(Difference::AuthorizationWithoutOrder { account, intent, reservation, order, held, is_unproven })
     } else {
         None
     }

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use engine::OrderId;
 use engine::types::text::AccountName;
 
-use super::check::{self, RefundTotals, net_captured, uncaptured_amount};
+use super::check::{self, IntentOrigin, RefundTotals, net_captured, uncaptured_amount};
 use super::difference::{Difference, ReconciliationReport};
 use super::order_source::{CaptureState, PaidOrder, ReservationProgress};
+use super::ownership::{Owner, owner_of};
 use crate::client::Intent;
 
 /// The state of a running reconciliation. Memory use is proportional to the number of orders whose intent has
@@ -16,16 +16,21 @@ use crate::client::Intent;
 #[derive(Debug)]
 pub(super) struct Comparison {
     unmatched_orders: BTreeMap<String, PaidOrder>,
+    shop_ids: Vec<Option<String>>,
     report: ReconciliationReport,
 }
 
 impl Comparison {
-    pub(super) fn new(paid_orders: impl IntoIterator<Item = PaidOrder>) -> Comparison {
+    pub(super) fn new(
+        paid_orders: impl IntoIterator<Item = PaidOrder>,
+        shop_ids: Vec<Option<String>>,
+    ) -> Comparison {
         let with_intent_id = |paid_order: PaidOrder| (paid_order.intent.to_string(), paid_order);
         let paid_orders: BTreeMap<_, _> = paid_orders.into_iter().map(with_intent_id).collect();
         let order_count = u64::try_from(paid_orders.len()).unwrap_or(u64::MAX);
         Comparison {
             unmatched_orders: paid_orders,
+            shop_ids,
             report: ReconciliationReport { order_count, ..ReconciliationReport::default() },
         }
     }
@@ -38,22 +43,21 @@ impl Comparison {
         intent: &Intent,
     ) -> Option<SuspectedDifference> {
         let paid_order = self.unmatched_orders.remove(&intent.id);
-        match (paid_order, intent.metadata("reservation")) {
+        match (paid_order, owner_of(intent, &self.shop_ids)) {
             (Some(paid_order), _) => {
                 self.report.intent_count += 1;
                 let differences =
                     check::check_paid_order(account, &paid_order, intent, RefundTotals::from_intent(intent));
                 (!differences.is_empty()).then(|| SuspectedDifference::PaidOrder(Box::new(paid_order)))
             }
-            (None, Some(reservation)) => {
-                self.report.intent_count += 1;
-                let has_funds = net_captured(intent) > 0 || uncaptured_amount(intent) > 0;
-                has_funds
-                    .then(|| SuspectedDifference::Orphan(OrphanIntent::new(intent, reservation.to_owned())))
-            }
-            (None, None) => {
+            (None, Owner::Other) => {
                 self.report.foreign_intent_count += 1;
                 None
+            }
+            (None, owner) => {
+                self.report.intent_count += 1;
+                let has_funds = net_captured(intent) > 0 || uncaptured_amount(intent) > 0;
+                has_funds.then(|| SuspectedDifference::Orphan(OrphanIntent::new(intent, owner)))
             }
         }
     }
@@ -95,21 +99,20 @@ pub(super) enum SuspectedDifference {
 /// An intent that has captured or authorized funds but matches none of the paid orders.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct OrphanIntent {
-    /// Reservation that the intent was created for.
-    pub(super) reservation: String,
+    pub(super) origin: IntentOrigin,
     /// The number of the reservation's payment attempt, from the intent's metadata.
     attempt: Option<u8>,
-    /// The order that was created for this intent, if that order was cancelled because the capture failed.
-    pub(super) order: Option<OrderId>,
 }
 
 impl OrphanIntent {
-    fn new(intent: &Intent, reservation: String) -> OrphanIntent {
+    fn new(intent: &Intent, owner: Owner) -> OrphanIntent {
         let attempt = intent.metadata("try").and_then(|attempt| attempt.parse().ok());
-        OrphanIntent { reservation, attempt, order: None }
+        let reservation = intent.metadata("reservation").unwrap_or_default().to_owned();
+        let origin = IntentOrigin { reservation, order: None, is_unproven: owner == Owner::Unproven };
+        OrphanIntent { origin, attempt }
     }
 
-    /// Returns `None` if the reservation's current `progress` explains the intent, and returns `self`
+    /// Returns `None` if the reservation's current `progress` explains the intent, and returns its origin
     /// otherwise. The intent is explained if it belongs to a valid order or to a payment in progress. Earlier
     /// attempts of a payment in progress count too, because their cancellation or refund may still be
     /// running.
@@ -117,26 +120,34 @@ impl OrphanIntent {
         self,
         intent: &Intent,
         progress: &ReservationProgress,
-    ) -> Option<OrphanIntent> {
+    ) -> Option<IntentOrigin> {
+        // No other shop has a reservation with the same id.
+        let is_unproven = self.origin.is_unproven && *progress == ReservationProgress::Unknown;
+        let origin = IntentOrigin { is_unproven, ..self.origin };
+
         match progress {
             ReservationProgress::InProgress { attempt } => {
-                self.attempt.is_some_and(|intent_attempt| intent_attempt > *attempt).then_some(self)
+                self.attempt.is_some_and(|intent_attempt| intent_attempt > *attempt).then_some(origin)
             }
             ReservationProgress::Sold(paid_order) if *paid_order.intent == *intent.id => {
                 let PaidOrder { order, capture, .. } = paid_order;
-                (*capture == CaptureState::Failed).then_some(OrphanIntent { order: Some(*order), ..self })
+                (*capture == CaptureState::Failed).then_some(IntentOrigin { order: Some(*order), ..origin })
             }
-            ReservationProgress::Sold(_) | ReservationProgress::Closed => Some(self),
+            ReservationProgress::Sold(_) | ReservationProgress::Closed | ReservationProgress::Unknown => {
+                Some(origin)
+            }
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use engine::{Money, ReservationId, ShardId};
+    use engine::{Money, OrderId, ReservationId, ShardId};
     use serde_json::json;
 
     use super::*;
+
+    const RESERVATION: &str = "0193a0c0-7001-7001-8000-3f0c5a1d2e4f";
 
     fn eu_account() -> AccountName {
         "eu".parse().expect("a name")
@@ -158,7 +169,7 @@ mod tests {
         let charge = json!({"id": "ch_1", "amount_refunded": refunded});
         serde_json::from_value(json!({
             "id": format!("pi_{n}"), "status": status, "amount": 500, "amount_received": received,
-            "currency": "usd", "latest_charge": charge, "metadata": {"reservation": "r", "try": "2"},
+            "currency": "usd", "latest_charge": charge, "metadata": {"reservation": RESERVATION, "try": "2"},
         }))
         .expect("an intent")
     }
@@ -169,7 +180,7 @@ mod tests {
         intents: &[Intent],
         progress: &ReservationProgress,
     ) -> ReconciliationReport {
-        let mut comparison = Comparison::new(paid_orders.to_vec());
+        let mut comparison = Comparison::new(paid_orders.to_vec(), Vec::new());
         for intent in intents {
             let confirmed_differences = match comparison.match_intent(&eu_account(), intent) {
                 None => Vec::new(),
@@ -181,14 +192,7 @@ mod tests {
                 ),
                 Some(SuspectedDifference::Orphan(orphan)) => orphan
                     .keep_if_unexplained_by(intent, progress)
-                    .and_then(|orphan| {
-                        check::check_intent_without_order(
-                            &eu_account(),
-                            orphan.reservation,
-                            orphan.order,
-                            intent,
-                        )
-                    })
+                    .and_then(|origin| check::check_intent_without_order(&eu_account(), origin, intent))
                     .into_iter()
                     .collect(),
             };
@@ -293,6 +297,7 @@ mod tests {
             intent: intent_id(),
             reservation: reservation.to_owned(),
             net_captured,
+            is_unproven: false,
         };
         let held_charge = |reservation: &str, order| Difference::AuthorizationWithoutOrder {
             account: eu_account(),
@@ -300,6 +305,7 @@ mod tests {
             reservation: reservation.to_owned(),
             order,
             held: 500,
+            is_unproven: false,
         };
         let failed_order = paid_order_record(1, CaptureState::Failed, 0);
         let failed_reservation = failed_order.reservation.to_string();
@@ -321,9 +327,9 @@ mod tests {
             (Some(&captured), None, missing_charge(None)),
             (Some(&pending), Some(&canceled), missing_charge(Some("canceled"))),
             (Some(&captured), Some(&authorized), missing_charge(Some("requires_capture"))),
-            (None, Some(&charged(500, 100)), extra_charge("r", 400)),
+            (None, Some(&charged(500, 100)), extra_charge(RESERVATION, 400)),
             (Some(&failed_order), Some(&charged(500, 0)), extra_charge(&failed_reservation, 500)),
-            (None, Some(&authorized), held_charge("r", None)),
+            (None, Some(&authorized), held_charge(RESERVATION, None)),
             (Some(&failed_order), Some(&authorized), held_charge(&failed_reservation, Some(order))),
             (Some(&captured), Some(&charged(499, 0)), wrong_amount),
             (Some(&refunded), Some(&charged(500, 0)), wrong_refund),

@@ -30,6 +30,8 @@ pub enum Difference {
         reservation: String,
         /// Amount captured and not refunded.
         net_captured: u64,
+        /// Whether the payment may be another shop's.
+        is_unproven: bool,
     },
     /// Funds are authorized on a card, but the order is missing or cancelled.
     AuthorizationWithoutOrder {
@@ -41,6 +43,8 @@ pub enum Difference {
         order: Option<OrderId>,
         /// Authorized amount.
         held: u64,
+        /// Whether the payment may be another shop's.
+        is_unproven: bool,
     },
     /// The provider captured a different amount or currency.
     WrongCapturedAmount {
@@ -60,6 +64,16 @@ pub enum Difference {
         /// Refunded amount according to the provider.
         refunded: u64,
     },
+}
+
+impl Difference {
+    pub fn is_unproven(&self) -> bool {
+        matches!(
+            self,
+            Difference::CaptureWithoutOrder { is_unproven: true, .. }
+                | Difference::AuthorizationWithoutOrder { is_unproven: true, .. }
+        )
+    }
 }
 
 /// One product's captured or authorized payments without a valid order, such as those that a backup lacks.
@@ -87,9 +101,9 @@ pub struct ReconciliationReport {
     pub order_count: u64,
     /// Number of fully refunded orders whose intent the provider does not list. They are not differences.
     pub refunded_elsewhere_count: u64,
-    /// Number of payment intents at the provider that flashsale created.
+    /// Number of payment intents at the provider that this shop created, or may have created.
     pub intent_count: u64,
-    /// Number of intents that other software created with the same accounts.
+    /// Number of intents that other shops and software created with the same accounts.
     pub foreign_intent_count: u64,
 }
 

@@ -5,6 +5,7 @@ mod compare;
 mod difference;
 mod ledger_reader;
 mod order_source;
+mod ownership;
 mod run;
 
 pub use difference::{Difference, PaymentsWithoutOrder, ReconciliationReport};

@@ -7,7 +7,9 @@ use engine::{Money, OrderId, ReservationId};
 /// Progress of a reservation's payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReservationProgress {
-    /// The reservation ended without an order, is no longer stored, or never existed.
+    /// The reservation is no longer stored, or never existed.
+    Unknown,
+    /// The reservation has neither an order nor a payment in progress.
     Closed,
     /// A payment is being made, cancelled or refunded.
     InProgress {
@@ -22,6 +24,9 @@ pub enum ReservationProgress {
 /// recheck is needed because an order may change after it is listed and before its payment intent is read.
 pub trait OrderSource {
     type Error;
+
+    /// Returns the id that each shard's payments carry, if it has one. The list is empty for a release without them.
+    fn shop_ids(&self) -> impl Future<Output = Result<Vec<Option<String>>, Self::Error>> + Send;
 
     /// Returns the progress of `reservation`. The id comes from the provider's metadata and may be invalid.
     fn reservation_progress(

@@ -36,7 +36,8 @@ pub async fn reconcile<S: OrderSource + Sync>(
     order_source: &S,
     period: ReconcilePeriod,
 ) -> Result<ReconciliationReport, ReconcileError<S::Error>> {
-    let mut comparison = Comparison::new(paid_orders);
+    let shop_ids = order_source.shop_ids().await.map_err(ReconcileError::ReadClusterOrders)?;
+    let mut comparison = Comparison::new(paid_orders, shop_ids);
     for account in provider.accounts().iter() {
         let ledger = LedgerReader { provider, account: &account.name };
         let mut last_intent_id: Option<String> = None;
@@ -93,17 +94,16 @@ impl<S: OrderSource> DifferenceVerifier<'_, S> {
     ) -> Result<Option<Difference>, ReconcileError<S::Error>> {
         let progress = self
             .order_source
-            .reservation_progress(&orphan.reservation)
+            .reservation_progress(&orphan.origin.reservation)
             .await
             .map_err(ReconcileError::ReadClusterOrders)?;
-        let Some(orphan) = orphan.keep_if_unexplained_by(intent, &progress) else { return Ok(None) };
-        let OrphanIntent { reservation, order, .. } = orphan;
+        let Some(origin) = orphan.keep_if_unexplained_by(intent, &progress) else { return Ok(None) };
         let account = self.ledger.account;
         let Ok(id) = IntentId::new(&intent.id) else {
-            return Ok(check::check_intent_without_order(account, reservation, order, intent));
+            return Ok(check::check_intent_without_order(account, origin, intent));
         };
         let current_intent = self.ledger.fetch_intent(&id).await?;
-        Ok(check::check_intent_without_order(account, reservation, order, &current_intent))
+        Ok(check::check_intent_without_order(account, origin, &current_intent))
     }
 
     /// Re-reads `listed_order` and its intent until the result is stable. State can change between the two

@@ -30,13 +30,18 @@ pub(crate) fn captured_order(n: u64) -> PaidOrder {
 /// Order source that returns the same progress for every reservation and expects no other queries.
 struct FixedProgressSource(Result<ReservationProgress, &'static str>);
 
+const RESERVATION: &str = "0193a0c0-7001-7001-8000-3f0c5a1d2e4f";
 const ALL_RESERVATIONS_CLOSED: FixedProgressSource = FixedProgressSource(Ok(ReservationProgress::Closed));
 
 impl OrderSource for FixedProgressSource {
     type Error = &'static str;
 
+    async fn shop_ids(&self) -> Result<Vec<Option<String>>, &'static str> {
+        Ok(Vec::new())
+    }
+
     async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, &'static str> {
-        assert_eq!(reservation, "r");
+        assert_eq!(reservation, RESERVATION);
         self.0.clone()
     }
 
@@ -52,7 +57,9 @@ impl OrderSource for FixedProgressSource {
 fn intent_json(n: u64) -> String {
     fixtures::intent_json("succeeded").replace("pi_1", &format!("pi_{n}")).replace(
         "\"amount\": 99900",
-        "\"amount\": 99900, \"amount_received\": 99900, \"metadata\": {\"reservation\": \"r\"}",
+        &format!(
+            r#""amount": 99900, "amount_received": 99900, "metadata": {{"reservation": "{RESERVATION}"}}"#
+        ),
     )
 }
 

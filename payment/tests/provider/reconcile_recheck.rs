@@ -21,6 +21,10 @@ struct MockOrderSource {
 impl OrderSource for MockOrderSource {
     type Error = &'static str;
 
+    async fn shop_ids(&self) -> Result<Vec<Option<String>>, &'static str> {
+        Ok(Vec::new())
+    }
+
     async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, &'static str> {
         panic!("unexpected query for reservation {reservation}")
     }

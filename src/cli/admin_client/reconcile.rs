@@ -138,6 +138,12 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
              at which you changed the keys",
         );
     }
+    if result.differences.iter().any(Difference::is_unproven) {
+        crate::output::print_note(
+            "an unproven payment is from before payments carried a shop's id, or this cluster cannot compare that id yet; \
+             if another flashsale shop uses the account, look for it there before you refund it or subtract its units",
+        );
+    }
     if !is_paused && !result.without_order_by_product.is_empty() {
         crate::output::print_note(
             "the commands that correct stock and quotas are printed only after `restore --paused`, until the cluster \

@@ -163,6 +163,11 @@ impl ClusterLossScenario {
             .map(|difference| (string_field(difference, "kind"), string_field(difference, "payment_id")))
             .collect();
         assert_eq!(reported, expected, "{reconcile_output:?}");
+        let mut differences = report["differences"].as_array().into_iter().flatten();
+        assert!(
+            differences.all(|it| it["unproven"] == false),
+            "the shop's ids survive the restore: {report}"
+        );
         assert_eq!(reconcile_output.status, i32::from(!payment_numbers.is_empty()), "{reconcile_output:?}");
     }
 

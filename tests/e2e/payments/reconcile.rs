@@ -10,6 +10,7 @@ use cluster::{
 use serde_json::{Value, json};
 
 use crate::e2e::payments::client::{PAYMENT_WAIT_TIMEOUT, ShopClient};
+use crate::e2e::payments::shared_cluster::{ChangeDetection, TestShop, assert_contains};
 
 async fn reconcile(cluster: &Cluster, flags: &str) -> CliOutput {
     cluster.run_cli(&NODE_IDS, &format!("reconcile --config cluster.toml {flags}")).await
@@ -90,6 +91,41 @@ async fn reports_changes_made_directly_at_provider() {
     assert_eq!(client.send(&sync).await.status, 202);
     wait_for_refunds(&cluster, [(&fully_refunded.id, 1_000), (&partly_refunded.id, 500)]).await;
     reconcile(&cluster, "").await.assert_fails(1, "reconciliation found 2 differences");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn payments_of_other_shops_and_applications_are_no_differences() {
+    let shop = TestShop::start(ChangeDetection::Disabled, "").await;
+    let order = shop.buy("shoe", 1).await;
+    let key = order.intent.secret_key();
+    let intent = shop.provider_api.get(&key, &format!("/v1/payment_intents/{}", order.intent.id)).await;
+    let own_id = intent.str_at("/metadata/shop");
+    // The same shard, but a reservation that the cluster does not have.
+    let lost = format!("{}000000000000", &order.intent.reservation_id[..24]);
+
+    let mut payment_ids = Vec::new();
+    for metadata in [
+        "[reservation]=Table+12".to_owned(),
+        format!("[reservation]={lost}&metadata[shop]=0123456789abcdef"),
+        format!("[reservation]={lost}&metadata[shop]={own_id}"),
+        format!("[reservation]={lost}"),
+    ] {
+        let card =
+            "amount=800&currency=usd&confirm=true&payment_method=pm_card_visa&payment_method_types[0]=card";
+        let payment =
+            shop.provider_api.post(&key, "/v1/payment_intents", &format!("{card}&metadata{metadata}")).await;
+        payment_ids.push(payment.assert_ok().body["id"].take());
+    }
+
+    let expected = json!({
+        "payments_of_others": 2,
+        "differences": [
+            {"payment_id": payment_ids[3], "unproven": true},
+            {"payment_id": payment_ids[2], "unproven": false},
+        ],
+    });
+    assert_contains(&reconcile(&shop.cluster, "--json").await.json(), expected);
+    assert_eq!(reconcile(&shop.cluster, "").await.stdout.matches("unproven").count(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -214,11 +250,11 @@ async fn tamper_at_provider(
     [
         json!({
             "kind": "extra_charge", "account": account, "payment_id": captured_intent.str_at("/id"),
-            "reservation_id": cancelled_reservation, "amount": 800,
+            "reservation_id": cancelled_reservation, "amount": 800, "unproven": false,
         }),
         json!({
             "kind": "held_charge", "account": account, "payment_id": authorized_intent.str_at("/id"),
-            "reservation_id": cancelled_reservation, "order_id": null, "amount": 700,
+            "reservation_id": cancelled_reservation, "order_id": null, "amount": 700, "unproven": false,
         }),
         json!({
             "kind": "wrong_refund", "order_id": order.id, "payment_id": order.payment_id,

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use api_model::{ListPageJson, OrderJson, PaymentJson, RefundJson, ReservationSummary};
+use api_model::{ListPageJson, OrderJson, PaymentJson, RefundJson, ReservationSummary, ShopIdsJson};
 use engine::view::{CaptureStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{Money, OrderId, RefundId, ReservationId};
 use payment::reconcile::{CaptureState, OrderSource, PaidOrder, ReservationProgress};
@@ -39,12 +39,17 @@ pub(super) async fn is_paused(api: &ApiClient) -> Result<bool, Error> {
 impl OrderSource for ClusterOrders {
     type Error = Error;
 
+    async fn shop_ids(&self) -> Result<Vec<Option<String>>, Error> {
+        let ids = get_optional::<ShopIdsJson>(&self.api, "/v1/shop-ids".to_owned()).await?;
+        Ok(ids.map(|ids| ids.data).unwrap_or_default())
+    }
+
     async fn reservation_progress(&self, reservation: &str) -> Result<ReservationProgress, Error> {
-        let Ok(id) = reservation.parse::<ReservationId>() else { return Ok(ReservationProgress::Closed) };
+        let Ok(id) = reservation.parse::<ReservationId>() else { return Ok(ReservationProgress::Unknown) };
         let Some(fetched) =
             get_optional::<ReservationSummary>(&self.api, format!("/v1/reservations/{id}")).await?
         else {
-            return Ok(ReservationProgress::Closed);
+            return Ok(ReservationProgress::Unknown);
         };
         // After a restore, a reservation stays `paying` past its deadline until the provider has answered.
         let may_be_overdue = self.is_paused || fetched.status == ReservationStatus::Paying;

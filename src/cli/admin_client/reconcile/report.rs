@@ -83,18 +83,19 @@ pub(super) fn describe_difference(
         None => format!("{amount} minor units"),
     };
     let remedy = |order| format!("run `flashsale order sync {order}` to record it");
+    let caveat = if difference.is_unproven() { " (unproven: it may be another shop's)" } else { "" };
     match difference {
         Difference::MissingPayment { order, intent, status } => {
             let status = status.as_deref().unwrap_or("missing");
             format!("order {order}: payment {intent} is {status}, but should have been captured")
         }
-        Difference::CaptureWithoutOrder { account, intent, reservation, net_captured } => {
+        Difference::CaptureWithoutOrder { account, intent, reservation, net_captured, .. } => {
             let net_captured = format_money(*net_captured, intent);
             format!(
-                "account {account}: payment {intent} of {net_captured} for reservation {reservation} has no order"
+                "account {account}: payment {intent} of {net_captured} for reservation {reservation} has no order{caveat}"
             )
         }
-        Difference::AuthorizationWithoutOrder { account, intent, reservation, order, held } => {
+        Difference::AuthorizationWithoutOrder { account, intent, reservation, order, held, .. } => {
             let held = format_money(*held, intent);
             let order = match order {
                 Some(order) => format!("cancelled order {order}"),
@@ -102,7 +103,7 @@ pub(super) fn describe_difference(
             };
             format!(
                 "account {account}: payment {intent} for reservation {reservation} holds {held} on a card \
-                 for {order}"
+                 for {order}{caveat}"
             )
         }
         Difference::WrongCapturedAmount { order, intent, expected, captured } => {
@@ -158,14 +159,19 @@ fn difference_json(difference: &Difference) -> Value {
         Difference::MissingPayment { order, intent, status } => {
             json!({"kind": "missing_charge", "order_id": order.to_string(), "payment_id": intent, "status": status})
         }
-        Difference::CaptureWithoutOrder { account, intent, reservation, net_captured } => json!({
-            "kind": "extra_charge", "account": account.to_string(), "payment_id": intent,
-            "reservation_id": reservation, "amount": net_captured,
-        }),
-        Difference::AuthorizationWithoutOrder { account, intent, reservation, order, held } => json!({
-            "kind": "held_charge", "account": account.to_string(), "payment_id": intent,
-            "reservation_id": reservation, "order_id": order.map(|order| order.to_string()), "amount": held,
-        }),
+        Difference::CaptureWithoutOrder { account, intent, reservation, net_captured, is_unproven } => {
+            json!({
+                "kind": "extra_charge", "account": account.to_string(), "payment_id": intent,
+                "reservation_id": reservation, "amount": net_captured, "unproven": is_unproven,
+            })
+        }
+        Difference::AuthorizationWithoutOrder { account, intent, reservation, order, held, is_unproven } => {
+            json!({
+                "kind": "held_charge", "account": account.to_string(), "payment_id": intent,
+                "reservation_id": reservation, "order_id": order.map(|order| order.to_string()), "amount": held,
+                "unproven": is_unproven,
+            })
+        }
         Difference::WrongCapturedAmount { order, intent, expected, captured } => json!({
             "kind": "wrong_amount", "order_id": order.to_string(), "payment_id": intent,
             "expected": expected, "taken": captured,
@@ -191,6 +197,7 @@ mod tests {
             reservation: "r".to_owned(),
             order: None,
             held: 500,
+            is_unproven: false,
         };
         let report = ReconciliationReport {
             differences: vec![missing, held],
