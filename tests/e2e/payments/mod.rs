@@ -19,3 +19,4 @@ mod shared_cluster;
 mod stripe_dashboard;
 mod stripe_js;
 mod three_d_secure;
+mod unknown_refunds;

@@ -72,11 +72,15 @@ async fn request_failure_is_logged_and_does_not_count_toward_attempt_limit() {
     );
 
     let mut failure_count = 0;
+    let mut mismatch_count = 0;
     for node in NODE_IDS {
         let count = cluster.api.metric_sum(node, "flashsale_payment_request_failures_total", "").await;
         failure_count += count.expect("node responds");
+        let count = cluster.api.metric_sum(node, "flashsale_payment_key_mismatches_total", "").await;
+        mismatch_count += count.expect("node responds");
     }
     assert_eq!(failure_count, 3);
+    assert_eq!(mismatch_count, 1, "another account's publishable key also makes unknown payment methods");
     for param in ["amount", "return_url"] {
         let parts =
             [&reservation_id, "status 400", &format!("param \"{param}\""), "message \"", "Request-Id \"req_"];

@@ -87,6 +87,11 @@ impl TestShop {
             PaymentProviderSimulator::start(&cluster, &format!("{faults}\n{webhook_faults}")).await;
         cluster.start_all().await;
         cluster.api.wait_for_first_event_poll().await;
+        TestShop::new(cluster, provider)
+    }
+
+    /// Uses a cluster that is already running.
+    pub(crate) fn new(cluster: Cluster, provider: PaymentProviderSimulator) -> TestShop {
         TestShop {
             provider_api: ProviderApi::new(&cluster),
             cluster,

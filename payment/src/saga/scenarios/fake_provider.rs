@@ -94,7 +94,7 @@ impl FakeProvider {
             Endpoint::GetRefund => self
                 .get_refund(path_segments[3].strip_prefix("re_").expect("an id").parse().expect("a number")),
             Endpoint::ListRefunds => self.list_refunds(),
-            Endpoint::ListIntents | Endpoint::ListDisputes | Endpoint::ListEvents => unreachable!("not used"),
+            other => unreachable!("the scenarios do not call {other:?}"),
         }
     }
 

@@ -13,3 +13,4 @@ mod payment_options;
 mod refund_recheck;
 mod reservation_model;
 mod settlement;
+mod unknown_refund;

@@ -139,9 +139,6 @@ fn day_old_task_reads_provider_state_before_each_write() {
 
     let mut harness =
         SagaCoreHarness::with_task(task_at_step(refund_step(None)), UnixMillis(START_TIME.0 + DAY_MS));
-    harness.respond_with_refunds(&[]);
-    harness.respond_to_call(Endpoint::CreateRefund, timed_out_outcome());
-    harness.advance_to_timer();
     harness.respond_with_refunds(&[refund_json("re_1", "pending", 1_000)]);
     assert_eq!(
         harness.take_results(),
