@@ -92,6 +92,7 @@ impl ProviderFaults {
                 faults.add(kind, step, random_options);
             }
         }
+        faults.add("error_late", "refund", "times_per_order = 1\nprobability = 0.1\nseconds = 2".to_owned());
         for (kind, options, probability) in WEBHOOK_FAULTS {
             faults.add(kind, "", format!("probability = {probability}\n{options}"));
         }

@@ -44,6 +44,8 @@ impl SettlementReader<'_> {
     /// tasks, and orders that differ from the provider's ledger. Some simulated refunds take days. The test
     /// cannot wait for those, so it ignores them and the tasks that poll them.
     pub(crate) async fn list_unsettled(&self) -> Vec<String> {
+        self.abandon_unknown_refunds().await;
+
         let ledger = self.provider.ledger();
         let uncaptured = ledger.iter().filter(|intent| intent.is_uncaptured());
         let mut unsettled: Vec<String> =
@@ -72,6 +74,23 @@ impl SettlementReader<'_> {
             }
         }
         unsettled
+    }
+
+    /// Answers the alarms for refunds whose outcome is unknown, as an operator would.
+    async fn abandon_unknown_refunds(&self) {
+        let audit = self.api.fetch_audit(NODE_IDS[0]).await.unwrap_or_default();
+        let alarms = audit["payments"]["open_alarms"].as_array().into_iter().flatten();
+        for alarm in alarms.filter(|alarm| alarm["alarm"] == "refund_unknown") {
+            let id_in = |object: &Value, field: &str| object[field].as_str().expect("an id").to_owned();
+            let reservation =
+                self.get_json(format!("/v1/reservations/{}", id_in(alarm, "reservation_id")), None).await;
+            let path = format!("/v1/orders/{}/refunds", id_in(&reservation, "order_id"));
+            let refunds = self.get_json(path.clone(), None).await;
+
+            // A session requests one refund. The request is refused if the provider has made it meanwhile.
+            let request = ApiRequest::post(format!("{path}/{}/abandon", id_in(&refunds["data"][0], "id")));
+            self.api.call(NODE_IDS[0], &request.with_admin_token()).await;
+        }
     }
 
     async fn fetch_orders(&self, node: u64) -> Option<Vec<Order>> {

@@ -18,6 +18,8 @@ pub struct LedgerIntent {
     pub charge_count: usize,
     /// Number of refunds, including failed ones.
     pub refund_count: usize,
+    /// The cluster's refunds that the provider has made more than once.
+    pub repeated_refunds: Vec<String>,
     /// The amount that was requested.
     pub amount: i64,
     pub captured_amount: i64,
@@ -39,6 +41,7 @@ impl LedgerIntent {
 
     fn from_audit(account_id: &str, intent: &AuditedIntent) -> LedgerIntent {
         let pending_refunds = intent.refunds.iter().filter(|refund| refund.status == RefundStatus::Pending);
+        let repeated_refunds = intent.refund_counts.iter().filter(|(_, count)| **count > 1);
         LedgerIntent {
             account_id: account_id.to_owned(),
             id: intent.id.clone(),
@@ -48,6 +51,7 @@ impl LedgerIntent {
             created_at: SystemTime::UNIX_EPOCH + Duration::from_secs(intent.created.unsigned_abs()),
             charge_count: intent.charges.len(),
             refund_count: intent.refunds.len(),
+            repeated_refunds: repeated_refunds.map(|(id, _)| id.clone()).collect(),
             amount: intent.amount,
             captured_amount: intent.captured,
             refunded_amount: intent.refunded,
@@ -108,6 +112,7 @@ pub(crate) fn test_intent(
         created_at: SystemTime::UNIX_EPOCH,
         charge_count: 1,
         refund_count: usize::from(refunded_amount > 0),
+        repeated_refunds: Vec::new(),
         amount: 10,
         captured_amount,
         refunded_amount,

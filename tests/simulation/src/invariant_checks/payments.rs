@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engine::view::{CaptureStatus, OrderStatus, OrderView};
 use engine::{Event, EventPayload, OrderId, RefundId, view};
-use simulator::{
-    AccountAudit, AuditedDispute, AuditedIntent, DisputeStatus, IntentStatus, LedgerAudit, RefundStatus,
-};
+use simulator::{AccountAudit, AuditedDispute, AuditedIntent, DisputeStatus, IntentStatus, LedgerAudit};
 
 /// Tracks orders and pending refunds from the cluster's events, to compare them with the provider's ledger.
 #[derive(Debug, Default)]
@@ -63,8 +61,10 @@ impl PaymentCheck {
                     "settlement (I5): authorization is still uncaptured after payments settled: {intent:?}"
                 ));
             }
-            if has_duplicate_refund(intent) {
-                violations.push(format!("settlement (I5): a refund was paid twice: {intent:?}"));
+            // The order's totals would not reveal this, because the cluster records the second refund as one that
+            // was made directly at the provider.
+            if intent.refund_counts.values().any(|count| *count > 1) {
+                violations.push(format!("single charge (I4): a refund was paid twice: {intent:?}"));
             }
             if net_amount(intent) > 0 && !orders_by_payment_id.contains_key(intent.id.as_str()) {
                 violations.push(format!("settlement (I5): charge without an order: {intent:?}"));
@@ -103,12 +103,15 @@ pub(crate) fn duplicate_charges(ledger: &LedgerAudit) -> Vec<String> {
         .collect()
 }
 
-/// Returns whether the ledger has no uncaptured authorizations and no refunds whose status will change.
+/// Returns whether the ledger has no uncaptured authorizations, no refunds whose status will change, and no
+/// requests that the provider has yet to complete.
 pub(crate) fn is_ledger_settled(ledger: &LedgerAudit) -> bool {
-    intents(ledger).all(|intent| {
-        let has_open_refund = intent.refunds.iter().any(|refund| refund.changes_at.is_some());
-        intent.status != IntentStatus::RequiresCapture && !has_open_refund
-    })
+    let has_late_requests = ledger.accounts.iter().any(|account| account.totals.late_requests > 0);
+    !has_late_requests
+        && intents(ledger).all(|intent| {
+            let has_open_refund = intent.refunds.iter().any(|refund| refund.changes_at.is_some());
+            intent.status != IntentStatus::RequiresCapture && !has_open_refund
+        })
 }
 
 fn intents(ledger: &LedgerAudit) -> impl Iterator<Item = &AuditedIntent> {
@@ -131,14 +134,6 @@ fn duplicate_intents(account: &AccountAudit) -> impl Iterator<Item = String> {
         (!seen.insert((reservation, attempt)) && !has_stored_error())
             .then(|| format!("settlement (I5): one payment attempt created a second intent: {intent:?}"))
     })
-}
-
-/// Returns whether the provider paid one requested refund twice. The order's totals would not reveal the
-/// duplicate, because the cluster records it as a refund that was made directly at the provider.
-fn has_duplicate_refund(intent: &AuditedIntent) -> bool {
-    let mut seen = BTreeSet::new();
-    let succeeded = intent.refunds.iter().filter(|refund| refund.status == RefundStatus::Succeeded);
-    succeeded.filter_map(|refund| refund.metadata.get("refund")).any(|id| !seen.insert(id))
 }
 
 fn payment_id(order: &OrderView) -> &str {

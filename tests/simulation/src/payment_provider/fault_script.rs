@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crate::rng::SimRng;
 
 /// Kinds of faults inside the provider, as opposed to faults of the network link to it.
-const FAULT_TEMPLATES: [&str; 18] = [
+const FAULT_TEMPLATES: [&str; 20] = [
     "kind = \"reset_before\"",
     "kind = \"reset_after\"",
     "kind = \"delay_before\"\nmilliseconds = 3000",
@@ -18,6 +18,8 @@ const FAULT_TEMPLATES: [&str; 18] = [
     "kind = \"error_before\"",
     "kind = \"error_after\"\nshould_retry = \"absent\"",
     "kind = \"error_after\"\nshould_retry = \"true\"",
+    "kind = \"error_late\"\nseconds = 4",
+    "kind = \"error_late\"\nstep = \"refund\"\nseconds = 4",
     "kind = \"refuse\"\nstep = \"create\"\nparam = \"currency\"",
     "kind = \"refuse\"\nstep = \"confirm\"\ncode = \"payment_method_unactivated\"",
     "kind = \"decline\"",

@@ -223,6 +223,12 @@ fn detects_bugs_of_quotas_carts_and_codes() {
 
 #[test]
 #[ignore = "run by .ci/slow-tests"]
+fn detects_partial_refund_that_is_sent_again_after_a_server_error() {
+    assert_detected(3, "refund-sent-again", 200, &["single charge (I4): a refund was paid twice"]);
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
 fn detects_partly_refunded_order_that_a_cancellation_skips() {
     assert_detected(3, "remainder-not-refunded", 60, &["cancellation (I23)"]);
 }
