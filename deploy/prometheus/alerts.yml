@@ -113,8 +113,19 @@ groups:
         expr: sum by (job) (increase(flashsale_payment_request_failures_total[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: the payment provider refuses payments because of the request or the account"
+          summary: "{{ $labels.job }}: the payment provider refuses payments or refunds because of the request or the account"
           runbook: docs/operate/alerts.md#refused-payment-requests
+
+      - alert: FlashsalePaymentKeysMismatch
+        # One buyer can cause these errors too, so they must be more than a few, and than a tenth of the good payments.
+        expr: >
+          sum by (job) (increase(flashsale_payment_key_mismatches_total[15m])) > 2.5
+          and sum by (job) (increase(flashsale_payment_key_mismatches_total[15m]))
+            > 0.1 * sum by (job) (increase(flashsale_payment_calls_total{endpoint="confirm_intent",result=~"done|requires_action"}[15m]))
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: buyers are declined in the way that wrong payment keys cause"
+          runbook: docs/operate/alerts.md#wrong-payment-keys
 
       - alert: FlashsaleEventPollsFail
         # The next poll repeats the work of a failed one, so one or two failures need no attention.

@@ -244,6 +244,21 @@ tests:
           - { labels: 'ALERTS{alertname="FlashsalePaymentRequestsFail", alertstate="firing", job="flashsale", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleEventPollsFail", alertstate="firing", job="flashsale", severity="warning"}', value: 1 }
 
+  - name: unknown payment methods fire if they are many; one, or a few among many payments, do not
+    interval: 1m
+    input_series:
+      - { series: 'flashsale_payment_key_mismatches_total{job="flashsale", instance="a"}', values: '0x15 3x5' }
+      - { series: 'flashsale_payment_calls_total{job="flashsale", instance="a", endpoint="confirm_intent", result="done"}', values: '0x20' }
+      - { series: 'flashsale_payment_key_mismatches_total{job="flashsale-one", instance="a"}', values: '0x15 1x5' }
+      - { series: 'flashsale_payment_calls_total{job="flashsale-one", instance="a", endpoint="confirm_intent", result="done"}', values: '0x20' }
+      - { series: 'flashsale_payment_key_mismatches_total{job="flashsale-busy", instance="a"}', values: '0x15 3x5' }
+      - { series: 'flashsale_payment_calls_total{job="flashsale-busy", instance="a", endpoint="confirm_intent", result="done"}', values: '0+10x20' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 18m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsalePaymentKeysMismatch", alertstate="firing", job="flashsale", severity="warning"}', value: 1 }
+
   - name: lasting failures of the identity provider and the CAPTCHA service fire; single ones do not
     interval: 15s
     input_series:
