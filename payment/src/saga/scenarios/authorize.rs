@@ -256,7 +256,7 @@ fn read_that_started_before_the_deadline_is_repeated() {
 }
 
 #[test]
-fn refusal_raises_alarm_unless_caused_by_buyer_input() {
+fn refusal_is_a_request_failure_unless_the_buyer_can_cause_it() {
     let missing_resource_outcome = |param: &str| {
         let CallOutcome::Refused(refusal) = refused_outcome("resource_missing") else { unreachable!() };
         let message = Some("No such\nthing".to_owned());
@@ -266,9 +266,17 @@ fn refusal_raises_alarm_unless_caused_by_buyer_input() {
     for (step, endpoint) in
         [(create_step(), Endpoint::CreateIntent), (confirm_step(), Endpoint::ConfirmIntent)]
     {
-        for (param, expected, alarm_count) in [
-            ("payment_method", ProviderResult::Rejected(decline_code("resource_missing")), 0),
-            ("customer", ProviderResult::RequestFailed(decline_code("resource_missing")), 1),
+        for (param, expected, alarm_text) in [
+            (
+                "payment_method",
+                ProviderResult::Rejected(decline_code("resource_missing")),
+                "`publishable_key`",
+            ),
+            (
+                "customer",
+                ProviderResult::RequestFailed(decline_code("resource_missing")),
+                r#"param "customer", message "No such\nthing", Request-Id "req_1""#,
+            ),
         ] {
             let mut harness = SagaCoreHarness::with_step(step.clone());
             harness.respond_to_call(endpoint, missing_resource_outcome(param));
@@ -276,14 +284,23 @@ fn refusal_raises_alarm_unless_caused_by_buyer_input() {
                 harness.respond_to_call(Endpoint::GetIntent, intent_outcome("requires_confirmation"));
             }
             assert_eq!(harness.take_results(), [expected]);
-            assert_eq!(harness.alarms.len(), alarm_count);
-            let details = r#"param "customer", message "No such\nthing", Request-Id "req_1""#;
-            assert!(
-                harness.alarms.iter().all(|alarm| alarm.to_string().contains(details)),
-                "{:?}",
-                harness.alarms
-            );
+            let [alarm] = &harness.alarms[..] else { panic!("{:?}", harness.alarms) };
+            assert!(alarm.to_string().contains(alarm_text), "{alarm}");
+            assert_eq!(alarm.suggests_wrong_keys(), param == "payment_method");
         }
+    }
+}
+
+#[test]
+fn real_card_with_test_keys_raises_an_alarm_and_other_declines_do_not() {
+    for (code, alarms) in
+        [("test_mode_live_card", vec![AlarmCause::RealCardInTestMode]), ("lost_card", vec![])]
+    {
+        let mut harness = SagaCoreHarness::with_step(confirm_step());
+        harness.respond_to_call(Endpoint::ConfirmIntent, declined_outcome(code));
+
+        assert_eq!(harness.take_results(), [ProviderResult::Declined(decline_code(code))]);
+        assert_eq!(harness.alarms, alarms);
     }
 }
 
