@@ -38,5 +38,5 @@ pub use types::{
     ProviderRefundId, Query, QuotaName, Recovery, RefundId, Refusal, ReservationId, ReturnId, ReturnUrl,
     Revenue, SaleTerms, SalesStats, ScopedIdempotencyKey, ShardId, ShardResponse, SignInId, SignInSecret,
     Sku, Stock, SubmitError, UnixMillis, access, access_code, archive, cancellation, cart, command,
-    command_policy, lane, limits, operator, quota, report, saga, sale, sign_in, storefront, view,
+    command_policy, lane, limits, marks, operator, quota, report, saga, sale, sign_in, storefront, view,
 };

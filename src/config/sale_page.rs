@@ -173,6 +173,7 @@ pub(super) fn read(settings: &RawSettings, config: &Config) -> Result<Option<Sal
             .map(Kind::name)
             .collect(),
         payment_form: config.payment.as_ref().map(|payment| payment_form(&payment.accounts)),
+        is_test_mode: config.payment.as_ref().is_some_and(|payment| payment.accounts.is_test_mode()),
         ..config.waiting_page.clone()
     }))
 }

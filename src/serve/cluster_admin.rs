@@ -39,6 +39,7 @@ pub(super) struct NodeClusterAdmin {
     pub(super) sale_list: SaleListReader,
     pub(super) has_scheduled_backups: bool,
     pub(super) has_payment_provider: bool,
+    pub(super) is_test_mode: bool,
     pub(super) exposes_open_buyers: bool,
     /// Limits this node to one audit at a time, because an audit recounts the stock, reservations, orders and
     /// payments on every replica.
@@ -83,6 +84,7 @@ impl ClusterAdmin for NodeClusterAdmin {
             sale_count: sales.group_count(),
             scheduled_backups: self.has_scheduled_backups,
             payment_provider: Some(self.has_payment_provider),
+            test_mode: self.is_test_mode,
             open_buyers_exposed: self.exposes_open_buyers,
             ..status
         }

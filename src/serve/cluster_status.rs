@@ -139,6 +139,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         answered_by: config.node,
         scheduled_backups: false,
         payment_provider: Some(false),
+        test_mode: false,
         open_buyers_exposed: false,
         paused: !paused_shards.is_empty(),
         paused_shards,

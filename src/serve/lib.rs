@@ -327,6 +327,7 @@ fn build_backend(
         sale_list: stats::sale_list::SaleListReader::default(),
         has_scheduled_backups: config.backup.is_some(),
         has_payment_provider: config.payment.is_some(),
+        is_test_mode: config.payment.as_ref().is_some_and(|payment| payment.accounts.is_test_mode()),
         exposes_open_buyers: config.exposes_open_buyers(),
         audit_permit: Semaphore::new(1),
         is_draining: Arc::clone(is_draining),

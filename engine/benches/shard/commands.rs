@@ -155,6 +155,7 @@ fn task_report_command(number: u64, result: ProviderResult) -> Command {
     Command::ReportTask(PaymentTaskReport {
         reservation: reservation_id(number),
         attempt: 1,
+        marks: Default::default(),
         last_seen_event: 0,
         result,
     })

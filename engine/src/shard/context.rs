@@ -7,6 +7,7 @@ use crate::state::InvariantViolation;
 use crate::state::idempotency::{IdempotencyRecord, ResultKind};
 use crate::types::command::Reserve;
 use crate::types::limits::{OPERATOR_IDEMPOTENCY_KEYS_PER_SHARD, RECORD_RETENTION};
+use crate::types::marks::OrderMarks;
 use crate::types::{
     CommandSuccess, Event, EventBlock, EventPayload, Feature, IdempotencyFingerprint, Refusal, UnixMillis,
 };
@@ -23,6 +24,8 @@ pub(crate) struct ApplyContext<'a> {
     pub(crate) buyer_hash: Option<u64>,
     /// The number of reservation events emitted so far.
     pub(crate) reservation_event_count: u32,
+    /// The marks in the latest event of the order that [`ApplyContext::announcing_marks`] watches.
+    pub(crate) announced_marks: OrderMarks,
 }
 
 /// The object that a command's idempotency record refers to.
@@ -54,6 +57,7 @@ impl<'a> ApplyContext<'a> {
             is_key_reused: false,
             buyer_hash: None,
             reservation_event_count: 0,
+            announced_marks: OrderMarks::default(),
         }
     }
 
@@ -190,6 +194,7 @@ impl<'a> ApplyContext<'a> {
     }
 
     pub(crate) fn emit_order_event(&mut self, slot: StorageSlot) {
+        self.announced_marks = self.shard.order_marks(slot);
         self.emit(|shard| EventPayload::Order(Box::new(shard.order_view(slot))));
     }
 

@@ -320,8 +320,9 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// Announces a change of only the units to ship. A second `order` event of a confirmed order could ship it twice.
+    /// Announces a change of only what to ship. A second `order` event of a confirmed order could ship it twice.
     pub(super) fn emit_line_change(&mut self, order: StorageSlot) {
+        self.announced_marks = self.shard.order_marks(order);
         self.emit(|shard| EventPayload::OrderCorrection(Box::new(shard.order_view(order))));
     }
 }

@@ -9,6 +9,7 @@ use super::cart::ReserveExtras;
 use super::feature::Feature;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::{LaneTransfer, LaneUsage, SyncLane};
+use super::marks::PaymentMarks;
 use super::metadata::Metadata;
 use super::money::Money;
 use super::operator::{Activity, CredentialHash, RecordedCommand, StaffToken};
@@ -543,13 +544,15 @@ pub struct ReturnUnits {
     pub quantity: u32,
 }
 
-/// An event from the provider about a refund or dispute of an order's payment.
+/// An event from the provider about a refund, dispute, review or fraud warning of an order's payment.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct PaymentChanged {
     /// The provider's event id, used to detect duplicate deliveries.
     pub event: ProviderEventId,
     /// The order's reservation. Its record may already have been purged.
     pub reservation: ReservationId,
+    /// What the event itself says. The account's key may lack the permission to read it again.
+    pub marks: PaymentMarks,
     pub intent: IntentId,
 }
 

@@ -103,7 +103,13 @@ impl Command {
             }
             Command::Pay(pay) => state_machine_version_for_id(pay.buyer.as_deref())
                 .max(pay.params.required_state_machine_version()),
-            Command::ReportTask(report) => report.result.required_state_machine_version(),
+            Command::ReportTask(report) => report
+                .result
+                .required_state_machine_version()
+                .max(report.marks.required_state_machine_version()),
+            Command::PaymentChanged(event) => {
+                Feature::PaymentSync.version().max(event.marks.required_state_machine_version())
+            }
             Command::PutProduct(put) => state_machine_version_for_terms(&put.terms),
             Command::EditReservation(edit) if edit.included_tax.is_some() => Feature::IncludedTax.version(),
             Command::SaveProduct(save) => save.details.required_state_machine_version(),
@@ -134,9 +140,7 @@ impl Command {
             Command::ReturnUnits(_) => Feature::Returns.version(),
             Command::EditReservation(_) => Feature::HoldEdits.version(),
             Command::AbandonPayment(_) => Feature::PaymentOptions.version(),
-            Command::SyncOrder(_) | Command::PaymentChanged(_) | Command::AdvanceProviderCursor(..) => {
-                Feature::PaymentSync.version()
-            }
+            Command::SyncOrder(_) | Command::AdvanceProviderCursor(..) => Feature::PaymentSync.version(),
             Command::ReplayEvents(_) => Feature::Journal.version(),
             Command::ArchiveOrders(_) | Command::RestoreOrder(_) | Command::RewriteArchiveFile(_) => {
                 Feature::Archive.version()

@@ -62,7 +62,8 @@ pub enum EventPayload {
     Access(Box<AccessEvent>),
     /// A buyer asked to withdraw from an order. As with `Dispute`, a separate event avoids a second shipment.
     Withdrawal(Box<OrderView>),
-    /// An order's metadata was corrected. As with `Dispute`, a separate event avoids a second shipment.
+    /// An order's metadata, units to ship or marks changed. As with `Dispute`, a separate event avoids a second
+    /// shipment.
     OrderCorrection(Box<OrderView>),
     /// The order's sale was cancelled before the order was refunded. It is emitted once per order.
     SaleCancellation(Box<OrderView>),

@@ -174,6 +174,8 @@ features! {
     7 => {
         /// A shard records that it may have lost writes, and its consumers are told.
         LossNotices,
+        /// An order is marked for test mode, a review, a fraud warning and a pending full refund.
+        OrderMarks,
         /// The provider gets an id that tells this shop's payments from another's.
         ShopIds,
         /// A refund that the provider may still make waits for an operator, instead of being sent again.

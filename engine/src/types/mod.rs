@@ -19,6 +19,7 @@ pub mod idempotency;
 pub mod lane;
 pub mod limits;
 pub(crate) mod list_cursor;
+pub mod marks;
 pub mod metadata;
 pub mod money;
 pub mod operator;

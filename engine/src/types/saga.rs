@@ -10,6 +10,7 @@ use bincode::{Decode, Encode};
 
 use super::feature::{Feature, INITIAL_STATE_MACHINE_VERSION};
 use super::id::{OrderId, RefundId, ReservationId};
+use super::marks::PaymentMarks;
 use super::money::Money;
 use super::sale::CardHash;
 use super::text::{
@@ -186,6 +187,8 @@ pub struct PaymentTaskReport {
     pub reservation: ReservationId,
     /// The payment attempt number.
     pub attempt: u8,
+    /// What the provider said about the payment. It counts only if the result places an order or ends a sync.
+    pub marks: PaymentMarks,
     /// The sequence number of the latest webhook event that was known when the provider request was sent, or
     /// 0. Events up to this number count as handled.
     pub last_seen_event: u64,
@@ -253,6 +256,8 @@ pub enum ProviderResult {
     },
     /// The provider does not list the refund but may still make it, and a second request could pay it twice.
     RefundUnknown(RefundId),
+    /// The result of a [`PaymentTaskStep::Sync`] whose payment is in test mode, which a live key cannot read.
+    PaidInTestMode(OrderId),
 }
 
 impl ProviderResult {
@@ -289,6 +294,7 @@ impl ProviderResult {
             StartedWithWindow(_) | RequestFailed(_) | TimedOut => Feature::PaymentOptions.version(),
             PartiallyCaptured(_) | RefundReduced(..) | PaymentObserved(_) => Feature::PaymentSync.version(),
             ProviderResult::CardAuthorized { .. } => Feature::CardLimits.version(),
+            ProviderResult::PaidInTestMode(_) => Feature::OrderMarks.version(),
             ProviderResult::RefundUnknown(_) => Feature::UnknownRefunds.version(),
             _ => INITIAL_STATE_MACHINE_VERSION,
         }

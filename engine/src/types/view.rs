@@ -9,6 +9,7 @@ use super::cart::Line;
 use super::command::RestockOptions;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::ProductViewLane;
+use super::marks::OrderMarks;
 use super::metadata::Metadata;
 use super::money::{Money, nearest_share, share};
 use super::product::{ProductDetails, ProductStatus, SaleTerms, Stock};
@@ -445,6 +446,7 @@ crate::extension! {
         /// For each line, the units that were refunded without restock while a return had no refund. They are taken to
         /// be other units than the returned ones. Trailing zeros are left out.
         1 => pub written_off_units: Vec<u32>,
+        2 => pub marks: OrderMarks,
     }
 }
 

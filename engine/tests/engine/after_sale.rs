@@ -45,7 +45,13 @@ fn captured_order(number: u64) -> impl Iterator<Item = Command> {
         ProviderResult::Captured,
     ]
     .map(|result| {
-        Command::ReportTask(PaymentTaskReport { reservation, attempt: 1, last_seen_event: 0, result })
+        Command::ReportTask(PaymentTaskReport {
+            reservation,
+            attempt: 1,
+            marks: Default::default(),
+            last_seen_event: 0,
+            result,
+        })
     });
     [Command::Purchase(Box::new(purchase))].into_iter().chain(reports)
 }
@@ -55,7 +61,13 @@ fn accept_unsent_refunds(shard: &Shard) -> Vec<Command> {
     let reports = shard.payment_tasks(None).flat_map(|saga| saga.tasks).filter_map(|task| {
         let PaymentTaskStep::Refund { refund, provider_refund: None, .. } = task.step else { return None };
         let result = ProviderResult::RefundCreated(refund, parse_valid(&format!("re-{refund}")));
-        Some(PaymentTaskReport { reservation: task.reservation, attempt: 1, last_seen_event: 0, result })
+        Some(PaymentTaskReport {
+            reservation: task.reservation,
+            attempt: 1,
+            marks: Default::default(),
+            last_seen_event: 0,
+            result,
+        })
     });
     reports.map(Command::ReportTask).collect()
 }

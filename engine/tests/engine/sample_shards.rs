@@ -119,6 +119,7 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
     let payment_changed = PaymentChanged {
         event: parse_valid("evt-1"),
         reservation: reservation_id(20),
+        marks: Default::default(),
         intent: parse_valid("pi-20"),
     };
     let mut commands = vec![put_sample_product("edited", PaymentMode::Provider, START_TIME)];
@@ -367,6 +368,7 @@ fn report_provider_result(reservation_number: u64, result: ProviderResult) -> Co
     Command::ReportTask(PaymentTaskReport {
         reservation: reservation_id(reservation_number),
         attempt: 1,
+        marks: Default::default(),
         last_seen_event: 1,
         result,
     })

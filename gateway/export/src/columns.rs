@@ -18,11 +18,12 @@ const DEFAULT_COLUMNS: [&str; 2] = [
     "id created_at status product_id sku quantity amount refunded_amount currency capture buyer_id reference \
      reservation_id payment_id returned_quantity captured_amount shipping_amount tax_amount fee_amount \
      discount_amount dispute_status metadata",
-    "tax_rate included_tax_amount withdrawal_requested_at lines unit_amount quantity_to_ship sale_cancelled",
+    "tax_rate included_tax_amount withdrawal_requested_at lines unit_amount quantity_to_ship sale_cancelled \
+     do_not_ship",
 ];
 const PACKING_COLUMNS: [&str; 2] = [
     "id number product_name sku quantity_to_ship",
-    "reference created_at status capture dispute_status withdrawal_requested_at shortfall",
+    "reference created_at status capture dispute_status withdrawal_requested_at shortfall do_not_ship",
 ];
 /// The sale page's contact details, in the order of a label.
 const ADDRESS_KEYS: [&str; 8] =
@@ -141,7 +142,7 @@ impl Row<'_> {
 
 type ReadCell = fn(&Row<'_>) -> Cell;
 
-const COLUMNS: [(&str, ReadCell); 35] = [
+const COLUMNS: [(&str, ReadCell); 36] = [
     ("id", |row| text(Some(&row.order.id))),
     ("number", |row| text(row.order.number.as_ref())),
     ("created_at", |row| time(Some(&row.order.created_at))),
@@ -182,6 +183,7 @@ const COLUMNS: [(&str, ReadCell); 35] = [
     ("dispute_status", |row| text(row.order.dispute.as_ref().map(|dispute| &dispute.status))),
     ("withdrawal_requested_at", |row| time(row.order.withdrawal_requested_at.as_ref())),
     ("sale_cancelled", |row| text(Some(row.order.sale_cancelled))),
+    ("do_not_ship", |row| Cell::Text(row.order.do_not_ship_text())),
     ("metadata", |row| text(serde_json::to_string(&row.order.metadata).ok())),
 ];
 
@@ -318,6 +320,22 @@ mod tests {
         ];
         assert_eq!(layout.rows(&cart("partially_refunded")), expected);
         assert!(layout.rows(&cart("refunded")).is_empty());
+    }
+
+    #[test]
+    fn each_row_of_a_marked_cart_ends_with_its_reasons() {
+        let mut order = cart("confirmed");
+        order.do_not_ship =
+            serde_json::from_value(json!(["test_mode", "from_a_newer_server"])).expect("words");
+
+        for (preset, row_count) in [(Some(Preset::PackingList), 2), (None, 3)] {
+            let options = ColumnOptions { preset, per_line: true, ..ColumnOptions::default() };
+            let layout = options.into_layout(vec!["city".to_owned()]);
+            assert_eq!(layout.headings.last().map(String::as_str), Some("do_not_ship"));
+            let rows = layout.rows(&order);
+            assert_eq!(rows.len(), row_count);
+            assert!(rows.iter().all(|row| row.last() == Some(&text(Some("test_mode, from_a_newer_server")))));
+        }
     }
 
     #[test]

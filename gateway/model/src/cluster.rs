@@ -20,6 +20,10 @@ pub struct ClusterStatus {
     /// Whether it has a `[payment]` section.
     #[schema(value_type = bool)]
     pub payment_provider: Option<bool>,
+    /// Whether one of its payment accounts has test keys and is not retired. Test cards then buy real stock.
+    #[serde(default)]
+    #[schema(required)]
+    pub test_mode: bool,
     /// Whether anyone on another machine can act as any buyer, because `auth.buyers` is `open`.
     #[serde(default)]
     #[schema(required)]

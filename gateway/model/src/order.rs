@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use engine::cart::Line;
+use engine::marks::DoNotShipReason;
 use engine::sale::{Tax, percent};
 use engine::view::{CaptureStatus, Dispute, OrderStatus, OrderView, RefundStatus, RefundView, ReturnView};
 use engine::{ExtraChargeKind, ExtraChargeLine};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use utoipa::openapi::{Array, ArrayBuilder};
 
 use crate::{Word, metadata_map, schemas, time_text};
 
@@ -80,9 +82,23 @@ pub struct OrderJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub code_set: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schema(schema_with = do_not_ship_schema)]
+    pub do_not_ship: Vec<Word<DoNotShipReason>>,
+}
+
+fn do_not_ship_schema() -> Array {
+    let description = "Present while the order's money may not stay with the shop. Do not ship the order, also for a \
+                       reason that you do not know. Buyers do not see `in_review` and `fraud_warning`.";
+    ArrayBuilder::new().items(schemas::enum_of::<DoNotShipReason>()).description(Some(description)).build()
 }
 
 impl OrderJson {
+    /// Returns `do_not_ship` as one cell of a table, which is empty if nothing stops the order.
+    pub fn do_not_ship_text(&self) -> String {
+        Vec::from_iter(self.do_not_ship.iter().map(|reason| &**reason)).join(", ")
+    }
+
     /// Returns the units to ship of the line at `index`. PostgreSQL's view `packing_list` has the same rule.
     pub fn quantity_to_ship(&self, index: usize) -> u32 {
         let (quantity, removed) = match self.lines.get(index) {
@@ -209,6 +225,7 @@ impl From<&OrderView> for OrderJson {
             code_set: code_set.as_deref().map(String::from),
             included_tax_amount: tax.and_then(|tax| tax.included()),
             tax_rate: tax.and_then(|tax| tax.percent()),
+            do_not_ship: order.do_not_ship().into_iter().map(Word::from).collect(),
         }
     }
 }

@@ -8,6 +8,7 @@ use std::ops::Deref;
 use engine::access::{AccessModeKind, DrawPhase, QueueState};
 use engine::access_code::CodeProblem;
 use engine::cancellation::AttentionReason;
+use engine::marks::DoNotShipReason;
 use engine::view::{CaptureStatus, OrderStatus, PaymentStatus, RefundStatus, ReservationStatus};
 use engine::{ExtraChargeKind, PaymentMode, ProductStatus};
 use serde::{Deserialize, Serialize};
@@ -175,6 +176,15 @@ api_enum!(CaptureStatus {
     Pending => "pending",
     Captured => "captured",
     Failed => "failed",
+});
+
+api_enum!(DoNotShipReason {
+    TestMode => "test_mode",
+    RefundPending => "refund_pending",
+    Dispute => "dispute",
+    FraudWarning => "fraud_warning",
+    InReview => "in_review",
+    CapturePending => "capture_pending",
 });
 
 api_enum!(RefundStatus {

@@ -198,7 +198,7 @@ pub enum EventType {
     DrawLoss,
     /// A buyer asked to withdraw from an order.
     Withdrawal,
-    /// An order's metadata was corrected.
+    /// An order's metadata, its units to ship or its reasons not to ship changed.
     OrderCorrection,
     /// An order's sale was cancelled.
     SaleCancellation,

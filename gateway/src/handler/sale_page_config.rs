@@ -23,6 +23,7 @@ pub struct SalePageConfig {
     pub profile: ShopProfile,
     /// `None` if no payment provider is configured.
     pub payment_form: Option<PaymentFormKind>,
+    pub is_test_mode: bool,
     /// The CAPTCHA that suspected bots must solve. If `None`, they solve a proof of work instead.
     pub captcha: Option<CaptchaWidget>,
     /// The kinds of mail that are sent.

@@ -36,6 +36,8 @@ pub(crate) struct SalePageJson<'a> {
     /// Null without a payment provider.
     #[schema(schema_with = schemas::enum_or_null::<PaymentFormKind>, required)]
     payment_form: Option<&'static str>,
+    /// Whether the payment provider has test keys, so that only test cards are accepted.
+    test_mode: bool,
     /// Null if challenges are proofs of work.
     #[schema(required)]
     captcha: Option<&'a CaptchaWidget>,
@@ -157,6 +159,7 @@ impl<'a> SalePageJson<'a> {
                 BuyerIdentityMode::Jwt
             },
             payment_form: config.payment_form.map(ApiEnum::api_name),
+            test_mode: config.is_test_mode,
             captcha: config.captcha.as_ref(),
             products: products.iter().map(|product| photos.product_json(product)).collect(),
         }

@@ -48,6 +48,7 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
     let page_config = SalePageConfig {
         profile,
         payment_form: Some(PaymentFormKind::TestCards),
+        is_test_mode: true,
         ..SalePageConfig::default()
     };
     let fixture = GatewayFixture::new(Config {
@@ -66,7 +67,7 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
     let mut settings = fixture.get("/v1/groups/phone").bearer_token(VIEWER_TOKEN).await.assert_status(200);
     settings.as_object_mut().expect("an object").remove("page_url");
     let expected = json!({
-        "group": "phone", "identity": "jwt", "payment_form": "test_cards", "captcha": null,
+        "group": "phone", "identity": "jwt", "payment_form": "test_cards", "test_mode": true, "captcha": null,
         "shop": {
             "name": "<A & B>", "logo_url": null, "color": null, "login_url": null, "checkout_url": null,
             "contact": "shipping", "stripe_receipts": false, "seller": null, "terms_url": null, "privacy_url": null,

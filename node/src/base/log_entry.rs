@@ -117,6 +117,7 @@ mod tests {
             Command::ReportTask(PaymentTaskReport {
                 reservation,
                 attempt: u8::MAX,
+                marks: Default::default(),
                 last_seen_event: u64::MAX,
                 result,
             })

@@ -132,6 +132,13 @@ impl ReportWriter for NodeReportWriter {
         {
             report.result = ProviderResult::RefundUnchanged(refund);
         }
+        if !orders.replicas.has(Feature::OrderMarks, shard) {
+            // Older rules cannot end this sync. The task polls until the upgrade is complete.
+            if matches!(report.result, ProviderResult::PaidInTestMode(_)) {
+                return Ok(ReportStatus::Stale);
+            }
+            report.marks = Default::default();
+        }
         if !orders.replicas.has(Feature::CardLimits, shard) {
             report.result = report.result.without_card();
         }

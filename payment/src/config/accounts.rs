@@ -162,6 +162,11 @@ impl Accounts {
         self.0.values()
     }
 
+    /// Returns whether some buyers pay in a sandbox.
+    pub fn is_test_mode(&self) -> bool {
+        self.iter().any(|account| !account.is_retired && account.secret_key_mode() == Some(ApiKeyMode::Test))
+    }
+
     /// Returns the account that receives `buyer`'s payments. The choice must be known before the sale,
     /// because a tokenised card works only with the account that tokenised it.
     ///

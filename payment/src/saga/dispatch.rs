@@ -25,6 +25,12 @@ pub(super) fn on_outcome(
     handler.alarms.extend(intent::key_mismatch(&outcome));
 
     match outcome {
+        _ if order_sync::is_optional_read_refused(handler, &outcome) => {
+            order_sync::skip_optional_read(handler)
+        }
+        CallOutcome::Refused(refused) if is_order_sync && order_sync::is_in_test_mode(&refused) => {
+            order_sync::on_test_payment(handler)
+        }
         CallOutcome::Retry(retry)
             if endpoint == Endpoint::ListDisputes && retry.reason == RetryReason::Unauthorized(403) =>
         {
@@ -48,6 +54,7 @@ pub(super) fn on_outcome(
             ProviderObject::Refund(refund) => refund::on_refund(handler, &refund),
             ProviderObject::Refunds(page) => refund::on_refund_page(handler, page),
             ProviderObject::Disputes(page) => order_sync::on_disputes(handler, &page.data),
+            ProviderObject::EarlyFraudWarnings(page) => order_sync::on_fraud_warnings(handler, &page.data),
             ProviderObject::Intents(_) | ProviderObject::Events(_) => {
                 handler.on_invalid_response("unexpected list")
             }

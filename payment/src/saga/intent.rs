@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::outcome_handler::{AlarmCause, OutcomeHandler, TaskDecision};
 use super::progress::StepRefusal;
-use super::sanitize;
+use super::{order_sync, sanitize};
 use crate::client::{CallOutcome, Intent, IntentStatus, RefusedRequest};
 
 /// Error code: the intent's status does not allow the step. A fetch reveals the actual status.
@@ -166,6 +166,9 @@ fn on_intent_while_authorizing(
     is_fetch: bool,
     intent: &Intent,
 ) -> TaskDecision {
+    // The report that places the order carries these, so no consumer sees the order without them.
+    handler.progress.marks = order_sync::marks_of(intent);
+
     // Only a read that started after the deadline proves that the buyer did not finish in time.
     let is_read_after_deadline = is_fetch && handler.progress.last_read_at >= handler.task.deadline;
     let result = match &intent.status {

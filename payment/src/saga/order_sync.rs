@@ -1,7 +1,10 @@
-//! Reads an order's payment from the payment provider, to find refunds and disputes that were made outside
-//! this server. It gets the payment intent, then lists the intent's refunds, and finally its disputes.
+//! Reads an order's payment from the payment provider, to find what happened to it outside this server. It gets the
+//! payment intent, then its review and early fraud warnings, its refunds, and finally its disputes.
+//!
+//! The key need not be allowed to read reviews and warnings. Without that, they are known only from their events.
 
 use engine::limits::DISPUTES_PER_ORDER_MAX;
+use engine::marks::PaymentMarks;
 use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskStep, ProviderResult};
 use engine::view::{self, RefundStatus};
 use engine::{DisputeCode, UnixMillis};
@@ -9,7 +12,27 @@ use engine::{DisputeCode, UnixMillis};
 use super::outcome_handler::{AlarmCause, OutcomeHandler, TaskDecision};
 use super::progress::FetchState;
 use super::sanitize;
-use crate::client::{Dispute, Intent, IntentStatus, Refund, RefundState};
+use crate::client::{
+    CallOutcome, Dispute, EarlyFraudWarning, Expandable, Intent, IntentStatus, Refund, RefundState,
+    RefusedRequest, RetryReason,
+};
+use crate::webhook::review_hash;
+
+/// Part of the provider's message when a live key asks for a sandbox's object. No error code says so.
+const TEST_OBJECT_MESSAGE: &str = "a similar object exists in test mode";
+
+/// Returns what an intent says about its payment. A review that is only an id counts as open, which the order ignores
+/// if it knows better.
+pub(super) fn marks_of(intent: &Intent) -> PaymentMarks {
+    let mut marks = PaymentMarks { is_test_mode: intent.livemode == Some(false), ..PaymentMarks::default() };
+    match &intent.review {
+        Some(Expandable::Object(review)) if review.open => marks.open_review = Some(review_hash(&review.id)),
+        Some(Expandable::Object(review)) => marks.closed_review = Some(review_hash(&review.id)),
+        Some(Expandable::Other(id)) => marks.open_review = id.as_str().map(review_hash),
+        None => {}
+    }
+    marks
+}
 
 pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> TaskDecision {
     let is_expected =
@@ -19,11 +42,62 @@ pub(super) fn on_intent(handler: &mut OutcomeHandler<'_>, intent: &Intent) -> Ta
     }
     handler.progress.captured_amount = intent.amount_received.unwrap_or(handler.task.price.amount);
     handler.progress.is_disputed = intent.expanded_charge().and_then(|charge| charge.disputed) == Some(true);
+    handler.progress.marks = marks_of(intent);
+
+    let needs_review =
+        handler.progress.marks.open_review.is_some() && handler.progress.fetch_state != FetchState::GetReview;
+    handler.progress.fetch_state = if needs_review {
+        FetchState::GetReview
+    } else if intent.latest_charge.is_some() {
+        FetchState::ListFraudWarnings
+    } else {
+        FetchState::ListRefunds
+    };
+    TaskDecision::Continue
+}
+
+/// Counts a warning that is no longer actionable too, because the refund that made it so can still fail.
+pub(super) fn on_fraud_warnings(
+    handler: &mut OutcomeHandler<'_>,
+    warnings: &[EarlyFraudWarning],
+) -> TaskDecision {
+    handler.progress.marks.has_fraud_warning = !warnings.is_empty();
     handler.progress.fetch_state = FetchState::ListRefunds;
     TaskDecision::Continue
 }
 
-/// Handles the list of disputes, which is the last of the three reads. Reports the captured amount, refunds
+pub(super) fn is_optional_read_refused(handler: &OutcomeHandler<'_>, outcome: &CallOutcome) -> bool {
+    let is_refused = match outcome {
+        CallOutcome::Retry(retry) => retry.reason == RetryReason::Unauthorized(403),
+        outcome => matches!(outcome, CallOutcome::Refused(_)),
+    };
+    is_refused
+        && matches!(handler.progress.fetch_state, FetchState::GetReview | FetchState::ListFraudWarnings)
+}
+
+pub(super) fn skip_optional_read(handler: &mut OutcomeHandler<'_>) -> TaskDecision {
+    handler.progress.fetch_state = match handler.progress.fetch_state {
+        FetchState::GetReview => FetchState::ListFraudWarnings,
+        _ => FetchState::ListRefunds,
+    };
+    TaskDecision::Continue
+}
+
+pub(super) fn is_in_test_mode(refused: &RefusedRequest) -> bool {
+    refused.status == 404
+        && refused.message.as_ref().is_some_and(|message| message.contains(TEST_OBJECT_MESSAGE))
+}
+
+/// Ends the sync of an order that was paid before the change to live keys.
+pub(super) fn on_test_payment(handler: &mut OutcomeHandler<'_>) -> TaskDecision {
+    let PaymentTaskStep::Sync { order, .. } = handler.task.step else {
+        return handler.on_invalid_response("unexpected test payment for this step");
+    };
+    handler.progress.require_fetch();
+    TaskDecision::Report(vec![ProviderResult::PaidInTestMode(order)])
+}
+
+/// Handles the list of disputes, which is the last read. Reports the captured amount, refunds
 /// and disputes to the order's shard.
 pub(super) fn on_disputes(handler: &mut OutcomeHandler<'_>, disputes: &[Dispute]) -> TaskDecision {
     if disputes.len() > DISPUTES_PER_ORDER_MAX {

@@ -95,6 +95,12 @@ pub(super) fn next_step(task: &PaymentTask, progress: &TaskProgress, now: UnixMi
         PaymentTaskStep::FindRefund { intent, .. } => list_refunds(task, intent, progress),
         PaymentTaskStep::Sync { intent, .. } => match progress.fetch_state {
             FetchState::ListRefunds => list_refunds(task, intent, progress),
+            FetchState::GetReview => {
+                NextStep::Call(ProviderCall::get_intent_with_review(&task.account, intent))
+            }
+            FetchState::ListFraudWarnings => {
+                NextStep::Call(ProviderCall::list_early_fraud_warnings(&task.account, intent))
+            }
             FetchState::ListDisputes => NextStep::Call(ProviderCall::list_disputes(&task.account, intent)),
             _ => fetch_intent(task, intent),
         },

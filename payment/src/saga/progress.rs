@@ -2,6 +2,7 @@
 //! refund, at the payment provider. The progress lasts for one leader term. A new leader rebuilds it from the
 //! provider's responses.
 
+use engine::marks::PaymentMarks;
 use engine::types::saga::{PaymentTask, PaymentTaskReport, ProviderResult};
 use engine::types::text::ProviderErrorCode;
 use engine::{DurationMillis, UnixMillis};
@@ -29,6 +30,16 @@ pub(super) enum FetchState {
     GetIntent,
     /// List the disputes of the intent next.
     ListDisputes,
+    /// Get the intent with its review next.
+    GetReview,
+    /// List the early fraud warnings of the intent next.
+    ListFraudWarnings,
+}
+
+impl FetchState {
+    fn continues_fetch(self) -> bool {
+        !matches!(self, FetchState::AsNeeded | FetchState::Required | FetchState::Fresh)
+    }
 }
 
 /// A step that the provider refused.
@@ -63,6 +74,8 @@ pub(super) struct TaskProgress {
     pub(super) captured_amount: u64,
     /// Whether the intent's charge is disputed, read together with `captured_amount`.
     pub(super) is_disputed: bool,
+    /// What the provider said about the payment when it was authorized, or in the current sync.
+    pub(super) marks: PaymentMarks,
     /// When the task last sent a read request to the provider.
     pub(super) last_read_at: UnixMillis,
 }
@@ -74,7 +87,8 @@ impl TaskProgress {
         last_seen_event: u64,
         result: ProviderResult,
     ) -> PaymentTaskReport {
-        PaymentTaskReport { reservation: task.reservation, attempt: task.attempt, last_seen_event, result }
+        let PaymentTask { reservation, attempt, .. } = *task;
+        PaymentTaskReport { reservation, attempt, marks: self.marks.clone(), last_seen_event, result }
     }
 
     /// Returns whether the task must fetch before its next write. Once the step is older than
@@ -85,7 +99,9 @@ impl TaskProgress {
             FetchState::Required
             | FetchState::ListRefunds
             | FetchState::GetIntent
-            | FetchState::ListDisputes => true,
+            | FetchState::ListDisputes
+            | FetchState::GetReview
+            | FetchState::ListFraudWarnings => true,
             FetchState::Fresh => false,
             FetchState::AsNeeded => idempotency_keys_may_have_expired(task, now),
         }
@@ -99,16 +115,12 @@ impl TaskProgress {
 
     /// Returns whether the next read continues a fetch that takes several requests.
     pub(super) fn is_mid_fetch(&self) -> bool {
-        matches!(self.fetch_state, FetchState::ListRefunds | FetchState::GetIntent | FetchState::ListDisputes)
-            || !self.listed_refunds.is_empty()
+        self.fetch_state.continues_fetch() || !self.listed_refunds.is_empty()
     }
 
     /// Marks the fetched state as stale.
     pub(super) fn invalidate_fetch(&mut self) {
-        if matches!(
-            self.fetch_state,
-            FetchState::Fresh | FetchState::ListRefunds | FetchState::GetIntent | FetchState::ListDisputes
-        ) {
+        if self.fetch_state == FetchState::Fresh || self.fetch_state.continues_fetch() {
             self.fetch_state = FetchState::AsNeeded;
             self.listed_refunds.clear();
         }

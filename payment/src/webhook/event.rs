@@ -1,8 +1,10 @@
 //! The payment provider's webhook events. The parser ignores missing or invalid optional fields.
 
+use engine::marks::{PaymentMarks, ReviewHash};
 use engine::types::text::{AccountName, IntentId, ProviderEventId, ProviderRefundId};
 use engine::{RefundId, ReservationId};
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 use crate::client::Event;
 
@@ -33,8 +35,29 @@ pub enum ProviderEventKind {
     Refund,
     /// A buyer disputed a charge with their bank.
     Dispute,
+    ReviewOpened(ReviewHash),
+    ReviewClosed(ReviewHash),
+    /// The card's issuer reported that a charge may be fraudulent.
+    FraudWarning,
     /// Any event that payment processing ignores.
     Other,
+}
+
+impl ProviderEventKind {
+    /// Returns what an event of this kind says about its payment.
+    pub fn marks(self) -> PaymentMarks {
+        let none = PaymentMarks::default();
+        match self {
+            ProviderEventKind::ReviewOpened(review) => PaymentMarks { open_review: Some(review), ..none },
+            ProviderEventKind::ReviewClosed(review) => PaymentMarks { closed_review: Some(review), ..none },
+            ProviderEventKind::FraudWarning => PaymentMarks { has_fraud_warning: true, ..none },
+            _ => none,
+        }
+    }
+}
+
+pub(crate) fn review_hash(id: &str) -> ReviewHash {
+    *Sha256::digest(id).first_chunk().expect("a digest has 32 bytes")
 }
 
 /// Parses a webhook's body. Returns `None` if it has no valid id or type.
@@ -64,12 +87,15 @@ fn to_verified_event(event: &Event) -> Option<VerifiedEvent> {
         refund: refund.and_then(|id| id.parse().ok()),
         operator_refund: metadata("refund").and_then(|id| id.parse().ok()),
         reservation: metadata("reservation").and_then(|id| id.parse().ok()),
-        kind: event_kind(&event.kind),
+        kind: event_kind(&event.kind, string_field("id").unwrap_or_default()),
     })
 }
 
-fn event_kind(event_type: &str) -> ProviderEventKind {
+fn event_kind(event_type: &str, object_id: &str) -> ProviderEventKind {
     match event_type {
+        "review.opened" => ProviderEventKind::ReviewOpened(review_hash(object_id)),
+        "review.closed" => ProviderEventKind::ReviewClosed(review_hash(object_id)),
+        _ if event_type.starts_with("radar.early_fraud_warning.") => ProviderEventKind::FraudWarning,
         _ if event_type.starts_with("charge.dispute.") => ProviderEventKind::Dispute,
         _ if event_type.starts_with("refund.") || event_type.starts_with("charge.refund") => {
             ProviderEventKind::Refund
@@ -127,6 +153,11 @@ mod tests {
                 "charge.dispute.created",
                 r#"{"object": "dispute", "payment_intent": "pi_1"}"#.to_owned(),
                 (ProviderEventKind::Dispute, true, false, false),
+            ),
+            (
+                "review.closed",
+                r#"{"object": "review", "id": "prv_1", "charge": null, "payment_intent": "pi_1"}"#.to_owned(),
+                (ProviderEventKind::ReviewClosed(review_hash("prv_1")), true, false, false),
             ),
             ("payout.paid", "null".to_owned(), (ProviderEventKind::Other, false, false, false)),
             (

@@ -189,6 +189,10 @@ impl TableRow for OrderView {
         Cast("tax_rate", "numeric", |order| Some(order.tax.0?.percent()?.to_string())),
         Text("code_set", |order| order.code_set.as_deref()),
         Cast("sale_cancelled", "boolean", |order| Some(order.is_sale_cancelled.to_string())),
+        Cast("do_not_ship", "text", |order| {
+            let reasons = Vec::from_iter(order.do_not_ship().into_iter().map(ApiEnum::api_name));
+            (!reasons.is_empty()).then(|| reasons.join(", "))
+        }),
         Time("created_at", |order| Some(order.created_at)),
     ];
 }

@@ -346,7 +346,13 @@ fn format_list(orders: ListPageJson<OrderJson>) -> String {
     ];
     let mut table = Table::new(headings);
     for order in orders.data {
-        let note = if order.sale_cancelled { " (sale cancelled)" } else { "" };
+        let note = if order.sale_cancelled {
+            " (sale cancelled)".to_owned()
+        } else if order.do_not_ship.is_empty() {
+            String::new()
+        } else {
+            format!(" (do not ship: {})", order.do_not_ship_text())
+        };
         let to_ship = format!("{}{note}", order.quantity_to_ship(0));
         let OrderJson { id, status, quantity, buyer_id, created_at, currency, product_id, lines, .. } =
             &order;
@@ -462,6 +468,7 @@ async fn list_refunds(api: &ApiClient, id: &str) -> Result<(Vec<RefundJson>, Vec
 }
 
 fn format_details(order: OrderJson) -> String {
+    let do_not_ship = Some(order.do_not_ship_text()).filter(|reasons| !reasons.is_empty());
     let OrderJson {
         id,
         reservation_id,
@@ -490,6 +497,7 @@ fn format_details(order: OrderJson) -> String {
         included_tax_amount,
         tax_rate,
         code_set,
+        do_not_ship: _,
     } = order;
 
     let shows_lines = lines.len() > 1 || lines.iter().any(|line| line.refunded_quantity > 0);
@@ -497,6 +505,7 @@ fn format_details(order: OrderJson) -> String {
         ("number", number),
         ("status", Some(status.to_string())),
         ("sale", sale_cancelled.then(|| "cancelled; do not ship".to_owned())),
+        ("do not ship", do_not_ship),
         ("created", Some(created_at)),
         ("withdrawal", withdrawal_requested_at.map(|time| format!("requested at {time}"))),
         ("product", Some(product_id)),

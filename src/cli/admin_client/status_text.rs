@@ -66,6 +66,12 @@ pub(super) fn format_status(cluster: ClusterStatus) -> String {
     let heading = format!("cluster {}, as seen by node {}", cluster.name, cluster.answered_by);
     let mut sections = vec![heading, node_table.render(), shard_table.render()];
     sections.extend(cluster.rules.as_ref().map(format_rules));
+    if cluster.test_mode {
+        sections.push(
+            "payments are in test mode: test cards buy real stock, and real cards are declined (docs/sell/go-live.md)"
+                .to_owned(),
+        );
+    }
     sections.extend(format_sales(&cluster));
     sections.extend(status_history::format_leader_changes(&cluster));
     sections.extend(status_history::format_node_times(&cluster));
@@ -538,6 +544,7 @@ mod tests {
                 scheduled_backups: false,
                 auto_heal: false,
                 payment_provider: None,
+                test_mode: false,
                 name: String::new(),
                 answered_by: 1,
                 paused: false,

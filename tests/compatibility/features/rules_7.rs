@@ -46,3 +46,9 @@ pub(super) async fn unknown_refunds(case: &Case<'_>) {
         case.needs_upgrade(&line, EMPTY).await;
     }
 }
+
+pub(super) async fn order_marks(case: &Case<'_>) {
+    let (order, _) = case.buy_by_card().await;
+    let order = case.ok(&format!("GET {order}"), EMPTY).await;
+    case.expect(&order["do_not_ship"], json!([null, ["test_mode"]]));
+}

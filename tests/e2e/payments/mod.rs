@@ -1,9 +1,11 @@
 //! Tests card payments end to end, with clusters of real server processes and a Stripe simulator.
 
+mod card_testing;
 mod cards;
 mod client;
 mod compensating_refunds;
 mod disputes;
+mod do_not_ship;
 mod event_polling;
 mod expired_authorizations;
 mod outbound_proxy;

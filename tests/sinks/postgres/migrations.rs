@@ -130,6 +130,23 @@ async fn every_name_that_a_migration_adds_can_be_the_shops() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn adding_do_not_ship_backfills_only_shards_that_can_have_a_reason() {
+    let mut shop = Shop::start().await;
+    for (change, sequence_count) in
+        [("capture = 'captured'", "1"), ("capture = 'pending'", "0"), ("dispute_id = 'dp'", "0")]
+    {
+        shop.reset_to(3).await;
+        shop.sql("ALTER TABLE orders ADD do_not_ship text").await;
+        shop.sell_with_warning("orders.do_not_ship").await;
+
+        shop.sql(&format!("ALTER TABLE orders DROP do_not_ship; UPDATE orders SET {change}")).await;
+        let migrate_and_count = format!("{} SELECT count(sequence) FROM cursors", migrations()[3]);
+        assert_eq!(shop.sql(&migrate_and_count).await, sequence_count, "{change}");
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn other_obstacles_are_named_and_stop_no_order() {
     let mut shop = Shop::start().await;
     let own_stock = "CREATE OR REPLACE VIEW stock AS SELECT id AS product_id, revision AS total,

@@ -15,7 +15,8 @@ use super::server::{PostgresServer, query_as_text};
 use super::test_shard::parse;
 use super::{WAIT_TIMEOUT, new_sink, start_shard_and_sink};
 
-const UNDO_MIGRATION_3: &str = "DELETE FROM flashsale.migrations WHERE version = 3;
+const UNDO_MIGRATIONS_FROM_3: &str = "DELETE FROM flashsale.migrations WHERE version >= 3;
+    ALTER TABLE flashsale.orders DROP do_not_ship CASCADE;
     ALTER TABLE flashsale.orders DROP included_tax_amount, DROP tax_rate, DROP code_set, DROP sale_cancelled CASCADE;
     ALTER TABLE flashsale.refunds DROP lines";
 
@@ -90,6 +91,7 @@ async fn events_of_every_type_update_their_rows() {
     };
     let mut order = returned.order.clone();
     order.dispute = OmittedIfDefault(Some(Box::new(dispute.clone())));
+    order.extension.marks.is_test_mode = true;
     let payload = EventPayload::Dispute(Box::new(DisputeView { dispute, order }));
     shard.events.push(Event {
         sequence: shard.delivery_position.sequence + 1,
@@ -101,6 +103,8 @@ async fn events_of_every_type_update_their_rows() {
     let disputes_sql =
         "SELECT dispute_status, dispute_amount, dispute_evidence_due_by > '9999-01-01' FROM flashsale.orders";
     assert_eq!(query_as_text(&admin, disputes_sql).await, "needs_response|700|t");
+    let packing_sql = "SELECT quantity_to_ship, do_not_ship FROM flashsale.packing_list";
+    assert_eq!(query_as_text(&admin, packing_sql).await, "1|test_mode, dispute");
 }
 
 #[tokio::test]
@@ -132,7 +136,7 @@ async fn lines_cover_carts_and_the_rows_of_schema_1() {
     let downgrade = "DROP VIEW flashsale.order_lines CASCADE; DELETE FROM flashsale.migrations WHERE version > 1;
         ALTER TABLE flashsale.orders DROP lines CASCADE; ALTER TABLE flashsale.reservations DROP lines CASCADE;
         ALTER TABLE flashsale.products DROP article, DROP requires_code";
-    admin.batch_execute(UNDO_MIGRATION_3).await.expect("the schema is that of 0.3.0");
+    admin.batch_execute(UNDO_MIGRATIONS_FROM_3).await.expect("the schema is that of 0.3.0");
     admin.batch_execute(downgrade).await.expect("the schema is that of 0.2.0");
     shard.resume_delivery(&sink).await.expect("the sink migrates");
 
@@ -195,10 +199,10 @@ async fn packing_list_omits_refunded_orders_and_cancelled_sales_also_in_rows_of_
     shard.apply(Command::CancelSale(parse("cap")));
     shard.deliver(&sink).await.expect("written");
     let packing_sql = "SELECT product_id, quantity_to_ship FROM flashsale.packing_list
-        WHERE capture <> 'pending' AND dispute_status IS NULL";
+        WHERE do_not_ship IS NULL";
     assert_eq!(query_as_text(&admin, packing_sql).await, "shoe|2");
 
-    admin.batch_execute(UNDO_MIGRATION_3).await.expect("the schema is that of 0.3.0");
+    admin.batch_execute(UNDO_MIGRATIONS_FROM_3).await.expect("the schema is that of 0.3.0");
     shard.resume_delivery(&sink).await.expect("the sink migrates");
     assert_eq!(query_as_text(&admin, packing_sql).await, "shoe|2");
 }

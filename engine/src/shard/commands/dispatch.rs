@@ -12,6 +12,7 @@ use crate::shard::{
     access, access_codes, cancellation, operators, quotas, recovery, reports, sale_settings, sign_in,
     storefront,
 };
+use crate::types::OrderId;
 use crate::types::command::{Command, StatusChange};
 
 /// Executes or refuses a command. A refusal changes nothing, with one exception: a product whose stock
@@ -30,7 +31,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::Checkout(command) => checkout::run(ctx, command),
         Command::Confirm(command) => confirm::run(ctx, command),
         Command::AbandonCheckout(command) => abandon_checkout::run(ctx, command),
-        Command::Refund(command) => refund::run(ctx, command),
+        Command::Refund(command) => change_refunds(ctx, command.order, |ctx| refund::run(ctx, command)),
         Command::Pay(command) => pay::run(ctx, command),
         Command::Purchase(command) => purchase::run(ctx, command),
         Command::ReportTask(command) => report_payment_task::run(ctx, command),
@@ -52,7 +53,9 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::EditReservation(command) => edit_reservation::run(ctx, command),
         Command::AbandonPayment(command) => abandon_payment::run(ctx, command),
         Command::ReturnUnits(command) => return_units::run(ctx, command),
-        Command::AbandonRefund(order, id) => refund::abandon(ctx, *order, *id),
+        Command::AbandonRefund(order, id) => {
+            change_refunds(ctx, *order, |ctx| refund::abandon(ctx, *order, *id))
+        }
         Command::SyncOrder(order) => sync_order_payment::on_operator_request(ctx, *order),
         Command::PaymentChanged(command) => sync_order_payment::on_provider_event(ctx, command),
         Command::AdvanceProviderCursor(account, cursor) => {
@@ -84,5 +87,16 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::SetOrderNote(order, note) => edit_order::set_note(ctx, *order, note.as_ref()),
         Command::CreateToken(token) => operators::create_token(ctx, token),
         Command::Storefront(command) => storefront::run(ctx, command),
+    }
+}
+
+fn change_refunds(
+    ctx: &mut ApplyContext<'_>,
+    order: OrderId,
+    handler: impl FnOnce(&mut ApplyContext<'_>) -> HandlerResult,
+) -> HandlerResult {
+    match ctx.shard.orders.find(order) {
+        Some(slot) => ctx.announcing_marks(slot, handler),
+        None => handler(ctx),
     }
 }

@@ -5,12 +5,15 @@ use crate::containers::StorageSlot;
 use crate::shard::context::{ApplyContext, HandlerResult, OK_NO_RESPONSE};
 use crate::types::saga::{ObservedPayment, PaymentTaskReport, ProviderResult};
 use crate::types::view::OrderStatus;
-use crate::types::{ConflictingStatus, RefundId, Refusal};
+use crate::types::{ConflictingStatus, OrderId, RefundId, Refusal};
 
 pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &PaymentTaskReport) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     if let ProviderResult::PaymentObserved(payment) = &command.result {
-        return apply_observed_payment(ctx, command, payment);
+        return apply_sync_result(ctx, command, payment.order, Some(payment));
+    }
+    if let ProviderResult::PaidInTestMode(order) = command.result {
+        return apply_sync_result(ctx, command, order, None);
     }
     match refund_id(&command.result) {
         Some(refund) => apply_refund_result(ctx, command, refund),
@@ -35,20 +38,26 @@ fn apply_refund_result(
     refund: RefundId,
 ) -> HandlerResult {
     let refund_slot = ctx.shard.refunds.find(refund).ok_or(Refusal::NotFound)?;
-    let status = check_report_matches_order(ctx, command, ctx.shard.refunds.at(refund_slot).order)?;
-    let transition = ctx.apply_refund_report(refund_slot, command);
+    let order_slot = ctx.shard.refunds.at(refund_slot).order;
+    let status = check_report_matches_order(ctx, command, order_slot)?;
+    let transition = ctx.announcing_marks(order_slot, |ctx| ctx.apply_refund_report(refund_slot, command));
     transition.map_err(|_| Refusal::Conflict(ConflictingStatus::Order(status)))?;
     OK_NO_RESPONSE
 }
 
-fn apply_observed_payment(
+/// `payment` is `None` if the provider could not show it, because it is in test mode.
+fn apply_sync_result(
     ctx: &mut ApplyContext<'_>,
     command: &PaymentTaskReport,
-    payment: &ObservedPayment,
+    order: OrderId,
+    payment: Option<&ObservedPayment>,
 ) -> HandlerResult {
-    let order_slot = ctx.shard.orders.find(payment.order).ok_or(Refusal::NotFound)?;
+    let order_slot = ctx.shard.orders.find(order).ok_or(Refusal::NotFound)?;
     let status = check_report_matches_order(ctx, command, order_slot)?;
-    let transition = ctx.apply_payment_sync(order_slot, payment, command.last_seen_event);
+    let transition = ctx.announcing_marks(order_slot, |ctx| match payment {
+        Some(payment) => ctx.apply_payment_sync(order_slot, payment, &command.marks, command.last_seen_event),
+        None => ctx.end_sync_of_test_payment(order_slot, command.last_seen_event),
+    });
     transition.map_err(|_| Refusal::Conflict(ConflictingStatus::Order(status)))?;
     OK_NO_RESPONSE
 }

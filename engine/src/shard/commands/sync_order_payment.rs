@@ -22,7 +22,7 @@ pub(super) fn on_operator_request(ctx: &mut ApplyContext<'_>, order: OrderId) ->
     Ok((CommandSuccess::SyncRequested(Box::new(ctx.shard.order_view(slot))), IdempotencyTarget::Admin))
 }
 
-/// Requests a sync because the provider reported a change to a payment. Ignores a duplicate of a recent
+/// Records the marks of a provider's event about a payment, and requests a sync. Ignores a duplicate of a recent
 /// event.
 pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentChanged) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
@@ -31,11 +31,16 @@ pub(super) fn on_provider_event(ctx: &mut ApplyContext<'_>, command: &PaymentCha
         ctx.shard.orders.find_by_payment(command.reservation, &command.intent).ok_or(Refusal::NotFound)?;
     ctx.check_idempotency_key_unused()?;
     require_provider_payment(ctx.shard.orders.at(slot))?;
-    ctx.shard.change_provider_payment(slot, |payment| {
-        let changes_at_provider = payment.changes_at_provider_mut();
-        if changes_at_provider.seen_events.insert(hashing::hash_text(&hash_key, &command.event)) {
-            changes_at_provider.sync_requests.increment();
-        }
+
+    let event_hash = hashing::hash_text(&hash_key, &command.event);
+    ctx.announcing_marks(slot, |ctx| {
+        ctx.shard.change_provider_payment(slot, |payment| {
+            let changes_at_provider = payment.changes_at_provider_mut();
+            if changes_at_provider.seen_events.insert(event_hash) {
+                changes_at_provider.sync_requests.increment();
+                payment.marks.merge(&command.marks);
+            }
+        });
     });
     OK_NO_RESPONSE
 }

@@ -13,7 +13,12 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &UpgradeStateMachine) -> 
         return Err(Refusal::Invalid(InvalidField::StateMachineVersion));
     }
     ctx.check_idempotency_key_unused()?;
+
+    let had_marks = ctx.shard.has(Feature::OrderMarks);
     activate(ctx.shard, command.version);
+    if !had_marks && ctx.shard.has(Feature::OrderMarks) {
+        ctx.announce_pending_refunds();
+    }
     OK_NO_RESPONSE
 }
 

@@ -7,6 +7,7 @@ use crate::shard::commands::order::{self, OrderPayment};
 use crate::shard::context::ApplyContext;
 use crate::state::orders::order::ProviderPayment;
 use crate::state::orders::saga::PaymentStage;
+use crate::types::marks::PaymentMarks;
 use crate::types::sale::{CARD_LIMIT_CODE, CardHash};
 use crate::types::view::{CaptureStatus, PaymentError};
 use crate::types::{OrderId, ProviderErrorCode, UnixMillis};
@@ -18,6 +19,7 @@ impl ApplyContext<'_> {
         attempt_number: u8,
         capture_before: Option<UnixMillis>,
         card: Option<&CardHash>,
+        marks: &PaymentMarks,
     ) -> TransitionResult {
         let payment = self.payment_attempt(reservation_slot, attempt_number)?;
         let has_intent = payment.intent.is_some();
@@ -38,7 +40,8 @@ impl ApplyContext<'_> {
                     }
                     usage => {
                         let card = usage.map(|(card, _)| card);
-                        self.place_order(reservation_slot, attempt_number, PaymentStage::Authorized, 0, card);
+                        let stage = PaymentStage::Authorized;
+                        self.place_order(reservation_slot, attempt_number, stage, 0, card, marks);
                     }
                 }
             }
@@ -63,12 +66,14 @@ impl ApplyContext<'_> {
         stage: PaymentStage,
         uncaptured_amount: u64,
         card: Option<CardHash>,
+        marks: &PaymentMarks,
     ) {
         let Some((order_id, mut provider_payment)) =
             self.order_id_and_provider_payment(reservation_slot, attempt_number)
         else {
             return;
         };
+        provider_payment.marks.merge(marks);
         let is_captured = stage == PaymentStage::Captured;
         if is_captured {
             provider_payment.set_capture(CaptureStatus::Captured, uncaptured_amount);
@@ -127,6 +132,7 @@ impl ApplyContext<'_> {
             payment.order,
             ProviderPayment {
                 account,
+                marks: PaymentMarks::default(),
                 intent,
                 attempt_number,
                 changes_at_provider,

@@ -6,6 +6,7 @@ use crate::containers::{NO_SLOT, StorageSlot};
 use crate::shard::context::ApplyContext;
 use crate::state::orders::saga::PaymentStage;
 use crate::types::ProviderErrorCode;
+use crate::types::marks::PaymentMarks;
 use crate::types::view::{CaptureStatus, OrderStatus, PaymentError, RefundStatus};
 
 /// Returns the decline code to record when the payment provider has cancelled a payment intent.
@@ -20,6 +21,7 @@ impl ApplyContext<'_> {
         slot: StorageSlot,
         attempt: u8,
         partial_amount: Option<u64>,
+        marks: &PaymentMarks,
     ) -> TransitionResult {
         let total = self.shard.reservations.at(slot).amount;
         let uncaptured_amount = partial_amount.map_or(0, |amount| total.saturating_sub(amount));
@@ -28,7 +30,7 @@ impl ApplyContext<'_> {
         let has_intent = payment.intent.is_some();
         match payment.stage {
             PaymentStage::Created | PaymentStage::Processing | PaymentStage::RequiresAction(_) => {
-                self.place_order(slot, attempt, PaymentStage::Captured, uncaptured_amount, None);
+                self.place_order(slot, attempt, PaymentStage::Captured, uncaptured_amount, None, marks);
                 // Someone captured the payment in the provider's dashboard, and may also have refunded it
                 // there before the order existed. Read the payment again to find such refunds.
                 let order = self.shard.reservations.at(slot).order_slot;

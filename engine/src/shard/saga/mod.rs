@@ -47,6 +47,9 @@
 //! Version 3 adds `CardAuthorized`. It is `Authorized`, but moves the attempt to "cancelling" instead of placing
 //! the order if the card has reached its group's limit.
 //!
+//! From version 7, the report that places the order also carries the payment's marks, so that the order's first event
+//! has them.
+//!
 //! While compensating, `CompensationCreated` records the provider's refund. `Compensated` then closes the
 //! attempt, and the reservation reverts if it is still `paying`. `CompensationFailed` starts another refund,
 //! even if the attempt was already closed. Every succeeded refund is polled for thirty more days, because it
@@ -63,6 +66,7 @@
 mod authorize;
 mod capture;
 mod compensate;
+mod marks;
 mod payment_sync;
 mod refund;
 mod tasks;

@@ -16,8 +16,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{InvalidTransition, TransitionResult};
 use crate::containers::{StorageSlot, hashing};
 use crate::shard::context::ApplyContext;
+use crate::state::orders::order::Order;
 use crate::state::orders::refund::{ProviderRefund, Refund, RefundOrigin};
 use crate::types::limits::DISPUTES_PER_ORDER_MAX;
+use crate::types::marks::PaymentMarks;
 use crate::types::saga::{ObservedPayment, ObservedRefund};
 use crate::types::view::{CaptureStatus, Dispute, DisputeView, RefundStatus};
 use crate::types::{EventPayload, Feature, RefundId};
@@ -31,6 +33,14 @@ struct RefundUpdate<'a> {
     mislinked_slot: Option<StorageSlot>,
     /// The recorded or the observed status, whichever is later in the order pending, succeeded, failed.
     status: RefundStatus,
+}
+
+/// Returns whether a read that started after `last_covered_request` answers a request that is still open.
+fn awaits_sync(order: &Order, last_covered_request: u64) -> bool {
+    let changes = order.changes_at_provider();
+    order.capture_status() == CaptureStatus::Captured
+        && changes
+            .is_some_and(|changes| changes.sync_requests.poll_covers_pending_event(last_covered_request))
 }
 
 impl ApplyContext<'_> {
@@ -50,12 +60,10 @@ impl ApplyContext<'_> {
         &mut self,
         order_slot: StorageSlot,
         payment: &ObservedPayment,
+        marks: &PaymentMarks,
         last_covered_request: u64,
     ) -> TransitionResult {
         let order = self.shard.orders.at(order_slot);
-        let is_requested = order
-            .changes_at_provider()
-            .is_some_and(|changes| changes.sync_requests.poll_covers_pending_event(last_covered_request));
         let order_total = order.amount;
         let order_state_before =
             (order.status, order.refunded_amount, order.restocked, self.shard.sold_lines(order));
@@ -67,8 +75,7 @@ impl ApplyContext<'_> {
         // Among other checks, reject a read whose refunds add up to more than was captured. The provider
         // never allows that, so the read is out of date: one of its refunds has since failed and been
         // replaced.
-        if !is_requested
-            || order.capture_status() != CaptureStatus::Captured
+        if !awaits_sync(order, last_covered_request)
             || captured_amount == 0
             || self.refunded_amount_after(order_slot, &updates) > captured_amount
         {
@@ -79,6 +86,12 @@ impl ApplyContext<'_> {
             let changes_at_provider = stored_payment.changes_at_provider_mut();
             changes_at_provider.uncaptured_amount = order_total - captured_amount;
             changes_at_provider.sync_requests.mark_polled(last_covered_request);
+
+            // A review's event requests a sync, so an older read may only have missed the review.
+            if covers_all_requests && marks.open_review.is_none() {
+                stored_payment.marks.close_review();
+            }
+            stored_payment.marks.merge(marks);
         });
 
         // Apply failures first. Otherwise the order could briefly appear fully refunded, which would wrongly
@@ -116,6 +129,22 @@ impl ApplyContext<'_> {
         if payment.disputes.len() > DISPUTES_PER_ORDER_MAX && self.shard.has(Feature::UrgentDisputes) {
             self.keep_most_urgent_disputes(order_slot, &payment.disputes);
         }
+        Ok(())
+    }
+
+    /// Marks an order whose payment a live key will never be able to read, and stops trying.
+    pub(in crate::shard) fn end_sync_of_test_payment(
+        &mut self,
+        order_slot: StorageSlot,
+        last_covered_request: u64,
+    ) -> TransitionResult {
+        if !awaits_sync(self.shard.orders.at(order_slot), last_covered_request) {
+            return Err(InvalidTransition);
+        }
+        self.shard.change_provider_payment(order_slot, |payment| {
+            payment.marks.is_test_mode = true;
+            payment.changes_at_provider_mut().sync_requests.mark_polled(last_covered_request);
+        });
         Ok(())
     }
 

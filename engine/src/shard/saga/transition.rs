@@ -5,6 +5,7 @@ use super::{InvalidTransition, TransitionResult};
 use crate::containers::StorageSlot;
 use crate::shard::context::ApplyContext;
 use crate::state::orders::saga::{PaymentAttempt, PaymentStage, Saga};
+use crate::types::marks::PaymentMarks;
 use crate::types::saga::{PaymentTaskReport, ProviderResult};
 use crate::types::view::{PaymentError, ReservationStatus};
 use crate::types::{DurationMillis, IntentId};
@@ -20,7 +21,7 @@ impl ApplyContext<'_> {
         let attempt_number = report.attempt;
         let old_view = self.shard.reservation_view(reservation_slot);
         let old_event_count = self.reservation_event_count;
-        self.apply_provider_result(reservation_slot, attempt_number, &report.result)?;
+        self.apply_provider_result(reservation_slot, attempt_number, &report.result, &report.marks)?;
         if self.payment_attempt(reservation_slot, attempt_number)?.event_counter.pending_event().is_some() {
             self.change_payment_attempt(reservation_slot, attempt_number, |payment| {
                 payment.event_counter.mark_polled(report.last_seen_event)
@@ -39,6 +40,7 @@ impl ApplyContext<'_> {
         reservation_slot: StorageSlot,
         attempt_number: u8,
         result: &ProviderResult,
+        marks: &PaymentMarks,
     ) -> TransitionResult {
         match result {
             ProviderResult::Started => self.on_started(reservation_slot, attempt_number, None),
@@ -71,16 +73,16 @@ impl ApplyContext<'_> {
                 self.on_authorization_pending(reservation_slot, attempt_number, PaymentStage::Processing)
             }
             ProviderResult::Authorized { capture_before } => {
-                self.on_authorized(reservation_slot, attempt_number, *capture_before, None)
+                self.on_authorized(reservation_slot, attempt_number, *capture_before, None, marks)
             }
             ProviderResult::CardAuthorized { capture_before, card } => {
-                self.on_authorized(reservation_slot, attempt_number, *capture_before, Some(card))
+                self.on_authorized(reservation_slot, attempt_number, *capture_before, Some(card), marks)
             }
             ProviderResult::Cancelled => self.on_cancelled(reservation_slot, attempt_number),
-            ProviderResult::Captured => self.on_captured(reservation_slot, attempt_number, None),
+            ProviderResult::Captured => self.on_captured(reservation_slot, attempt_number, None, marks),
             ProviderResult::PartiallyCaptured(0) => Err(InvalidTransition),
             ProviderResult::PartiallyCaptured(amount) => {
-                self.on_captured(reservation_slot, attempt_number, Some(*amount))
+                self.on_captured(reservation_slot, attempt_number, Some(*amount), marks)
             }
             ProviderResult::CaptureFailed(code) => {
                 self.on_capture_failed(reservation_slot, attempt_number, code)
@@ -99,6 +101,7 @@ impl ApplyContext<'_> {
             | ProviderResult::RefundReduced(..)
             | ProviderResult::RefundUnknown(_)
             | ProviderResult::PaymentObserved(_)
+            | ProviderResult::PaidInTestMode(_)
             | ProviderResult::RefundUnchanged(_) => Err(InvalidTransition),
         }
     }

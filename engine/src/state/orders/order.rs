@@ -9,6 +9,7 @@ use crate::state::optional_fields::{LineRefunds, OptionalFields, SaleRecord};
 use crate::state::products::product::Product;
 use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::cart::{self, Line, LineTotals};
+use crate::types::marks::{OrderMarks, PaymentMarks};
 use crate::types::money::share;
 use crate::types::report::TaxTotal;
 use crate::types::view::{CaptureStatus, Dispute, OrderStatus, OrderView, OrderViewExtension};
@@ -21,6 +22,7 @@ use crate::types::{
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ProviderPayment {
     pub(crate) account: AccountName,
+    pub(crate) marks: PaymentMarks,
     pub(crate) intent: IntentId,
     /// The number of the payment attempt that was authorized.
     pub(crate) attempt_number: u8,
@@ -234,6 +236,29 @@ impl Order {
         self.paid_amount().saturating_sub(self.refunded_amount).saturating_sub(refunding)
     }
 
+    pub(crate) fn marks(&self, state_machine_version: u16) -> OrderMarks {
+        // A node of an older release could not decode a view with marks.
+        let is_active = Feature::OrderMarks.is_in(state_machine_version);
+        let Some(payment) = self.provider_payment.as_ref().filter(|_| is_active) else {
+            return OrderMarks::default();
+        };
+
+        let is_fully_refunding = payment.pending_refund_amount > 0
+            && self.refundable_amount() == 0
+            && !self.has_units_after_refunds();
+        OrderMarks {
+            is_test_mode: payment.marks.is_test_mode,
+            is_in_review: payment.marks.open_review.is_some(),
+            has_fraud_warning: payment.marks.has_fraud_warning,
+            // A cancelled sale has nothing to ship, so its refunds need not cause another event for each order.
+            is_refund_pending: is_fully_refunding && !self.is_sale_cancelled(),
+        }
+    }
+
+    fn is_sale_cancelled(&self) -> bool {
+        self.optional.history().is_some_and(|history| history.is_cancellation_announced)
+    }
+
     /// Returns whether the units went back on sale after a refund, but the bank later failed that refund. The
     /// buyer then has neither the goods nor the money. Returns `false` if the buyer got the money back
     /// through a dispute.
@@ -323,6 +348,7 @@ impl Order {
                     .line_refunds()
                     .map(|it| it.extension.written_off_units.clone())
                     .unwrap_or_default(),
+                marks: self.marks(state_machine_version),
             },
             price: self.price(),
             metadata: OmittedIfDefault(optional.metadata()),
@@ -339,9 +365,7 @@ impl Order {
             dispute: OmittedIfDefault(dispute.cloned().map(Box::new)),
             refunded_amount,
             code_set: AlsoOmitted(optional.history().and_then(|it| it.code_set.0.clone())),
-            is_sale_cancelled: OmittedIfDefault(
-                optional.history().is_some_and(|it| it.is_cancellation_announced),
-            ),
+            is_sale_cancelled: OmittedIfDefault(self.is_sale_cancelled()),
             created_at,
         }
     }
@@ -381,6 +405,10 @@ impl Order {
         let mixer = optional.mix_into(mixer).mix_text(payment_reference.as_deref());
         let mixer = sku.as_deref().map_or(mixer, |sku| mixer.mix_text(Some(sku)));
         let mixer = self.changes_at_provider().map_or(mixer, |changes| mixer.mix_encoded(changes));
+        let mixer = match provider_payment {
+            Some(payment) if payment.marks != PaymentMarks::default() => mixer.mix_encoded(&payment.marks),
+            _ => mixer,
+        };
 
         match provider_payment {
             None => mixer.finish(),

@@ -115,7 +115,11 @@ impl PreviousViews {
             });
             if before.as_ref() != Some(&view) {
                 let mut published = events.iter().rev().filter_map(|event| match &event.payload {
-                    EventPayload::Order(published) if published.id == id => Some(&**published),
+                    EventPayload::Order(published) | EventPayload::OrderCorrection(published)
+                        if published.id == id =>
+                    {
+                        Some(&**published)
+                    }
                     EventPayload::Return(published) if published.order.id == id => Some(&published.order),
                     EventPayload::Dispute(published) if published.order.id == id => Some(&published.order),
                     _ => None,

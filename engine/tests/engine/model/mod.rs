@@ -38,6 +38,7 @@ mod fixtures;
 mod gate_crowd;
 mod gates;
 mod late_payments;
+mod marks;
 mod payment_provider_commands;
 mod payment_syncs;
 mod reference;

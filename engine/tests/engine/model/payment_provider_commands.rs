@@ -78,7 +78,13 @@ pub(crate) fn build_task_report(
                 .map_or(ProviderResult::Unchanged, |&result| result.clone())
         }
     };
-    Command::ReportTask(PaymentTaskReport { reservation, attempt, last_seen_event, result })
+    Command::ReportTask(PaymentTaskReport {
+        reservation,
+        attempt,
+        marks: Default::default(),
+        last_seen_event,
+        result,
+    })
 }
 
 fn advances_payment(payment: &PaymentAttempt, result: &ProviderResult) -> bool {
@@ -158,6 +164,7 @@ pub(crate) fn build_refund_report(
     Command::ReportTask(PaymentTaskReport {
         reservation,
         attempt,
+        marks: Default::default(),
         last_seen_event: u64::from(result_index % 2),
         result,
     })

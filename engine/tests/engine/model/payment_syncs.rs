@@ -82,6 +82,7 @@ pub(crate) fn build_payment_changed(
     Command::PaymentChanged(Box::new(PaymentChanged {
         event: parse_valid(&format!("evt-{event_number}")),
         reservation,
+        marks: Default::default(),
         intent,
     }))
 }
@@ -120,6 +121,7 @@ pub(crate) fn build_sync_report(
     Command::ReportTask(PaymentTaskReport {
         reservation: order.map_or(reservation_id(0), |order| order.reservation),
         attempt,
+        marks: Default::default(),
         last_seen_event: order
             .map_or(0, |order| order.sync_request_count.saturating_sub(spec.late_sync_request_count)),
         result: ProviderResult::PaymentObserved(Box::new(payment)),

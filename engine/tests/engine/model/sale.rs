@@ -247,7 +247,13 @@ fn purchase(number: u64, quantity: u32, country: &str) -> Command {
 
 pub(super) fn report(number: u64, result: ProviderResult) -> Command {
     let reservation = reservation_id(number);
-    Command::ReportTask(PaymentTaskReport { reservation, attempt: 1, last_seen_event: u64::MAX, result })
+    Command::ReportTask(PaymentTaskReport {
+        reservation,
+        attempt: 1,
+        marks: Default::default(),
+        last_seen_event: u64::MAX,
+        result,
+    })
 }
 
 /// Authorizes a payment and, if that creates an order, captures it.

@@ -11,6 +11,7 @@ use engine::command::{
     Cancel, ChangeStock, Checkout, Confirm, ConfirmOptions, Pay, RecountOptions, Refund, RefundLines,
     Reserve, RestockOptions, ReturnUnits, StockChange,
 };
+use engine::marks::PaymentMarks;
 use engine::saga::{PaymentTaskReport, PaymentTaskStep, ProviderResult};
 use engine::sale::{Rates, SaleSettings, SetSale};
 use engine::view::{CaptureStatus, OrderStatus, OrderView, ReservationStatus, ReservationView};
@@ -112,6 +113,7 @@ fn features_keep_their_invariants_together() {
         "paid beside a shortfall",
         "paid offer",
         "refunded line",
+        "refunding cart",
         "restored order",
         "shortfall",
         "used code",
@@ -402,8 +404,14 @@ impl Run {
                 PaymentTaskStep::Refund { refund, .. } => ProviderResult::RefundSucceeded(refund),
                 _ => continue,
             };
-            let report =
-                PaymentTaskReport { reservation, attempt: task.attempt, last_seen_event: u64::MAX, result };
+            let marks = PaymentMarks { is_test_mode: true, ..PaymentMarks::default() };
+            let report = PaymentTaskReport {
+                reservation,
+                attempt: task.attempt,
+                marks,
+                last_seen_event: u64::MAX,
+                result,
+            };
             self.subject.send(Command::ReportTask(report)).expect("accepted");
         }
     }
@@ -509,6 +517,20 @@ impl Run {
         );
     }
 
+    fn check_marks(&mut self, order: &OrderView) {
+        let marks = order.extension.marks;
+        assert_eq!(marks.is_test_mode, order.capture != CaptureStatus::External, "{order:?}");
+
+        let announced = self.subject.events.iter().rev().find_map(|event| match &event.payload {
+            EventPayload::Order(it)
+            | EventPayload::OrderCorrection(it)
+            | EventPayload::SaleCancellation(it) => (it.id == order.id).then_some(it.extension.marks),
+            _ => None,
+        });
+        assert_eq!(announced, Some(marks), "{order:?}");
+        self.note("refunding cart", marks.is_refund_pending && order.lines().len() > 1);
+    }
+
     fn check_orders(&mut self) {
         let orders = self.orders();
         let mut tax_total = 0;
@@ -530,6 +552,7 @@ impl Run {
             assert_eq!(announcements.count(), usize::from(*order.is_sale_cancelled));
             assert_eq!(orders.iter().filter(|other| other.payment == order.payment).count(), 1);
             self.check_refunded_lines(order);
+            self.check_marks(order);
             self.note("late order", order.capture == CaptureStatus::External);
             let is_cart = order.lines().len() > 1;
             self.note("cancelled cart", is_cart && *order.is_sale_cancelled);

@@ -161,7 +161,7 @@ fn format_command(command: &Command) -> String {
             let restock = if refund.restock { " restock" } else { "" };
             format!("refund {amount} of {} as {}{restock}", order_name(refund.order), refund_name(refund.id))
         }
-        Command::ReportTask(PaymentTaskReport { reservation, attempt, last_seen_event, result }) => {
+        Command::ReportTask(PaymentTaskReport { reservation, attempt, last_seen_event, result, .. }) => {
             format!(
                 "report {} attempt {attempt} last seen event {last_seen_event}: {result:?}",
                 reservation_name(*reservation)

@@ -93,7 +93,7 @@ fn command_strategy() -> impl Strategy<Value = Command> {
         2 => order_id_strategy().prop_map(Command::SyncOrder),
         2 => (small_reservation_id_strategy(), 0..4_u8).prop_map(|(reservation, event)| {
             let (event, intent) = (parse_valid(&format!("evt-{event}")), parse_valid("pi-0"));
-            Command::PaymentChanged(Box::new(PaymentChanged { event, reservation, intent }))
+            Command::PaymentChanged(Box::new(PaymentChanged { event, reservation, marks: Default::default(), intent }))
         }),
         1 => (0..9_u64).prop_map(|time| Command::AdvanceProviderCursor(parse_valid("main"), UnixMillis(time))),
     ]
@@ -201,7 +201,13 @@ fn task_report_strategy() -> impl Strategy<Value = Command> {
     let attempt = prop_oneof![1 => Just(0), 12 => Just(1), 4 => Just(2), 1 => Just(3)];
     (small_reservation_id_strategy(), attempt, 0..4_u64, result).prop_map(
         |(reservation, attempt, last_seen_event, result)| {
-            Command::ReportTask(PaymentTaskReport { reservation, attempt, last_seen_event, result })
+            Command::ReportTask(PaymentTaskReport {
+                reservation,
+                attempt,
+                marks: Default::default(),
+                last_seen_event,
+                result,
+            })
         },
     )
 }

@@ -87,7 +87,13 @@ impl FakePaymentProvider {
             }
         };
         let PaymentTask { reservation, attempt, pending_event, .. } = *task;
-        PaymentTaskReport { reservation, attempt, last_seen_event: pending_event.unwrap_or(0), result }
+        PaymentTaskReport {
+            reservation,
+            attempt,
+            marks: Default::default(),
+            last_seen_event: pending_event.unwrap_or(0),
+            result,
+        }
     }
 
     /// Returns an intent's captured amount minus its refunds that have not failed.

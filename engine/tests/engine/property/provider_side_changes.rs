@@ -257,7 +257,12 @@ impl OrderSimulation {
         let (event, reservation, intent) =
             (parse_valid(&format!("evt-{index}")), reservation_id(1), parse_valid("pi-1"));
         let command = match self.payment_provider.events[index] {
-            None => Command::PaymentChanged(Box::new(PaymentChanged { event, reservation, intent })),
+            None => Command::PaymentChanged(Box::new(PaymentChanged {
+                event,
+                reservation,
+                marks: Default::default(),
+                intent,
+            })),
             refund => {
                 Command::ProviderEvent(ProviderEvent { event, reservation, intent: Some(intent), refund })
             }
@@ -314,7 +319,13 @@ impl OrderSimulation {
 }
 
 fn task_report(last_seen_event: u64, result: ProviderResult) -> PaymentTaskReport {
-    PaymentTaskReport { reservation: reservation_id(1), attempt: 1, last_seen_event, result }
+    PaymentTaskReport {
+        reservation: reservation_id(1),
+        attempt: 1,
+        marks: Default::default(),
+        last_seen_event,
+        result,
+    }
 }
 
 /// Returns the refunds that have not failed, sorted by amount.

@@ -5,6 +5,7 @@
 
 use engine::RefundId;
 use engine::command::{PaymentChanged, ProviderEvent};
+use engine::marks::PaymentMarks;
 use engine::saga::{ObservedPayment, ObservedRefund, PaymentTaskReport, ProviderResult};
 use engine::view::{Dispute, RefundStatus};
 
@@ -16,6 +17,7 @@ use crate::fixtures::{START_TIME, parse_valid};
 pub(crate) fn parse_task_report(words: &mut Tokenizer<'_>) -> PaymentTaskReport {
     let reservation = words.parse_reservation_id();
     let (mut attempt, mut last_seen_event, mut parsed_result) = (1, u64::MAX, None);
+    let mut marks = PaymentMarks::default();
     while let Some(word) = words.next_word() {
         match word {
             "try" => attempt = words.parse("a number"),
@@ -34,12 +36,22 @@ pub(crate) fn parse_task_report(words: &mut Tokenizer<'_>) -> PaymentTaskReport 
             }
             _ => match parse_provider_result(word, words) {
                 Some(result) => parsed_result = Some(result),
-                None => words.parse_option(word),
+                None => parse_mark_or_option(word, words, &mut marks),
             },
         }
     }
     let result = parsed_result.unwrap_or_else(|| words.panic_expected("a provider result"));
-    PaymentTaskReport { reservation, attempt, last_seen_event, result }
+    PaymentTaskReport { reservation, attempt, marks, last_seen_event, result }
+}
+
+fn parse_mark_or_option(word: &str, words: &mut Tokenizer<'_>, marks: &mut PaymentMarks) {
+    match word {
+        "test-mode" => marks.is_test_mode = true,
+        "review" => marks.open_review = Some([words.parse("a number"); 4]),
+        "closed-review" => marks.closed_review = Some([words.parse("a number"); 4]),
+        "fraud-warning" => marks.has_fraud_warning = true,
+        _ => words.parse_option(word),
+    }
 }
 
 fn parse_provider_result(word: &str, words: &mut Tokenizer<'_>) -> Option<ProviderResult> {
@@ -74,6 +86,7 @@ fn parse_provider_result(word: &str, words: &mut Tokenizer<'_>) -> Option<Provid
         "timed-out" => ProviderResult::TimedOut,
         "captured-only" => ProviderResult::PartiallyCaptured(words.parse_amount()),
         "refund-reduced" => ProviderResult::RefundReduced(words.parse_refund_id(), words.parse_amount()),
+        "paid-in-test-mode" => ProviderResult::PaidInTestMode(words.parse_order_id()),
         "synced" => ProviderResult::PaymentObserved(Box::new(ObservedPayment {
             order: words.parse_order_id(),
             captured_amount: words.parse_amount(),
@@ -111,13 +124,18 @@ fn parse_dispute(amount: u64, words: &mut Tokenizer<'_>) -> Dispute {
     }
 }
 
-/// Parses the ids of a reservation, a payment intent and an event, such as `r1 pi-1 evt-1`.
+/// Parses the ids of a reservation, a payment intent and an event, such as `r1 pi-1 evt-1`, and any marks.
 pub(crate) fn parse_payment_changed(words: &mut Tokenizer<'_>) -> PaymentChanged {
-    PaymentChanged {
+    let mut changed = PaymentChanged {
         reservation: words.parse_reservation_id(),
         intent: words.parse("an intent"),
         event: words.parse("an event"),
+        marks: PaymentMarks::default(),
+    };
+    while let Some(word) = words.next_word() {
+        parse_mark_or_option(word, words, &mut changed.marks);
     }
+    changed
 }
 
 pub(crate) fn parse_provider_event(words: &mut Tokenizer<'_>) -> ProviderEvent {

@@ -368,6 +368,10 @@ pub(crate) fn format_order(view: &OrderView) -> String {
     if view.refunded_amount > 0 {
         text.push_str(&format!(", {} refunded", format_amount(view.refunded_amount)));
     }
+    // The other reasons follow from what is printed above.
+    if view.extension.marks != Default::default() {
+        text.push_str(&format!(", do not ship {:?}", view.do_not_ship()));
+    }
     text += &format_optional(", reference ", view.reference.as_ref());
     text + &format_sku_and_metadata(view.sku.as_deref(), &view.metadata)
 }

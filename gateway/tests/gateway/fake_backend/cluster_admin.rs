@@ -39,6 +39,7 @@ impl ClusterAdmin for FakeBackend {
             scheduled_backups: false,
             auto_heal: false,
             payment_provider: Some(false),
+            test_mode: false,
             open_buyers_exposed: false,
             paused: false,
             paused_shards: Vec::new(),

@@ -6,7 +6,9 @@ use async_trait::async_trait;
 use axum::body::Bytes;
 use engine::saga::{PaymentParams, PaymentTaskReport, ProviderResult};
 use engine::{AccountName, AmountLimits, BuyerId, Command, Currency, Proposal, ReservationId};
-use gateway::backend_api::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
+use gateway::backend_api::{
+    PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome, StartedPayment,
+};
 
 use super::{FakeBackend, Fault};
 
@@ -55,6 +57,13 @@ impl PaymentProvider for FakeBackend {
         }
     }
 
+    /// This backend is a cluster of one node.
+    async fn announce_payment(&self, _payment: StartedPayment) {}
+
+    async fn next_announced_payment(&self) -> StartedPayment {
+        std::future::pending().await
+    }
+
     async fn receive_webhook(
         &self,
         signature: &str,
@@ -93,8 +102,13 @@ impl FakeBackend {
         // The shard numbers its requests to re-read a payment from the provider, and `PaymentObserved` is the result
         // of such a read. `u64::MAX` marks all of these requests as answered.
         let last_seen_event = if matches!(result, ProviderResult::PaymentObserved(_)) { u64::MAX } else { 0 };
-        let command =
-            Command::ReportTask(PaymentTaskReport { reservation, attempt: 1, last_seen_event, result });
+        let command = Command::ReportTask(PaymentTaskReport {
+            reservation,
+            attempt: 1,
+            marks: Default::default(),
+            last_seen_event,
+            result,
+        });
         self.apply(reservation.shard(), vec![Proposal::new(command)]);
     }
 }

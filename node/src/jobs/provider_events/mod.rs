@@ -1,11 +1,13 @@
 //! Records each event from the payment provider in the Raft log of the shard that owns the payment. Events
-//! arrive by webhook. In case a webhook is lost, [`EventPoller`] also polls for refund and dispute events.
+//! arrive by webhook. In case a webhook is lost, [`EventPoller`] also polls for those that change an order.
 //!
-//! Duplicates are harmless: an event only makes the shard's leader fetch the payment's current state.
+//! Duplicates are harmless: an event makes the shard's leader fetch the payment's current state, and adds only
+//! marks whose order does not matter.
 
 mod poller;
 
 use engine::command::{PaymentChanged, ProviderEvent};
+use engine::marks::PaymentMarks;
 use engine::{AccountName, Command, CommandResult, Feature, IntentId, ReservationId};
 use payment::Provider;
 use payment::client::{CallOutcome, ProviderCall, ProviderObject};
@@ -21,7 +23,7 @@ use crate::replica::shard::request::ShardOp;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventOutcome {
     Recorded,
-    /// A refund or dispute was recorded for a payment that has no order. The order may still be created.
+    /// An event for an order was recorded for a payment that has none. The order may still be created.
     RecordedWithoutOrder,
     /// The event is not about a payment of this cluster.
     UnknownPayment,
@@ -54,8 +56,8 @@ pub async fn record_event(
 
     let is_about_intent = event.kind == ProviderEventKind::Intent;
     let reservation = match (event.reservation, &event.intent) {
-        // Disputes, and refunds made in the provider's dashboard, carry no reservation id. Read the id from
-        // the metadata of their payment intent.
+        // Disputes, Radar's objects and refunds made in the provider's dashboard carry no reservation id. Read the
+        // id from the metadata of their payment intent.
         (None, Some(intent)) if !is_about_intent => {
             let lookup = find_reservation(provider, event.account.as_ref(), intent);
             timeout_at(deadline, lookup).await.unwrap_or(Err(RecordEventError::IntentLookupFailed))?
@@ -66,6 +68,13 @@ pub async fn record_event(
         debug!(event = %event.id, "provider event does not reference a reservation of this cluster");
         return Ok(EventOutcome::UnknownPayment);
     };
+
+    // Older rules have no marks. A sync after the upgrade finds what this event says.
+    let marks = event.kind.marks();
+    if marks != PaymentMarks::default() && !orders.replicas.has(Feature::OrderMarks, reservation.shard()) {
+        warn!(%reservation, "a review or fraud warning is not recorded; run `flashsale order sync` after the upgrade");
+        return Ok(EventOutcome::Ignored);
+    }
 
     let submit_command = async |command| match orders
         .request_with_archive(reservation.shard(), ShardOp::Command(command, None), None, deadline)
@@ -89,14 +98,14 @@ pub async fn record_event(
         return Ok(EventOutcome::Recorded);
     }
 
-    // Record a refund or dispute on its order. Skip this step while the shard still runs version 1 of its
+    // Record the event on its order. Skip this step while the shard still runs version 1 of its
     // state machine, which has no `PaymentChanged` command. `EventPoller` finds the event after the upgrade.
     if let Some(intent) = event
         .intent
         .clone()
         .filter(|_| !is_about_intent && orders.replicas.has(Feature::PaymentSync, reservation.shard()))
     {
-        let changed = PaymentChanged { event: event.id.clone(), reservation, intent };
+        let changed = PaymentChanged { event: event.id.clone(), reservation, marks, intent };
         if submit_command(Command::PaymentChanged(Box::new(changed))).await? {
             return Ok(EventOutcome::Recorded);
         }

@@ -1,5 +1,5 @@
-//! Polls the payment provider for refund and dispute events, so that orders are updated even if no webhook
-//! arrives.
+//! Polls the payment provider for refund, dispute and Radar events, so that orders are updated even if no
+//! webhook arrives.
 //!
 //! The leader of shard 0 polls every merchant account at the provider, on behalf of the whole cluster. A poll
 //! lists 100 events per call. If a new event lacks a reservation id, the poll reads the id from the event's

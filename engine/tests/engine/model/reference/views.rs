@@ -3,8 +3,10 @@
 //! The model always reports `Stock::version` as 0. The API promises only that the version increases, so there
 //! is no exact value to expect.
 
+use engine::marks::OrderMarks;
 use engine::view::{
-    CaptureStatus, OrderView, PaymentView, ProductView, RefundView, ReservationStatus, ReservationView,
+    CaptureStatus, OrderView, OrderViewExtension, PaymentView, ProductView, RefundStatus, RefundView,
+    ReservationStatus, ReservationView,
 };
 use engine::{OmittedIfDefault, OrderId, PaymentReference, ProductId, RefundId, ReservationId, Stock};
 
@@ -81,6 +83,9 @@ impl ModelShard {
                 (Some(PaymentReference::from(intent)), *capture)
             }
         };
+        let is_refund_pending = self.is_state_machine_v7
+            && self.refundable_amount(id) == 0
+            && self.refunds.values().any(|it| it.order == id && it.status == RefundStatus::Pending);
         OrderView {
             id,
             reservation: order.reservation,
@@ -91,7 +96,10 @@ impl ModelShard {
             tax: Default::default(),
             withdrawal_requested_at: Default::default(),
             refunded_units: Default::default(),
-            extension: Default::default(),
+            extension: OrderViewExtension {
+                marks: OrderMarks { is_refund_pending, ..OrderMarks::default() },
+                ..OrderViewExtension::default()
+            },
             code_set: Default::default(),
             is_sale_cancelled: Default::default(),
             quantity: order.quantity,
