@@ -93,6 +93,18 @@ groups:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of payment attempts are failing"
           runbook: docs/operate/alerts.md#failing-payments
 
+      - alert: FlashsaleManyDeclines
+        # The long window catches a card tester who is too slow for FlashsalePaymentsFail.
+        expr: >
+          sum by (job) (increase(flashsale_payment_declines_total[30m])) >= 30
+          and sum by (job) (increase(flashsale_payment_declines_total[30m]))
+            > 0.25 * sum by (job) (increase(flashsale_payment_calls_total{endpoint="confirm_intent",result=~"done|requires_action|declined"}[30m]))
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value | humanize }} payments were declined in 30 minutes, possibly by card testing"
+          runbook: docs/operate/alerts.md#many-declines
+
       - alert: FlashsalePaymentAlarm
         expr: max by (job, shard, kind) (flashsale_payment_alarms) > 0
         for: 15m

@@ -188,6 +188,23 @@ tests:
               summary: "flashsale-key: 100% of payment attempts are failing"
               runbook: docs/operate/alerts.md#failing-payments
 
+  - name: slow card testing fires; the declines of a large sale or of a few buyers do not
+    interval: 1m
+    input_series:
+      - { series: 'flashsale_payment_declines_total{job="flashsale", instance="a"}', values: '0+1x40' }
+      - { series: 'flashsale_payment_declines_total{job="flashsale", instance="b"}', values: '0+1x40' }
+      - { series: 'flashsale_payment_calls_total{job="flashsale", instance="a", endpoint="confirm_intent", result="declined"}', values: '0+2x40' }
+      - { series: 'flashsale_payment_declines_total{job="flashsale-large", instance="a"}', values: '0+50x40' }
+      - { series: 'flashsale_payment_calls_total{job="flashsale-large", instance="a", endpoint="confirm_intent", result="declined"}', values: '0+50x40' }
+      - { series: 'flashsale_payment_calls_total{job="flashsale-large", instance="a", endpoint="confirm_intent", result="done"}', values: '0+450x40' }
+      - { series: 'flashsale_payment_declines_total{job="flashsale-small", instance="a"}', values: '0x20 9x20' }
+      - { series: 'flashsale_payment_calls_total{job="flashsale-small", instance="a", endpoint="confirm_intent", result="declined"}', values: '0x20 9x20' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 35m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleManyDeclines", alertstate="firing", job="flashsale", severity="warning"}', value: 1 }
+
   - name: payments are created but every card is declined
     interval: 15s
     input_series:
