@@ -16,6 +16,7 @@ use crate::gates::local::LocalGates;
 use crate::gates::sync;
 use crate::handler::bot_challenge::ChallengeEnforcer;
 use crate::handler::context::{DrainFlag, HandlerContext, HandlerState};
+use crate::handler::decline_tracker::DeclineTracker;
 use crate::handler::download::Downloads;
 use crate::handler::group_status_cache::GroupStatusCache;
 use crate::handler::route_table::RouteSet;
@@ -52,6 +53,7 @@ impl Gateway {
         let api_tokens = config.api_tokens.for_cluster(&config.cluster_name);
         let wrong_code_limit =
             config.limiter_config.wrong_codes.map(|rate| WrongCodeLimit::new(rate, &metrics));
+        let decline_tracker = config.limiter_config.declines.map(|rate| DeclineTracker::new(rate, &metrics));
         let limiter = Arc::new(Limiter::new(
             config.limiter_config,
             config.challenges.suspicious_rate,
@@ -74,6 +76,7 @@ impl Gateway {
             is_tls: config.connection_config.tls.is_some(),
             limiter,
             wrong_code_limit,
+            decline_tracker,
             batch_capacity: BatchCapacity::new(config.in_flight_max, config.memory_limit_bytes, &metrics),
             challenge_enforcer: ChallengeEnforcer::new(config.challenges, metrics.clone()),
             sign_in_limit: config
@@ -132,7 +135,7 @@ impl Gateway {
     }
 
     /// Keeps this node's copies of the shards' state current, until the future is dropped. Without it, no gate's pass
-    /// is renewed or ends.
+    /// is renewed or ends, and the limit on declines learns no payment's outcome.
     pub fn follow_shards(&self) -> BoxFuture<'static, ()> {
         let context = self.context.clone();
         let gates = Arc::clone(&self.gates);
@@ -149,7 +152,12 @@ impl Gateway {
                     tokio::time::sleep(COPY_INTERVAL).await;
                 }
             };
-            tokio::join!(sync::follow_gates(&context, &gates), storefront, staff_tokens);
+            tokio::join!(
+                sync::follow_gates(&context, &gates),
+                storefront,
+                staff_tokens,
+                context.follow_payments()
+            );
         })
     }
 

@@ -127,6 +127,8 @@ struct GatewayLimits {
     #[serde(deserialize_with = "rate")]
     wrong_codes: Option<Rate>,
     #[serde(deserialize_with = "rate")]
+    declines: Option<Rate>,
+    #[serde(deserialize_with = "rate")]
     global: Option<Rate>,
     #[serde(deserialize_with = "number::<_, _, 1, 1_000_000>")]
     connections_per_ip: usize,
@@ -152,6 +154,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
         per_ip,
         per_buyer,
         wrong_codes,
+        declines,
         global,
         connections_per_ip,
         queue_delay,
@@ -189,6 +192,7 @@ pub(super) fn read(settings: &RawSettings) -> Result<LimitsConfig, Error> {
             per_ip,
             per_buyer,
             wrong_codes,
+            declines,
             global,
             connections_per_ip,
             exempt_networks,

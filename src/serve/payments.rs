@@ -7,8 +7,11 @@ use std::time::Instant;
 use async_trait::async_trait;
 use bytes::Bytes;
 use engine::{AccountName, AmountLimits, BuyerId, Currency};
-use gateway::backend_api::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
+use gateway::backend_api::{
+    Payer, PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome, StartedPayment,
+};
 use node::Node;
+use node::cluster::payment_announcements::PaymentAnnouncement;
 use node::jobs::payments::ProviderHandle;
 use node::jobs::provider_events::{self, EventOutcome};
 use tracing::debug;
@@ -38,6 +41,16 @@ impl PaymentProvider for NodePaymentProvider {
 
     fn amount_limits(&self, currency: Currency) -> Option<AmountLimits> {
         payment::amount_limits(currency)
+    }
+
+    async fn announce_payment(&self, payment: StartedPayment) {
+        let StartedPayment { payer: Payer { buyer, client_ip }, attempt } = payment;
+        PaymentAnnouncement { buyer, client_ip, attempt }.send(&self.node.peers).await;
+    }
+
+    async fn next_announced_payment(&self) -> StartedPayment {
+        let PaymentAnnouncement { buyer, client_ip, attempt } = self.node.payment_announcements.next().await;
+        StartedPayment { payer: Payer { buyer, client_ip }, attempt }
     }
 
     async fn receive_webhook(

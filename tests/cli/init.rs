@@ -42,6 +42,7 @@ fn caddy_runs_as_a_service_passes_addresses_on_and_closes_idle_connections_first
     let env: Vec<_> = secrets.lines().filter_map(|line| line.strip_suffix('\'')?.split_once("='")).collect();
     let config = dir.path().join("cluster.toml");
     let report = run_flashsale(&["config", "check", "--config", path_str(&config)], &env).stdout;
+    assert!(report.lines().any(|line| line.contains("declines") && line.contains("10/h")), "{report}");
     let line = report.lines().find(|line| line.contains("idle_timeout")).expect(&report);
     let idle_timeout =
         line.split([' ', '"']).find_map(|word| humantime::parse_duration(word).ok()).expect(line);

@@ -19,7 +19,9 @@ pub use cluster_admin::{
 pub use engine::{CommandResult, SubmitError};
 pub use event_sinks::{ReplayError, ReplayFrom, SinkAdmin};
 pub use ids::assign_ids;
-pub use payments::{PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome};
+pub use payments::{
+    PaymentAccount, PaymentProvider, ProviderWebhookError, ProviderWebhookOutcome, StartedPayment,
+};
 pub use product_imports::{
     ImportError, ImportOptions, ImportPlanner, ImportRefusal, ImportTarget, ProductPages,
 };
@@ -36,3 +38,4 @@ pub use stats::{
 };
 
 pub use crate::http::captcha_verifier::{CaptchaVerdictFuture, CaptchaVerifier};
+pub use crate::http::limits::Payer;

@@ -5,7 +5,9 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use engine::{AccountName, AmountLimits, BuyerId, Currency};
+use engine::{AccountName, AmountLimits, BuyerId, Currency, ReservationId};
+
+use crate::http::limits::Payer;
 
 /// The backend's integration with a payment provider such as Stripe. A backend without a provider implements
 /// it too, and returns `false` from [`Self::is_configured`].
@@ -34,6 +36,19 @@ pub trait PaymentProvider: Send + Sync + 'static {
         body: Bytes,
         deadline: Instant,
     ) -> Result<ProviderWebhookOutcome, ProviderWebhookError>;
+
+    /// Tells the other nodes of a payment, for their limit on declines. Gives up soon on those that do not respond.
+    async fn announce_payment(&self, payment: StartedPayment);
+
+    /// Waits for a payment that another node has announced.
+    async fn next_announced_payment(&self) -> StartedPayment;
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StartedPayment {
+    pub payer: Payer,
+    /// The reservation and the number of its payment attempt, or `None` if the request ended without a result.
+    pub attempt: Option<(ReservationId, u8)>,
 }
 
 /// The public details of a payment provider account.

@@ -20,6 +20,7 @@ use tokio::sync::Semaphore;
 use super::api_request::ApiRequest;
 use super::api_version::ApiVersion;
 use super::bot_challenge::ChallengeEnforcer;
+use super::decline_tracker::DeclineTracker;
 use super::download::Downloads;
 use super::group_status_cache::GroupStatusCache;
 use super::operator_change;
@@ -59,6 +60,7 @@ pub(crate) struct HandlerState {
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) sign_in_limit: Option<SignInLimit>,
     pub(crate) wrong_code_limit: Option<WrongCodeLimit>,
+    pub(crate) decline_tracker: Option<DeclineTracker>,
     pub(crate) batch_capacity: BatchCapacity,
     pub(crate) challenge_enforcer: ChallengeEnforcer,
     pub(crate) metrics: Metrics,
@@ -392,11 +394,11 @@ impl HandlerContext {
     }
 
     pub(crate) fn stream_url_signer(&self, credential: Credential) -> StreamUrlSigner<'_> {
-        self.stream_ticket_keys.url_signer(
-            time::now(),
-            credential,
-            self.has(Feature::RevocableStreamTickets, ShardId(0)),
-        )
+        let is_revocable = self.has(Feature::RevocableStreamTickets, ShardId(0));
+        let mut signer = self.stream_ticket_keys.url_signer(time::now(), credential, is_revocable);
+        let is_shop = matches!(credential, Credential::ApiToken(_) | Credential::Session(..));
+        signer.hides_fraud_codes = self.decline_tracker.is_some() && !is_shop;
+        signer
     }
 
     /// Returns the credential of a request that was authorized by its headers.

@@ -5,6 +5,7 @@ pub(crate) mod api_request;
 pub(crate) mod api_version;
 pub(crate) mod bot_challenge;
 pub(crate) mod context;
+pub(crate) mod decline_tracker;
 mod docs;
 pub(crate) mod download;
 pub(crate) mod etag_precondition;

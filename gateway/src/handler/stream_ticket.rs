@@ -105,7 +105,7 @@ impl StreamTicketKeys {
         // Nodes of earlier releases refuse a ticket that is bound to a credential.
         let (credential, flags) =
             if is_revocable { (credential, SIPHASH_FLAG) } else { (Credential::Irrevocable, 0) };
-        StreamUrlSigner { keys: Some(self), now, credential, flags }
+        StreamUrlSigner { keys: Some(self), now, credential, flags, hides_fraud_codes: false }
     }
 
     /// Issues a ticket for reconnecting to a stream.
@@ -225,12 +225,20 @@ pub(crate) struct StreamUrlSigner<'a> {
     now: UnixMillis,
     credential: Credential,
     flags: u8,
+    /// Whether the caller must not read decline codes that suggest fraud. It is here because no reservation is
+    /// rendered without its caller's signer, so no route can forget it.
+    pub(crate) hides_fraud_codes: bool,
 }
 
 impl StreamUrlSigner<'_> {
     /// Signer that produces no URLs.
-    pub(crate) const NONE: StreamUrlSigner<'static> =
-        StreamUrlSigner { keys: None, now: UnixMillis(0), credential: Credential::Irrevocable, flags: 0 };
+    pub(crate) const NONE: StreamUrlSigner<'static> = StreamUrlSigner {
+        keys: None,
+        now: UnixMillis(0),
+        credential: Credential::Irrevocable,
+        flags: 0,
+        hides_fraud_codes: false,
+    };
 
     /// Signs as of another time.
     pub(crate) fn at(&self, now: UnixMillis) -> Self {

@@ -121,7 +121,7 @@ impl<'a> ReservationJson<'a> {
             expires_at: Timestamp(expires_at),
             order_id: order.as_ref().map(SerializeAsString),
             stream_url: signer.reservation_url(reservation, audience),
-            payment: payment_json(reservation, audience),
+            payment: payment_json(reservation, audience, signer.hides_fraud_codes),
             metadata: MetadataJson(metadata),
             charges: charges.as_deref().map(|lines| ChargeJson::from_lines(lines, *tax)),
             included_tax_amount: tax.and_then(|tax| tax.included()),
@@ -183,9 +183,15 @@ fn after<'j>(json: &'j mut Vec<u8>, key: &str) -> &'j mut Vec<u8> {
 }
 
 /// Returns the reservation's most recent payment attempt, if any.
-fn payment_json(reservation: &ReservationView, audience: ResponseAudience) -> Option<PaymentJson> {
+fn payment_json(
+    reservation: &ReservationView,
+    audience: ResponseAudience,
+    hides_fraud_codes: bool,
+) -> Option<PaymentJson> {
     match &reservation.payment {
-        Some(payment) => Some(provider_payment_json(payment, reservation.price.amount, audience)),
+        Some(payment) => {
+            Some(provider_payment_json(payment, reservation.price.amount, audience, hides_fraud_codes))
+        }
         None => (reservation.status == ReservationStatus::Paying).then(|| external_payment_json(reservation)),
     }
 }
@@ -194,13 +200,14 @@ fn provider_payment_json(
     payment: &PaymentView,
     reservation_total: u64,
     audience: ResponseAudience,
+    hides_fraud_codes: bool,
 ) -> PaymentJson {
     PaymentJson {
         status: payment.status.into(),
         attempt: payment.attempt,
         pay_by: time_text(payment.pay_by),
         next_action: payment.next_action.as_deref().and_then(|action| visible_next_action(action, audience)),
-        error: payment.error.as_ref().map(payment_error_json),
+        error: payment.error.as_ref().map(|error| payment_error_json(error, hides_fraud_codes)),
         amount: payment.amount.unwrap_or(reservation_total),
     }
 }
@@ -215,7 +222,7 @@ fn visible_next_action(action: &str, audience: ResponseAudience) -> Option<Value
     })
 }
 
-fn payment_error_json(error: &PaymentError) -> PaymentErrorJson {
+fn payment_error_json(error: &PaymentError, hides_fraud_codes: bool) -> PaymentErrorJson {
     let (code, decline_code) = match error {
         PaymentError::Declined(decline) => (ErrorCode::PaymentDeclined, Some(&**decline)),
         // The provider's error code is only logged, not returned, because it concerns the merchant's account
@@ -225,7 +232,18 @@ fn payment_error_json(error: &PaymentError) -> PaymentErrorJson {
         PaymentError::Cancelled => (ErrorCode::PaymentCancelled, None),
         PaymentError::CaptureFailed(decline) => (ErrorCode::CaptureFailed, Some(&**decline)),
     };
+    let decline_code = if hides_fraud_codes { decline_code.map(code_for_buyer) } else { decline_code };
     PaymentErrorJson { code: code.as_str().to_string(), decline_code: decline_code.map(String::from) }
+}
+
+/// Replaces the codes that <https://docs.stripe.com/declines/codes> says not to report to the customer. They would tell a
+/// card tester which cards are known to be stolen.
+fn code_for_buyer(decline_code: &str) -> &str {
+    match decline_code {
+        "fraudulent" | "lost_card" | "merchant_blacklist" | "stolen_card" => "generic_decline",
+        "lost_or_stolen_card" => "partner_generic_decline",
+        code => code,
+    }
 }
 
 /// Returns placeholder values for a payment that the merchant collects outside this server.

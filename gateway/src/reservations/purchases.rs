@@ -18,6 +18,7 @@ use crate::handler::bot_challenge::ChallengeScope;
 use crate::handler::context::{CommandOutput, HandlerContext};
 use crate::handler::route_table::{RouteCategory, RouteTable};
 use crate::http::idempotency::IdempotencyKey;
+use crate::http::limits::Payer;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
 
@@ -94,7 +95,15 @@ async fn submit_purchase(
     let mut attempt =
         ReservationAttempt { shard: admission.shard, product, buyer, fields: reservation_fields, kind };
     attempt.trust_email_from_shop(context, || shop_role(context, &request.headers).is_some());
-    submit_attempt(context, attempt, key, request.client_ip, request.deadline).await
+    let ApiRequest { client_ip, deadline, .. } = *request;
+    if context.decline_tracker.is_none() || !matches!(attempt.kind, AttemptKind::Payment(_)) {
+        return submit_attempt(context, attempt, key, client_ip, deadline).await;
+    }
+
+    let payer = Payer { buyer: attempt.buyer.clone(), client_ip };
+    // Boxed so that it does not enlarge the future of every purchase.
+    Box::pin(context.submit_payment(payer, || submit_attempt(context, attempt, key, client_ip, deadline)))
+        .await
 }
 
 /// Decides whether the purchase starts a payment. The card is ignored if the product needs no payment or no

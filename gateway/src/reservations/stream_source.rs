@@ -27,6 +27,9 @@ pub(crate) struct ReservationEventSource {
     change_notifications: Subscription<ReservationId, ()>,
     permission: ReadPermission,
     credential: Credential,
+    /// Whether a ticket opened the stream. A shop's backend passes stream URLs on to buyers, so the reader may be a
+    /// buyer whatever the credential is.
+    has_ticket: bool,
     latest_view: Box<ReservationView>,
     needs_reread: bool,
 }
@@ -38,6 +41,7 @@ impl ReservationEventSource {
         id: ReservationId,
         permission: ReadPermission,
         credential: Credential,
+        has_ticket: bool,
         deadline: Instant,
     ) -> Result<ReservationEventSource, Problem> {
         // Subscribe before reading, so that a change during the read is not missed.
@@ -48,6 +52,7 @@ impl ReservationEventSource {
             change_notifications,
             permission,
             credential,
+            has_ticket,
             latest_view,
             needs_reread: false,
         })
@@ -55,11 +60,9 @@ impl ReservationEventSource {
 
     /// Encodes the most recently read state as an event.
     pub(crate) fn latest_event(&self) -> Bytes {
-        let json = ReservationJson::new(
-            &self.latest_view,
-            self.permission.audience,
-            &self.context.stream_url_signer(self.credential),
-        );
+        let mut signer = self.context.stream_url_signer(self.credential);
+        signer.hides_fraud_codes |= self.has_ticket && self.context.decline_tracker.is_some();
+        let json = ReservationJson::new(&self.latest_view, self.permission.audience, &signer);
         let event = encode_event(StreamKind::Reservation.as_str(), &json);
         if self.latest_view.status.is_live() { event } else { mark_as_final_event(&event) }
     }

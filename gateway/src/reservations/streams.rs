@@ -61,8 +61,15 @@ pub(super) async fn stream_reservation(
     };
     context.check_shard_exists(id.shard())?;
     let credential = grant.map_or_else(|| context.credential(&request), |grant| grant.credential);
-    let event_source =
-        ReservationEventSource::open(&context, id, read_permission, credential, request.deadline).await?;
+    let event_source = ReservationEventSource::open(
+        &context,
+        id,
+        read_permission,
+        credential,
+        grant.is_some(),
+        request.deadline,
+    )
+    .await?;
     let resume_ticket =
         grant.and_then(|grant| context.stream_ticket_keys.issue_resume_ticket(subject, grant));
     let first_event = event_source.latest_event();

@@ -14,6 +14,7 @@ mod bad_input;
 mod batch_reservations;
 mod bot_challenges;
 mod buyer_erasure;
+mod card_testing;
 mod carts_quotas_and_codes;
 mod catalog;
 mod client;

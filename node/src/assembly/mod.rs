@@ -31,6 +31,7 @@ use crate::cluster::healing::messages::DataLoss;
 use crate::cluster::health::Health;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::memory_shortage::MemoryRoom;
+use crate::cluster::payment_announcements::PaymentAnnouncements;
 use crate::cluster::reservation_attempt_counts::AttemptCountsReader;
 use crate::cluster::view::ClusterView;
 use crate::jobs::delivery::Delivery;
@@ -77,6 +78,7 @@ pub struct Node {
     pub file_repair: FileRepair,
     pub memory_room: MemoryRoom,
     pub attempt_counts: AttemptCountsReader,
+    pub payment_announcements: PaymentAnnouncements,
     pub remote_cache: RemoteShardCache,
     pub remote_reads: RemoteReadState,
     pub events: EventReader,

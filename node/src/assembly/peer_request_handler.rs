@@ -45,6 +45,7 @@ use crate::cluster::membership::state_machine_upgrade::StateMachineVersionCall;
 use crate::cluster::membership::status::NodeStatusCall;
 use crate::cluster::membership::{replace, replica_change};
 use crate::cluster::memory_shortage::{MemoryRoom, MemoryShortageCall};
+use crate::cluster::payment_announcements::{PaymentAnnouncementCall, PaymentAnnouncements};
 use crate::cluster::reservation_attempt_counts::{AttemptCountsCall, AttemptCountsReader};
 use crate::cluster::view::ClusterView;
 use crate::cluster::view::peer_polling::PollClusterViewCall;
@@ -89,6 +90,7 @@ pub(crate) struct NodePeerRequestHandler {
     pub(crate) stock_lanes: LanesHandle,
     pub(crate) delivery: Delivery,
     pub(crate) attempt_counts: AttemptCountsReader,
+    pub(crate) payment_announcements: PaymentAnnouncements,
     pub(crate) remote_reads: RemoteReadState,
     pub(crate) memory_room: MemoryRoom,
     pub(crate) silent_leaders: SilentLeaders,
@@ -179,6 +181,7 @@ impl NodePeerRequestHandler {
             }
             RequestLaneStockCall::KIND => self.stock_lanes.handle_call(&body).await,
             AttemptCountsCall::KIND => self.attempt_counts.handle_call(),
+            PaymentAnnouncementCall::KIND => self.payment_announcements.handle_call(&body),
             MemoryShortageCall::KIND => self.memory_room.handle_call(&self.replicas, &body),
             ReplacementHistoryCall::KIND => {
                 let update = ReplacementHistoryCall::request(&body)?;

@@ -30,6 +30,7 @@ use crate::cluster::health::Health;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::membership::{bootstrap, eviction, state_machine_upgrade};
 use crate::cluster::memory_shortage;
+use crate::cluster::payment_announcements::PaymentAnnouncements;
 use crate::cluster::replica_lifecycle::ReplicaLifecycle;
 use crate::cluster::reservation_attempt_counts::AttemptCountsReader;
 use crate::cluster::view::ClusterView;
@@ -141,6 +142,7 @@ impl Node {
             .map_err(Error::InvalidShardState)?;
 
         let attempt_counts = AttemptCountsReader::default();
+        let payment_announcements = PaymentAnnouncements::new();
         let memory_room = memory_shortage::MemoryRoom::unlimited();
         let product_cache = Arc::new(ProductCache::default());
         let (stock_lanes, lane_requests) = LanesHandle::new();
@@ -292,6 +294,7 @@ impl Node {
             stock_lanes: stock_lanes.clone(),
             delivery: delivery.clone(),
             attempt_counts: attempt_counts.clone(),
+            payment_announcements: payment_announcements.clone(),
             remote_reads: remote_reads.clone(),
             memory_room: memory_room.clone(),
             silent_leaders: silent_leaders.clone(),
@@ -327,6 +330,7 @@ impl Node {
             archive,
             delivery,
             attempt_counts,
+            payment_announcements,
             remote_reads,
             memory_room,
             randomness_beacon,

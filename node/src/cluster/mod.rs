@@ -10,6 +10,7 @@ pub(crate) mod log_doubt;
 pub(crate) mod log_time;
 pub(crate) mod membership;
 pub(crate) mod memory_shortage;
+pub mod payment_announcements;
 pub(crate) mod replica_lifecycle;
 pub mod reservation_attempt_counts;
 pub(crate) mod view;

@@ -63,6 +63,8 @@ fn write_payment_metrics(writer: &mut MetricWriter<'_, '_>, worker: &PaymentWork
     let reports = reports.map(|(result, count)| ([("result", result)], count));
     let help = "Results from the payment provider, by whether they were recorded in the log";
     writer.write_labeled_counter("flashsale_payment_reports", help, reports)?;
+    let help = "Payment attempts that the bank or the provider declined because of the buyer's card or input";
+    writer.write_counter("flashsale_payment_declines", help, saga_stats.decline_count)?;
     let help = "Payment requests that the provider refused because of the request or the shop's account";
     writer.write_counter(
         "flashsale_payment_request_failures",

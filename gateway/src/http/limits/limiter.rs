@@ -41,6 +41,8 @@ pub struct LimiterConfig {
     pub per_buyer: Option<Rate>,
     /// Rate of wrong access codes per buyer.
     pub wrong_codes: Option<Rate>,
+    /// Rate of declined payments per buyer. If set, buyers also cannot read decline codes that suggest fraud.
+    pub declines: Option<Rate>,
     /// Total request rate of this node.
     pub global: Option<Rate>,
     /// Maximum open connections per client address.
@@ -60,6 +62,7 @@ impl Default for LimiterConfig {
             per_ip: None,
             per_buyer: None,
             wrong_codes: None,
+            declines: None,
             global: None,
             connections_per_ip: usize::MAX,
             exempt_networks: Vec::new(),

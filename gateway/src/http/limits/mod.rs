@@ -15,10 +15,13 @@
 //!   reservation or purchase in the batch then goes through steps 2 to 5.
 //! - Payments for existing reservations skip step 5, and have their own rate for step 3
 //!   ([`payment_priority`]).
+//!
+//! A request that starts a payment is also checked against the limit on [`declines`], after its body is read.
 
 mod backoff;
 mod batch_capacity;
 mod client_concurrency;
+mod declines;
 mod forwarded_header;
 mod limiter;
 mod load_shedder;
@@ -36,6 +39,8 @@ mod wrong_codes;
 pub(crate) use backoff::AdaptiveBackoff;
 pub(crate) use batch_capacity::{BatchCapacity, SMALL_BODY_BYTES_MAX};
 pub(crate) use client_concurrency::ClientPermit;
+pub use declines::Payer;
+pub(crate) use declines::{DeclineLimit, PaymentOutcome};
 pub use forwarded_header::ForwardedHeader;
 pub use limiter::LimiterConfig;
 pub(crate) use limiter::{AdmittedRequest, ClientAddr, Limiter};

@@ -31,6 +31,7 @@ use crate::cluster::membership::replace::{ReplacementHistoryCall, ReplacementSte
 use crate::cluster::membership::replica_change::{MembershipChangeRequest, NewNodeState, ReplicaChangeStage};
 use crate::cluster::membership::state_machine_upgrade::StateMachineVersionCall;
 use crate::cluster::membership::status::{NodeStatusCall, PeerShardStatus, PeerStatus, StatusRequest};
+use crate::cluster::payment_announcements::{PaymentAnnouncement, PaymentAnnouncementCall};
 use crate::cluster::reservation_attempt_counts::{AttemptCounts, AttemptCountsCall};
 use crate::cluster::view::leader_changes::LeaderChange;
 use crate::jobs::file_repair::{CheckFilesCall, DamagedFile, FileCheck};
@@ -211,6 +212,14 @@ pub(super) fn samples() -> Vec<FrameSample> {
         FrameSample::response("answer to an estimate: unled", NodeClockReport { estimate: None, wall: NOW }),
         empty_call::<AttemptCountsCall>("call: attempt counts"),
         FrameSample::response("answer with attempt counts", attempt_counts()),
+        call::<PaymentAnnouncementCall>(
+            "call: payment announcement",
+            PaymentAnnouncement {
+                buyer: "ann".parse().unwrap(),
+                client_ip: "2001:db8::".parse().ok(),
+                attempt: Some((ReservationId::default(), 2)),
+            },
+        ),
         call::<HistoryCall>("call: history", leader_changes()),
         FrameSample::response(
             "answer with a history",

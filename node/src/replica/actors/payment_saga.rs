@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, StreamHandler};
+use engine::saga::ProviderResult;
 use engine::saga::SagaTasks;
 use engine::{ShardId, UnixMillis};
 use futures_util::{StreamExt, stream};
@@ -57,6 +58,8 @@ pub struct SagaStats {
     pub rejected_payment_request_count: u64,
     /// Number of payments that were declined in the way that wrong keys cause.
     pub key_mismatch_count: u64,
+    /// Number of payment attempts that were recorded as declined.
+    pub decline_count: u64,
     /// Number of pending tasks.
     pub pending_task_count: usize,
     /// Number of succeeded refunds that are still polled, because the buyer's bank can still reject them.
@@ -148,7 +151,7 @@ struct Completion(OperationId, OperationOutcome);
 enum OperationOutcome {
     StartPermit { is_granted: bool },
     Call(CallOutcome),
-    Report(Result<ReportStatus, ReportError>),
+    Report { result: Result<ReportStatus, ReportError>, is_decline: bool },
 }
 
 impl<J: ReportWriter> SagaActor<J> {
@@ -204,8 +207,11 @@ impl<J: ReportWriter> SagaActor<J> {
             }
             SagaAction::Report(id, report) => {
                 let report_writer = Arc::clone(&self.deps.report_writer);
+                let is_decline =
+                    matches!(report.result, ProviderResult::Declined(_) | ProviderResult::Rejected(_));
                 self.spawn(id, async move {
-                    OperationOutcome::Report(report_writer.write_report(id.shard(), report).await)
+                    let result = report_writer.write_report(id.shard(), report).await;
+                    OperationOutcome::Report { result, is_decline }
                 });
             }
             SagaAction::Cancel(id) => {
@@ -308,7 +314,10 @@ impl<J: ReportWriter> StreamHandler<Completion> for SagaActor<J> {
         match outcome {
             OperationOutcome::StartPermit { is_granted } => self.core.on_start_permit(now, id, is_granted),
             OperationOutcome::Call(outcome) => self.core.on_call_outcome(now, id, outcome),
-            OperationOutcome::Report(result) => {
+            OperationOutcome::Report { result, is_decline } => {
+                if is_decline && matches!(result, Ok(ReportStatus::Accepted)) {
+                    self.stats.send_modify(|stats| stats.decline_count += 1);
+                }
                 self.stats.send_modify(|stats| match result {
                     Ok(_) => stats.recorded_report_count += 1,
                     Err(_) => stats.failed_report_count += 1,
