@@ -292,7 +292,7 @@ async fn each_broken_guarantee_fails_the_verdict() {
         }),
         ("one charge each", |path, body| match body.get_mut("data").and_then(Value::as_array_mut) {
             Some(orders) => {
-                for order in orders {
+                for order in orders.iter_mut().filter(|order| order.is_object()) {
                     order["captured_amount"] = 1.into();
                 }
             }

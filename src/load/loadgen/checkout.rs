@@ -122,7 +122,13 @@ impl ActiveHold<'_> {
                 (Some(ReservationStatus::Paid), _) => {
                     return Some(HoldOutcome::Paid { order: order_id.unwrap_or_default() });
                 }
-                (Some(ReservationStatus::Held), _) => return None,
+                (Some(ReservationStatus::Held), payment) => {
+                    if let (TestCard::Good, Some(error)) = (card, payment.and_then(|payment| payment.error)) {
+                        let cause = error.decline_code.unwrap_or(error.code);
+                        *self.generator.stats.borrow_mut().good_card_failures.entry(cause).or_default() += 1;
+                    }
+                    return None;
+                }
                 (Some(ReservationStatus::Expired), _) => return Some(HoldOutcome::ExpiredBeforeBuyerActed),
                 (
                     Some(ReservationStatus::Paying),

@@ -46,6 +46,8 @@ pub(crate) struct ClientStats {
     pub(super) outage_latency_histogram: Histogram<u64>,
     pub(super) holds: Vec<HoldRecord>,
     pub(super) declined_card_count: u64,
+    /// Failed payments with a card that should succeed, by decline code, or else by error code.
+    pub(super) good_card_failures: BTreeMap<String, u64>,
     pub(super) silences: Silences,
     /// When an attempt was first refused with `sold_out`.
     pub(super) first_sold_out_at: Option<Instant>,
@@ -79,6 +81,7 @@ impl ClientStats {
             outage_latency_histogram: histogram,
             holds: Vec::new(),
             declined_card_count: 0,
+            good_card_failures: BTreeMap::new(),
             silences: Silences::default(),
             first_sold_out_at: None,
             last_sale_at: None,

@@ -13,6 +13,8 @@ use super::verification::VerificationReport;
 
 /// Keeps a run with thousands of lost holds readable.
 const PRINTED_VIOLATIONS_MAX: usize = 5;
+/// Failures of a payment that only a wrong key or account causes. One account of several is enough.
+const SETUP_FAILURES: [&str; 3] = ["payment_request_failed", "live_mode_test_card", "resource_missing"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -23,6 +25,7 @@ pub(crate) enum Guarantee {
     Replicas,
     FairAccess,
     Recovery,
+    Payments,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -49,6 +52,30 @@ impl Evidence {
 
     pub(crate) fn not_checked(reason: String) -> Evidence {
         Evidence { text: reason, is_checked: false, violations: Vec::new() }
+    }
+
+    /// Judges a run in which every holder tried to pay. The other guarantees hold trivially if nobody could.
+    pub(crate) fn of_payments(stats: &ClientStats, totals: SalesTotals) -> Evidence {
+        if stats.holds.is_empty() {
+            return Evidence::not_checked("no hold was granted".to_owned());
+        }
+
+        let mut violations = Vec::new();
+        if totals.captured == 0 {
+            violations.push(format!("no payment was captured for {}", count(stats.holds.len(), "hold")));
+        }
+        for (cause, number) in &stats.good_card_failures {
+            if totals.captured == 0 || SETUP_FAILURES.contains(&cause.as_str()) {
+                violations.push(format!(
+                    "{} with a good test card failed with `{cause}`",
+                    count(number, "payment")
+                ));
+            }
+        }
+        if let Some(last) = violations.last_mut() {
+            *last += "; --pay needs test keys, and `flashsale config check --live` names other causes";
+        }
+        Evidence::new(format!("the cluster captured {}", count(totals.captured, "payment")), violations)
     }
 }
 
@@ -115,6 +142,7 @@ impl Verdict {
                 Guarantee::Replicas => "equal replicas",
                 Guarantee::FairAccess => "fair access",
                 Guarantee::Recovery => "recovery",
+                Guarantee::Payments => "good cards pay",
             };
             Check { name, label, result, evidence, violations }
         };

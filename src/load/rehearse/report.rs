@@ -47,7 +47,8 @@ pub(super) async fn verify_and_report(
     let stock = workload.initial_stock;
     let totals = fetch_sales_totals(&workload, &api).await?;
     let charges = check_charges(args, api, started_at, totals, &mut audit).await?;
-    let others = Vec::new();
+    let others =
+        Vec::from_iter(args.pay.then(|| (Guarantee::Payments, Evidence::of_payments(&stats, totals))));
     let verdict = Verdict::new(Findings {
         stock,
         must_sell_out: false,

@@ -32,8 +32,8 @@ const CONCURRENT_REQUESTS_MAX: usize = 500;
 /// Attempts are sent at a fixed rate, without waiting for earlier responses, and latency is measured from
 /// each attempt's scheduled time. Attempts refused as overloaded or rate_limited are not retried. Without
 /// --pay, holds are kept until all buyers have arrived and then cancelled, which restores the stock. With
-/// --pay, units are sold using the payment provider's test cards: use --copy, or a product created for the
-/// test.
+/// --pay, units are sold using the payment provider's test cards, which need test keys: use --copy, or a
+/// product created for the test.
 ///
 /// Buyer ids have the form rehearsal-NUMBER-NUMBER. FLASHSALE_TOKEN is used for the final audit, and as the
 /// service token if `auth.buyers = "service"`.
