@@ -2,7 +2,11 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::mpsc::Sender;
 use std::time::Duration;
+
+use bytes::Bytes;
+use http::Request;
 
 use crate::account::Account;
 use crate::clock::ClockMode;
@@ -31,6 +35,8 @@ pub struct Options {
     pub webhooks: WebhookOptions,
     /// PEM file of CA certificates to trust for HTTPS webhook endpoints, in addition to the system roots.
     pub ca_file: Option<PathBuf>,
+    /// Receives a copy of every request from the network, so that a test can have another judge check it.
+    pub request_copies: Option<Sender<Request<Bytes>>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +75,7 @@ impl Options {
             accounts: (1..=4).map(Account::numbered).collect(),
             webhooks: WebhookOptions::default(),
             ca_file: None,
+            request_copies: None,
         }
     }
 

@@ -1,9 +1,12 @@
 //! The core of the Stripe simulator. It holds the clock, the ledger (the simulator's write-ahead log) and the
 //! state of all accounts. One lock guards that state.
 
+use std::sync::mpsc::Sender;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
+use http::Request;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -35,6 +38,7 @@ pub(crate) struct SimulatedProvider {
     pub(crate) ledger: Ledger,
     pub(crate) webhook_options: WebhookOptions,
     pub(crate) seed: u64,
+    pub(crate) request_copies: Option<Sender<Request<Bytes>>>,
     /// Prefix of the URLs that the simulator generates.
     pub(crate) base_url: String,
     pub(crate) state: Mutex<ProviderState>,
@@ -54,6 +58,7 @@ impl SimulatedProvider {
             ledger,
             webhook_options: options.webhooks,
             seed: options.seed,
+            request_copies: options.request_copies,
             base_url,
             state: Mutex::new(ProviderState {
                 stores,

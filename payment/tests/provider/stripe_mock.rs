@@ -47,6 +47,8 @@ fn calls() -> Vec<ProviderCall> {
         ProviderCall::get_intent(&account, &intent),
         ProviderCall::get_refund(&account, &parse("re_1")),
         ProviderCall::list_disputes(&account, &intent),
+        ProviderCall::get_intent_with_review(&account, &intent),
+        ProviderCall::list_early_fraud_warnings(&account, &intent),
     ];
     for after in [None, Some("id_1")] {
         calls.push(ProviderCall::list_refunds(&account, &intent, after));

@@ -32,6 +32,7 @@ mod settings;
 mod small_disk;
 mod stall_detector;
 mod stock_sampler;
+mod stripe_mock;
 mod tls;
 mod wait;
 

@@ -14,6 +14,7 @@ use crate::failure_report;
 use crate::ledger_intent::LedgerIntent;
 use crate::local_cluster::Cluster;
 use crate::settings::{PAYMENT_ACCOUNT_COUNT, PROVIDER_WEBHOOK_PATH, webhook_secret_file_name};
+use crate::stripe_mock::StripeMock;
 use crate::wait::wait_until;
 
 /// Time allowed for authorizations and pending refunds to resolve. It matches the longest delay between a
@@ -27,6 +28,7 @@ const PRINTED_INTENTS_MAX: usize = 12;
 pub struct PaymentProviderSimulator {
     simulator: RunningSimulator,
     webhook_secrets: BTreeMap<String, String>,
+    stripe_mock: Option<StripeMock>,
 }
 
 impl PaymentProviderSimulator {
@@ -37,10 +39,12 @@ impl PaymentProviderSimulator {
             FaultScript::parse(&format!("seed = {}\n{faults}", cluster.seed)).expect("valid fault script");
         let live_accounts =
             [Account::live(1), Account::live(2), Account { is_activated: false, ..Account::live(3) }];
+        let (stripe_mock, request_copies) = StripeMock::from_env().unzip();
         let options = Options {
             listen: cluster.ports.payment_provider_address(),
             accounts: (1..=PAYMENT_ACCOUNT_COUNT).map(Account::numbered).chain(live_accounts).collect(),
             faults,
+            request_copies,
             // Retry quickly, so that a restarted node soon receives the webhooks it missed.
             webhooks: WebhookOptions {
                 first_retry_delay: Duration::from_secs(1),
@@ -60,7 +64,7 @@ impl PaymentProviderSimulator {
                 .expect("file is written");
             webhook_secrets.insert(account.id.clone(), secret);
         }
-        PaymentProviderSimulator { simulator, webhook_secrets }
+        PaymentProviderSimulator { simulator, webhook_secrets, stripe_mock }
     }
 
     /// Returns the payment intents of all of the simulator's accounts.
@@ -136,6 +140,9 @@ impl PaymentProviderSimulator {
 impl Drop for PaymentProviderSimulator {
     fn drop(&mut self) {
         if !std::thread::panicking() {
+            if let Some(stripe_mock) = &self.stripe_mock {
+                stripe_mock.assert_accepts_requests();
+            }
             return;
         }
         eprintln!("--- provider simulator; fault counts {:?}; unresolved intents:", self.fault_counts());

@@ -142,7 +142,14 @@ async fn respond(provider: Arc<SimulatedProvider>, request: Request<Incoming>) -
         }
         Err(_) => return error_reply(408, "Timed out reading the request body.".into()),
     };
-    let request = IncomingRequest::from(Request::from_parts(head, body));
+
+    let request = Request::from_parts(head, body);
+    if let Some(copies) = &provider.request_copies {
+        // The receiver is gone once its test has ended.
+        drop(copies.send(request.clone()));
+    }
+
+    let request = IncomingRequest::from(request);
     let tracker = provider.request_tasks.clone();
     match tracker.spawn(handle(provider, request)).await {
         Ok(reply) => reply,

@@ -168,6 +168,8 @@ pub(super) fn execute(
 
     let mut state = provider.lock_state();
     provider.fire_due_timers(&mut state, now);
+    let is_test_intent =
+        is_test_intent_for_live_key(&state, in_flight_guard.account_index, &operation.target);
     let response = provider.transact(&mut state, in_flight_guard.account_index, &context, |txn| {
         if let (Some(RequestFault::ErrorLate { delay_ms, .. }), Some(request)) = (&fault, late_request) {
             txn.schedule_late_request(request, *delay_ms);
@@ -175,7 +177,13 @@ pub(super) fn execute(
 
         let (status, body, should_retry) = match run_operation(txn, operation, fault.as_ref()) {
             Ok(value) => (200, value, None),
-            Err(error) => (error.status, error.body(), error.should_retry),
+            Err(mut error) => {
+                if is_test_intent && error.code.as_deref() == Some("resource_missing") {
+                    error.message +=
+                        "; a similar object exists in test mode, but a live mode key was used to make this request.";
+                }
+                (error.status, error.body(), error.should_retry)
+            }
         };
 
         let response = StoredResponse {
@@ -199,6 +207,12 @@ pub(super) fn execute(
     // The guard locks the state on drop, so the lock must be released first.
     drop(in_flight_guard);
     (response, entry_number)
+}
+
+fn is_test_intent_for_live_key(state: &ProviderState, account_index: usize, target: &TargetIntent) -> bool {
+    let TargetIntent::Intent(id) = target else { return false };
+    state.stores.get(account_index).is_some_and(|store| store.is_live)
+        && state.stores.iter().any(|store| !store.is_live && store.intents.get(id).is_some())
 }
 
 /// Runs the operation. An injected fault can cause a 500 error, either instead of the operation or after it.
