@@ -1,18 +1,19 @@
 //! `flashsale config check`: validates a configuration, and can try the services that it names.
 
+mod stripe;
+
 use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use config::backup::Location;
 use config::check::ConfigReport;
-use config::{Config, MailConfig, MailDestination, SinkKind, outbound_http};
-use payment::client::ProviderClient;
-use payment::config::ApiKeyMode;
-use payment::preflight;
+use config::{Config, MailConfig, MailDestination, SinkKind};
+use payment::preflight::{Judgment, Step};
 use serde::Serialize;
 use sinks::mail::{Content, Kind, Mail, Pool, Server, Templates};
 
+use crate::admin_client::ConnectionArgs;
 use crate::output;
 
 const CHECK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -30,21 +31,37 @@ pub struct Args {
     #[arg(long, value_name = "ID")]
     node: Option<u64>,
     /// Try the Stripe keys, the mail server, the backup location and the sinks from this machine, and print the
-    /// results instead of the settings. With a test key, also make and refund a payment of 1 USD.
+    /// results instead of the settings. With test keys, rehearse each path of a payment. With live keys, create nothing.
     #[arg(long)]
     live: bool,
     /// With --live, send a test mail to this address.
     #[arg(long, value_name = "ADDRESS", requires = "live", value_parser = parse_address)]
     mail_to: Option<String>,
-    /// Print one JSON object.
-    #[arg(long)]
-    json: bool,
+    /// With --live and test keys, pay this group's lowest and highest price instead of 1 USD. The prices are read from
+    /// the node at --url.
+    #[arg(long, value_name = "GROUP", requires = "live")]
+    sale: Option<String>,
+    /// With --live, wait up to this long per account until a node accepts a webhook from Stripe, which proves the signing
+    /// secret. Pass the --url of every node that can receive it. With live keys, you cause the event.
+    #[arg(
+        long,
+        value_name = "DURATION",
+        requires = "live",
+        num_args = 0..=1,
+        default_missing_value = "1m",
+        value_parser = parse_wait
+    )]
+    wait_for_webhook: Option<Duration>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
     Config(#[from] Box<config::Error>),
+    #[error("--sale: {0}")]
+    Sale(String),
     #[error("{failed} of {total} live checks failed")]
     LiveChecks { failed: usize, total: usize },
 }
@@ -62,51 +79,37 @@ struct Check {
     ok: bool,
     /// What worked, or the cause and remedy of the failure.
     detail: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    steps: Vec<Step>,
 }
 
 pub async fn run(args: &Args) -> Result<(), Error> {
     let mut report = config::check::build_report(&args.config, args.node).map_err(Box::new)?;
     if !args.live {
-        output::print_report(&report, args.json);
+        output::print_report(&report, args.connection.json);
         return Ok(());
     }
-    let live = run_checks(&Config::load(&args.config).map_err(Box::new)?, args.mail_to.as_deref()).await;
+
+    let config = Config::load(&args.config).map_err(Box::new)?;
+    let mut live = Box::pin(stripe::check_accounts(&config, args)).await?;
+    live.extend(check_other_services(&config, args.mail_to.as_deref()).await);
+
     let failed = live.iter().filter(|check| !check.ok).count();
     let total = live.len();
     report.ok = failed == 0;
-    output::print_report(&LiveReport { report, live }, args.json);
+    output::print_report(&LiveReport { report, live }, args.connection.json);
     if failed == 0 { Ok(()) } else { Err(Error::LiveChecks { failed, total }) }
 }
 
-async fn run_checks(config: &Config, mail_to: Option<&str>) -> Vec<Check> {
+async fn check_other_services(config: &Config, mail_to: Option<&str>) -> Vec<Check> {
     let mut checks = Vec::new();
-    if let Some(payment) = &config.payment {
-        let transport =
-            outbound_http::payment_provider_transport(payment, config.outbound_http.proxy.as_ref());
-        let client = transport
-            .map(|transport| ProviderClient::new(transport, payment))
-            .map_err(|error| error.to_string());
-        for account in payment.accounts.iter() {
-            let attempt = async {
-                let client = client.as_ref()?;
-                preflight::check_permissions(client, account).await?;
-                if account.secret_key_mode() != Some(ApiKeyMode::Test) {
-                    return Ok("the key has its permissions; only a test key makes a test payment".to_owned());
-                }
-                let id = preflight::make_test_payment(client, account).await?;
-                Ok(format!("the key has its permissions; authorized, captured and refunded {id}"))
-            };
-            checks.push(check(format!("payment.account.{}", account.name), attempt).await);
-        }
-    }
-
     if let Some(mail) = &config.mail
         && let MailDestination::Server(server) = &mail.destination
     {
         checks.push(check("mail".to_owned(), Box::pin(try_mail(mail, server, mail_to))).await);
     } else if mail_to.is_some() {
         let detail = "there is no server to send the test mail through; set `mail.url`".to_owned();
-        checks.push(Check { name: "mail".to_owned(), ok: false, detail });
+        checks.push(Check { name: "mail".to_owned(), ok: false, detail, steps: Vec::new() });
     }
 
     if let Some(backup) = &config.backup {
@@ -127,7 +130,14 @@ async fn check(name: String, attempt: impl Future<Output = Result<String, String
     let result = tokio::time::timeout(CHECK_TIMEOUT, attempt).await;
     let result = result
         .unwrap_or_else(|_| Err("no answer within a minute; check the address and the firewall".to_owned()));
-    Check { name, ok: result.is_ok(), detail: result.unwrap_or_else(|cause| cause) }
+    Check { name, ok: result.is_ok(), detail: result.unwrap_or_else(|cause| cause), steps: Vec::new() }
+}
+
+fn parse_wait(text: &str) -> Result<Duration, String> {
+    match catalog::time::parse_seconds(text).map_err(|error| error.to_string())? {
+        seconds @ 1..=3_600 => Ok(Duration::from_secs(seconds)),
+        _ => Err("must be from 1s to 1h".to_owned()),
+    }
 }
 
 fn parse_address(text: &str) -> Result<String, &'static str> {
@@ -214,8 +224,19 @@ impl fmt::Display for LiveReport {
         if self.live.is_empty() {
             write!(f, ", and names no service to try")?;
         }
-        self.live.iter().try_for_each(|Check { name, ok, detail }| {
-            write!(f, "\n{:<6}  {name}: {detail}", if *ok { "ok" } else { "FAILED" })
-        })
+
+        for Check { name, ok, detail, steps } in &self.live {
+            write!(f, "\n{:<6}  {name}: {detail}", if *ok { "ok" } else { "FAILED" })?;
+            for Step { name, finding } in steps {
+                let mark = match finding.result {
+                    Judgment::Ok => "ok",
+                    Judgment::Warning => "warning",
+                    Judgment::NotChecked => "not checked",
+                    Judgment::Failed => "FAILED",
+                };
+                write!(f, "\n  {mark:<11}  {name}: {}", output::escape_for_terminal(&finding.detail))?;
+            }
+        }
+        Ok(())
     }
 }

@@ -10,6 +10,7 @@ mod demo;
 mod draw_verify;
 mod event_sinks;
 mod init;
+mod live_check;
 mod man_and_completions;
 mod orders;
 mod payment_simulator;

@@ -29,14 +29,18 @@ const BODY_VERSION_WITHOUT_SHOP: u16 = 3;
 /// started under version 1 of the shard's state machine.
 const BODY_VERSION_WITHOUT_OPTIONS: u16 = 2;
 
-/// The events that announce a change to a captured payment's refunds or disputes.
-const PAYMENT_CHANGE_EVENTS: [&str; 6] = [
+/// The events that announce a change to a captured payment's refunds, disputes, review or early fraud warnings.
+const PAYMENT_CHANGE_EVENTS: [&str; 10] = [
     "refund.created",
     "refund.updated",
     "refund.failed",
     "charge.dispute.created",
     "charge.dispute.updated",
     "charge.dispute.closed",
+    "review.opened",
+    "review.closed",
+    "radar.early_fraud_warning.created",
+    "radar.early_fraud_warning.updated",
 ];
 
 /// Maximum number of objects in one page of a list.
@@ -213,6 +217,12 @@ impl ProviderCall {
         ProviderCall::new(account, Endpoint::GetIntent, intent_path(intent, ""), form)
     }
 
+    /// Reads an intent with its review, which says whether it is still open. A restricted key may lack the permission.
+    pub fn get_intent_with_review(account: &AccountName, intent: &IntentId) -> ProviderCall {
+        let call = ProviderCall::get_intent(account, intent);
+        ProviderCall { form: call.form.with_field(&["expand", "1"], "review"), ..call }
+    }
+
     pub fn get_refund(account: &AccountName, refund: &ProviderRefundId) -> ProviderCall {
         ProviderCall::new(
             account,
@@ -260,7 +270,15 @@ impl ProviderCall {
         ProviderCall::new(account, Endpoint::ListDisputes, "/v1/disputes".to_owned(), form)
     }
 
-    /// Lists one page of the refund and dispute events created from `since` (Unix seconds) on, newest first,
+    /// Lists an intent's early fraud warnings. A restricted key may lack the permission.
+    pub fn list_early_fraud_warnings(account: &AccountName, intent: &IntentId) -> ProviderCall {
+        let form =
+            FormEncoder::new().with_field(&["payment_intent"], intent).with_field(&["limit"], PAGE_SIZE_MAX);
+        let path = "/v1/radar/early_fraud_warnings".to_owned();
+        ProviderCall::new(account, Endpoint::ListEarlyFraudWarnings, path, form)
+    }
+
+    /// Lists one page of the events about captured payments, created from `since` (Unix seconds) on, newest first,
     /// starting after the id `starting_after`.
     pub fn list_events(account: &AccountName, since: u64, starting_after: Option<&str>) -> ProviderCall {
         let types = PAYMENT_CHANGE_EVENTS.iter().enumerate();
@@ -274,16 +292,18 @@ impl ProviderCall {
         ProviderCall::new(account, Endpoint::ListEvents, "/v1/events".to_owned(), form)
     }
 
-    /// Builds a call that belongs to no reservation. `path` has the object's id, if the endpoint needs one.
-    pub(crate) fn standalone(
+    /// Builds a request that only the check of a setup makes. It borrows the method and the limits of `like`, because
+    /// an endpoint of its own would appear in every node's metrics.
+    pub(crate) fn for_check(
         account: &AccountName,
-        endpoint: Endpoint,
+        like: Endpoint,
         path: &[&str],
-        fields: &[(&[&str], &str)],
+        fields: &[(&str, &str)],
     ) -> ProviderCall {
         let path: Vec<_> = path.iter().map(|segment| escape_path_segment(segment)).collect();
-        let form = fields.iter().fold(FormEncoder::new(), |form, (name, value)| form.with_field(name, value));
-        ProviderCall::new(account, endpoint, format!("/v1/{}", path.join("/")), form)
+        let form =
+            fields.iter().fold(FormEncoder::new(), |form, (name, value)| form.with_field(&[name], value));
+        ProviderCall::new(account, like, format!("/v1/{}", path.join("/")), form)
     }
 
     fn new(account: &AccountName, endpoint: Endpoint, path: String, form: FormEncoder) -> ProviderCall {

@@ -30,10 +30,12 @@ pub enum Endpoint {
     ListDisputes,
     /// `GET /v1/events`
     ListEvents,
+    /// `GET /v1/radar/early_fraud_warnings`
+    ListEarlyFraudWarnings,
 }
 
 impl Endpoint {
-    pub const COUNT: usize = 11;
+    pub const COUNT: usize = 12;
 
     /// All endpoints, in declaration order.
     pub const ALL: [Endpoint; Endpoint::COUNT] = [
@@ -48,6 +50,7 @@ impl Endpoint {
         Endpoint::ListRefunds,
         Endpoint::ListDisputes,
         Endpoint::ListEvents,
+        Endpoint::ListEarlyFraudWarnings,
     ];
 
     /// Returns the name used in metrics and logs.
@@ -64,6 +67,7 @@ impl Endpoint {
             Endpoint::ListRefunds => "list_refunds",
             Endpoint::ListDisputes => "list_disputes",
             Endpoint::ListEvents => "list_events",
+            Endpoint::ListEarlyFraudWarnings => "list_early_fraud_warnings",
         }
     }
 
@@ -79,7 +83,11 @@ impl Endpoint {
     fn is_list(self) -> bool {
         matches!(
             self,
-            Endpoint::ListIntents | Endpoint::ListRefunds | Endpoint::ListDisputes | Endpoint::ListEvents
+            Endpoint::ListIntents
+                | Endpoint::ListRefunds
+                | Endpoint::ListDisputes
+                | Endpoint::ListEvents
+                | Endpoint::ListEarlyFraudWarnings
         )
     }
 

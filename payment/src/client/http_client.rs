@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use http::Request;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, USER_AGENT};
+use http::{Request, Response};
 use tokio::time::timeout;
 
 use super::call::ProviderCall;
@@ -19,6 +19,13 @@ use crate::config::{Accounts, BaseUrl, Config, Timeouts};
 pub const API_VERSION: &str = "2025-09-30.clover";
 
 const USER_AGENT_VALUE: &str = concat!("flashsale/", env!("CARGO_PKG_VERSION"));
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ApiKey {
+    Secret,
+    /// The key of a buyer's browser.
+    Publishable,
+}
 
 #[derive(Clone, Debug)]
 pub struct ProviderClient {
@@ -40,12 +47,7 @@ impl ProviderClient {
 
     /// Sends `call` and waits for the response, up to the endpoint's timeout.
     pub async fn send(&self, call: &ProviderCall) -> CallOutcome {
-        let Some(request) = self.build_request(call) else {
-            return CallOutcome::retry(RetryReason::UnknownAccount);
-        };
-        let round_trip = self.transport.round_trip(request, call.endpoint.response_bytes_max());
-        let round_trip = timeout(call.endpoint.timeout(&self.timeouts), round_trip);
-        match round_trip.await.unwrap_or(Err(RetryReason::TimedOut)) {
+        match self.round_trip(call, ApiKey::Secret).await {
             Ok(response) => {
                 response::classify(call.endpoint, response.status(), response.headers(), response.body())
             }
@@ -53,11 +55,29 @@ impl ProviderClient {
         }
     }
 
-    fn build_request(&self, call: &ProviderCall) -> Option<Request<Bytes>> {
+    /// Like [`ProviderClient::send`], but returns the body of a success unparsed.
+    pub(crate) async fn send_raw(&self, call: &ProviderCall, key: ApiKey) -> Result<Bytes, CallOutcome> {
+        let response = self.round_trip(call, key).await.map_err(CallOutcome::retry)?;
+        if response.status().is_success() {
+            return Ok(response.into_body());
+        }
+        Err(response::classify(call.endpoint, response.status(), response.headers(), response.body()))
+    }
+
+    async fn round_trip(&self, call: &ProviderCall, key: ApiKey) -> Result<Response<Bytes>, RetryReason> {
+        let request = self.build_request(call, key).ok_or(RetryReason::UnknownAccount)?;
+        let round_trip = self.transport.round_trip(request, call.endpoint.response_bytes_max());
+        timeout(call.endpoint.timeout(&self.timeouts), round_trip).await.unwrap_or(Err(RetryReason::TimedOut))
+    }
+
+    fn build_request(&self, call: &ProviderCall, key: ApiKey) -> Option<Request<Bytes>> {
         let account = self.accounts.get(&call.account)?;
-        let bearer = format!("Bearer {}", account.secret_key.expose());
-        let mut bearer =
-            HeaderValue::from_str(&bearer).expect("secrets contain only visible ASCII characters");
+        let key = match key {
+            ApiKey::Secret => account.secret_key.expose(),
+            ApiKey::Publishable => &account.publishable_key,
+        };
+        let mut bearer = HeaderValue::from_str(&format!("Bearer {key}"))
+            .expect("keys contain only visible ASCII characters");
         bearer.set_sensitive(true);
         let mut request = Request::builder()
             .method(call.endpoint.method())
@@ -69,10 +89,11 @@ impl ProviderClient {
         if let Some(trace) = telemetry::traces::TraceParent::current() {
             request = request.header("traceparent", trace.to_header());
         }
+        if !call.endpoint.is_read() {
+            request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        }
         if let Some(key) = call.idempotency_key() {
-            request = request
-                .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
-                .header("idempotency-key", key);
+            request = request.header("idempotency-key", key);
         }
         let body = Bytes::copy_from_slice(call.body().as_bytes());
         Some(request.body(body).expect("request parts contain only visible ASCII characters"))

@@ -16,8 +16,12 @@ mod transport;
 
 pub use call::{PAGE_SIZE_MAX, ProviderCall, REQUEST_BODY_VERSION};
 pub use endpoint::Endpoint;
+pub(crate) use http_client::ApiKey;
 pub use http_client::{API_VERSION, ProviderClient};
-pub use object::{Charge, Dispute, Event, Intent, IntentStatus, Page, ProviderObject, Refund, RefundState};
+pub use object::{
+    Charge, Dispute, EarlyFraudWarning, Event, Expandable, Intent, IntentStatus, Page, ProviderObject,
+    Refund, RefundState, Review,
+};
 pub use outcome::{
     CallOutcome, Decline, ErrorTypeAndCode, RateLimitScope, RefusedRequest, Retry, RetryReason,
 };

@@ -17,6 +17,7 @@ pub enum ProviderObject {
     Refunds(Page<Refund>),
     Disputes(Page<Dispute>),
     Events(Page<Event>),
+    EarlyFraudWarnings(Page<EarlyFraudWarning>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -101,6 +102,12 @@ pub struct Intent {
     /// The quantities and names of the products.
     #[serde(default)]
     pub description: Option<String>,
+    /// `false` for a payment in a sandbox, which moves no money.
+    #[serde(default)]
+    pub livemode: Option<bool>,
+    /// Radar's review of the payment. An id does not say whether the review is still open.
+    #[serde(default)]
+    pub review: Option<Expandable<Review>>,
 }
 
 impl Intent {
@@ -248,6 +255,25 @@ pub struct EvidenceDetails {
     /// Deadline for evidence in Unix seconds, or 0 if the bank allows no response.
     #[serde(default)]
     pub due_by: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Review {
+    pub id: String,
+    pub open: bool,
+    /// Such as `approved`, `refunded` or `disputed`.
+    #[serde(default)]
+    pub closed_reason: Option<String>,
+}
+
+/// A card issuer's report that a payment may be fraudulent.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct EarlyFraudWarning {
+    pub id: String,
+    /// Whether the payment is neither disputed nor fully refunded.
+    pub actionable: bool,
+    #[serde(default)]
+    pub fraud_type: Option<String>,
 }
 
 /// An event that arrived by webhook or was read from the provider's event list.

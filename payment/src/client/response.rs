@@ -40,6 +40,7 @@ fn parse_object(endpoint: Endpoint, body: &[u8]) -> Option<ProviderObject> {
         Endpoint::ListRefunds => parse(body).map(ProviderObject::Refunds),
         Endpoint::ListDisputes => parse(body).map(ProviderObject::Disputes),
         Endpoint::ListEvents => parse(body).map(ProviderObject::Events),
+        Endpoint::ListEarlyFraudWarnings => parse(body).map(ProviderObject::EarlyFraudWarnings),
         Endpoint::CreateRefund | Endpoint::GetRefund => parse(body).map(ProviderObject::Refund),
         _ => parse(body).map(ProviderObject::Intent),
     }

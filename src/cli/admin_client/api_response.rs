@@ -48,6 +48,10 @@ impl ApiResponse {
         })
     }
 
+    pub fn text(&self) -> &str {
+        &self.raw_body
+    }
+
     pub fn json<T: DeserializeOwned>(self) -> Result<T, Error> {
         let url = self.url;
         serde_json::from_value(self.body)

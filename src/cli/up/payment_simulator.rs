@@ -3,25 +3,12 @@
 
 use std::path::PathBuf;
 
+use payment::preflight::WEBHOOK_EVENTS;
 use simulator::{Account, ApiRateLimits, FaultScript, Options, RunningSimulator, Simulator};
 
 use super::{ClusterDir, ClusterPorts, Error};
 
 const ACCOUNT_COUNT: u16 = 4;
-/// The events that docs/sell/go-live.md subscribes to. With all events, a payment would cause five webhooks instead of two.
-const WEBHOOK_EVENTS: &[&str] = &[
-    "payment_intent.amount_capturable_updated",
-    "payment_intent.payment_failed",
-    "payment_intent.succeeded",
-    "payment_intent.canceled",
-    "refund.created",
-    "refund.updated",
-    "refund.failed",
-    "charge.refunded",
-    "charge.dispute.created",
-    "charge.dispute.updated",
-    "charge.dispute.closed",
-];
 
 /// The simulator's faults and rate limits.
 #[derive(Clone, Debug)]
