@@ -109,7 +109,7 @@ impl SimPaymentProvider {
         self.node_payment_config.accounts.for_buyer(buyer).name.clone()
     }
 
-    /// Returns the simulator's change count. [`SimPaymentProvider::ledger`] changes only when this does.
+    /// Returns the simulator's change count. The payments in [`SimPaymentProvider::ledger`] change only when this does.
     pub(crate) fn change_count(&self) -> u64 {
         self.simulator.created_object_count()
     }
@@ -117,7 +117,10 @@ impl SimPaymentProvider {
     /// Returns the simulator's record of all payments, cached until the next change.
     pub(crate) fn ledger(&self) -> Rc<LedgerAudit> {
         let change_count = self.change_count();
-        if self.ledger_change_count.replace(change_count) != change_count {
+        // A late request that fails creates no object, so the count does not show that it has run.
+        let awaits_late_request = self.clock.now_ms().is_multiple_of(100)
+            && self.ledger.borrow().accounts.iter().any(|account| account.totals.late_requests > 0);
+        if self.ledger_change_count.replace(change_count) != change_count || awaits_late_request {
             self.ledger.replace(Rc::new(self.simulator.audit()));
         }
         Rc::clone(&self.ledger.borrow())

@@ -56,12 +56,7 @@ pub(super) fn run(sim: &mut Simulation) {
     });
     check_cancellations(sim);
     if sim.payment_provider.is_some() {
-        run_until(
-            sim,
-            PAYMENTS_TIMEOUT_MS,
-            "settlement (I5, I6): payments did not settle",
-            are_payments_settled,
-        );
+        wait_for_payments(sim);
         check_payments(sim);
         // A refund can fail, or a dispute end, while the payments settle.
         check_cancellations(sim);
@@ -168,19 +163,39 @@ pub(super) fn run_until(
     }
 }
 
-/// Returns whether all payment tasks, webhooks and reservations have finished.
-fn are_payments_settled(sim: &Simulation) -> bool {
+/// Waits until the payments have settled, and reports the tasks that remain if they do not in time.
+fn wait_for_payments(sim: &mut Simulation) {
+    let deadline = sim.clock.now_ms() + PAYMENTS_TIMEOUT_MS;
+    while sim.is_passing() && !are_payments_settled(sim) {
+        if sim.clock.now_ms() == deadline {
+            let tasks = open_payment_tasks(sim);
+            return sim.report_violation(format!(
+                "settlement (I5, I6): payments did not settle; open tasks: {tasks:?}"
+            ));
+        }
+        sim.tick();
+    }
+}
+
+fn open_payment_tasks(sim: &Simulation) -> Vec<PaymentTask> {
     let checker = sim.checker.borrow();
     // The cluster rechecks a refund for thirty days in case it fails later. Do not wait for those tasks.
-    let is_open = |task: &PaymentTask| !matches!(task.step, PaymentTaskStep::Recheck { .. });
-    let tasks = checker.reference_shards().flat_map(|(_, reference)| reference.state().payment_tasks(None));
-    let has_open_tasks =
-        tasks.flat_map(|saga| saga.tasks).any(|task| is_open(&task) || task.pending_event.is_some());
-    let ledger = sim.payment_provider.as_ref().map(|provider| provider.ledger());
-    !has_open_tasks
-        && ledger.is_none_or(|ledger| invariant_checks::is_ledger_settled(&ledger))
+    let is_open = |task: &PaymentTask| {
+        !matches!(task.step, PaymentTaskStep::Recheck { .. }) || task.pending_event.is_some()
+    };
+    let sagas = checker.reference_shards().flat_map(|(_, reference)| reference.state().payment_tasks(None));
+    sagas.flat_map(|saga| saga.tasks).filter(is_open).collect()
+}
+
+/// Returns whether all payment tasks, webhooks and reservations have finished.
+fn are_payments_settled(sim: &Simulation) -> bool {
+    open_payment_tasks(sim).is_empty()
+        && sim
+            .payment_provider
+            .as_ref()
+            .is_none_or(|provider| invariant_checks::is_ledger_settled(&provider.ledger()))
         && sim.clients.are_webhooks_delivered()
-        && checker.live_reservations().next().is_none()
+        && sim.checker.borrow().live_reservations().next().is_none()
 }
 
 /// Waits until the orders match the provider's ledger, and reports the differences if they do not in time.
