@@ -163,7 +163,7 @@ async function sell(
 }
 
 test("the guide leads from photos and a sheet to a refund by a staff member", async ({ shop, page }) => {
-    expect(await shop.open(1)).toMatch(/ok +payment.*refunded pi_.*\nok +mail.*\nok +backup/);
+    expect(await shop.open(1)).toMatch(/ok +full_refund[^]*\nok +mail.*\nok +backup/);
     await shop.importSheet();
     const staffUrl = (path: string) => new URL(path, shop.staffLink).href;
     const statusAt = async (path: string) => (await page.request.get(staffUrl(path))).status();
