@@ -39,11 +39,15 @@ impl IncomingRequest {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 
-    /// Returns whether the request declares a form. Like `stripe-mock`, this requires the header even without a body.
-    pub(crate) fn has_form_body(&self) -> bool {
-        self.header("content-type").is_some_and(|content_type| {
-            self.body.is_empty() || content_type.starts_with("application/x-www-form-urlencoded")
-        })
+    /// Returns whether the body can be decoded as a form. That takes `Content-Type`, as at `stripe-mock`. An action on an
+    /// object needs none if it has no parameters, because Stripe's own examples capture and cancel with a bare POST.
+    pub(crate) fn has_form_body(&self, names_object: bool) -> bool {
+        match self.header("content-type") {
+            Some(content_type) => {
+                self.body.is_empty() || content_type.starts_with("application/x-www-form-urlencoded")
+            }
+            None => self.body.is_empty() && names_object,
+        }
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) fn parse_request(
     provider.lock_state().rate_limiter.admit(caller.account_index, route.method_and_path, Instant::now())?;
 
     let idempotency_key = read_idempotency_key(request)?;
-    let form = decode_form(request)?;
+    let form = decode_form(request, !object_id.is_empty())?;
     if let ApiKeyKind::Restricted(permissions) = caller.key_kind {
         permissions.check_expansions(&form.params)?;
     }
@@ -95,11 +95,11 @@ fn read_idempotency_key(request: &IncomingRequest) -> Result<Option<String>, Api
     }
 }
 
-fn decode_form(request: &IncomingRequest) -> Result<DecodedForm, ApiError> {
+fn decode_form(request: &IncomingRequest, names_object: bool) -> Result<DecodedForm, ApiError> {
     if request.method != Method::POST {
         return DecodedForm::decode(request.query.as_bytes());
     }
-    if !request.has_form_body() {
+    if !request.has_form_body(names_object) {
         return Err(ApiError::invalid_request(
             "Invalid request (check that your POST content type is application/x-www-form-urlencoded). If you have \
              any questions, we can help at https://support.stripe.com/.",

@@ -155,10 +155,15 @@ async fn every_response_has_its_own_request_id() {
 }
 
 #[tokio::test]
-async fn post_without_content_type_is_refused() {
+async fn post_without_content_type_is_refused_unless_it_is_a_bare_action() {
     let fixture = SimulatorFixture::new().await;
-    for body in ["", "name=Ann"] {
-        let refused = fixture.client().post_untyped("/v1/customers", body).await.assert_status(400);
+    let client = fixture.client();
+    let cancel = format!("/v1/payment_intents/{}/cancel", create_intent(&client, &[]).await.id());
+    for (path, body) in
+        [("/v1/customers", ""), ("/v1/customers", "name=Ann"), (&cancel, "cancellation_reason=abandoned")]
+    {
+        let refused = client.post_untyped(path, body).await.assert_status(400);
         assert!(refused.text.contains("content type"), "{}", refused.text);
     }
+    client.post_untyped(&cancel, "").await.assert_status(200);
 }
