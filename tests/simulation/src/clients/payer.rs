@@ -15,8 +15,10 @@ use crate::machine::ClientResult;
 use crate::payment_provider::SimPaymentProvider;
 
 /// Test cards and the percentage of payment attempts that use each.
-const CARDS: [(&str, u64); 7] = [
-    ("pm_card_visa", 50),
+const CARDS: [(&str, u64); 9] = [
+    ("pm_card_visa", 44),
+    ("pm_card_riskLevelElevated", 3),
+    ("pm_card_createIssuerFraudRecord", 3),
     ("pm_card_visa_chargeDeclinedInsufficientFunds", 12),
     ("pm_card_authenticationRequired", 19),
     ("pm_card_threeDSecureRequiredChargeDeclined", 4),

@@ -69,7 +69,10 @@ const COMMON_COUNTERS: [&str; 52] = [
     "lanes: last units reserved",
 ];
 /// Counters that must be incremented at least once per 200 runs.
-const RARE_COUNTERS: [&str; 7] = [
+const RARE_COUNTERS: [&str; 10] = [
+    "orders in review",
+    "fraud warnings",
+    "full refunds pending",
     "payments denied by a shortfall",
     "replicas opened after a deletion",
     "gateways added",
@@ -194,6 +197,13 @@ fn counter_for_event(event: &Event) -> Option<&'static str> {
         }
         EventPayload::Refund(refund) if !refund.lines.is_empty() => Some("lines refunded"),
         EventPayload::Dispute(_) => Some("dispute changes"),
+        EventPayload::Order(order) if order.extension.marks.is_in_review => Some("orders in review"),
+        EventPayload::OrderCorrection(order) if order.extension.marks.has_fraud_warning => {
+            Some("fraud warnings")
+        }
+        EventPayload::OrderCorrection(order) if order.extension.marks.is_refund_pending => {
+            Some("full refunds pending")
+        }
         _ => None,
     }
 }

@@ -21,7 +21,7 @@ impl PaymentCheck {
     pub(crate) fn on_events(&mut self, events: &[Event]) {
         for event in events {
             let order = match &event.payload {
-                EventPayload::Order(order) => order,
+                EventPayload::Order(order) | EventPayload::OrderCorrection(order) => order,
                 EventPayload::Dispute(dispute) => &dispute.order,
                 EventPayload::Return(unit_return) => &unit_return.order,
                 EventPayload::Refund(refund) => {
@@ -71,6 +71,10 @@ impl PaymentCheck {
             }
         }
         for order in provider_paid_orders {
+            if order.extension.marks.is_refund_pending {
+                violations
+                    .push(format!("settlement (I5): order is still marked for a pending refund: {order:?}"));
+            }
             let intent = intents(ledger).find(|intent| intent.id == payment_id(order));
             if !intent.is_some_and(|intent| order_matches_intent(order, intent)) {
                 violations
