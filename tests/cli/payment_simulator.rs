@@ -142,3 +142,17 @@ fn accepts_windows_encoded_files_and_start_time_with_utc_offset() {
         simulator.stop();
     }
 }
+
+#[tokio::test]
+async fn only_the_strict_simulator_needs_a_content_type() {
+    for (options, status) in [(&[][..], 200), (&["--strict"], 400)] {
+        let directory = tempfile::tempdir().expect("create temp dir");
+        let simulator = SimulatorProcess::start(directory.path(), options);
+        let url = format!("{}/v1/customers", simulator.ready_line["url"].as_str().expect("a URL"));
+        let request = http_client_builder().build().expect("build HTTP client").post(url);
+
+        let response = request.bearer_auth("sk_test_flashsale_0001").send().await.expect("request succeeds");
+
+        assert_eq!(response.status(), status, "{options:?}");
+    }
+}

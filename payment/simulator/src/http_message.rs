@@ -39,14 +39,13 @@ impl IncomingRequest {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 
-    /// Returns whether the body can be decoded as a form. That takes `Content-Type`, as at `stripe-mock`. An action on an
-    /// object needs none if it has no parameters, because Stripe's own examples capture and cancel with a bare POST.
-    pub(crate) fn has_form_body(&self, names_object: bool) -> bool {
+    /// Returns whether the body can be decoded as a form.
+    pub(crate) fn has_form_body(&self, needs_content_type: bool) -> bool {
         match self.header("content-type") {
             Some(content_type) => {
                 self.body.is_empty() || content_type.starts_with("application/x-www-form-urlencoded")
             }
-            None => self.body.is_empty() && names_object,
+            None => !needs_content_type,
         }
     }
 }

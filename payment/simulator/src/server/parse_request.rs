@@ -47,7 +47,9 @@ pub(super) fn parse_request(
     provider.lock_state().rate_limiter.admit(caller.account_index, route.method_and_path, Instant::now())?;
 
     let idempotency_key = read_idempotency_key(request)?;
-    let form = decode_form(request, !object_id.is_empty())?;
+    // Stripe's own examples capture and cancel with a POST that has neither a body nor `Content-Type`.
+    let is_bare_action = request.body.is_empty() && !object_id.is_empty();
+    let form = decode_form(request, provider.is_strict && !is_bare_action)?;
     if let ApiKeyKind::Restricted(permissions) = caller.key_kind {
         permissions.check_expansions(&form.params)?;
     }
@@ -95,11 +97,11 @@ fn read_idempotency_key(request: &IncomingRequest) -> Result<Option<String>, Api
     }
 }
 
-fn decode_form(request: &IncomingRequest, names_object: bool) -> Result<DecodedForm, ApiError> {
+fn decode_form(request: &IncomingRequest, needs_content_type: bool) -> Result<DecodedForm, ApiError> {
     if request.method != Method::POST {
         return DecodedForm::decode(request.query.as_bytes());
     }
-    if !request.has_form_body(names_object) {
+    if !request.has_form_body(needs_content_type) {
         return Err(ApiError::invalid_request(
             "Invalid request (check that your POST content type is application/x-www-form-urlencoded). If you have \
              any questions, we can help at https://support.stripe.com/.",
