@@ -2,10 +2,10 @@ import { execFileSync } from "node:child_process";
 import { BINARY } from "./cluster";
 import { exported, figure, fill, loseResponses, open, rowsOf, signIn, submit, unitsOf } from "./console";
 import { Cluster, expect, inspect, MARKUP, test } from "./fixtures";
-import { switchBuyer } from "./shop";
+import { callSimulator, simulatorUrl, switchBuyer } from "./shop";
 
 /** Buys with a card, and returns the order once it is captured. */
-async function buy(cluster: Cluster, product: string, buyer: string, fields: object) {
+async function buy(cluster: Cluster, product: string, buyer: string, fields: object, card = "pm_card_visa") {
     const { id } = await cluster.call("POST", `/v1/products/${product}/reservations`, fields, { buyer });
     const path = `/v1/reservations/${id}`;
     const charges = [
@@ -13,12 +13,32 @@ async function buy(cluster: Cluster, product: string, buyer: string, fields: obj
         { type: "discount", amount: -1000 },
     ];
     await cluster.call("PATCH", path, { charges });
-    await cluster.call("POST", `${path}/payment`, { payment_method: "pm_card_visa" }, { buyer });
+    await cluster.call("POST", `${path}/payment`, { payment_method: card }, { buyer });
     await expect.poll(async () => (await cluster.call("GET", path)).status).toBe("paid");
     const orderPath = `/v1/orders/${(await cluster.call("GET", path)).order_id}`;
     await expect.poll(async () => (await cluster.call("GET", orderPath)).capture).toBe("captured");
     return cluster.call("GET", orderPath);
 }
+
+test("an alarm leads to a refund of unknown outcome, which can be abandoned", async ({ page, cluster }) => {
+    await cluster.product("lamp");
+    const order = await buy(cluster, "lamp", "rosa", { quantity: 1 });
+    const script = '[[fault]]\nkind = "error_before"\nstep = "refund"\nnth = 1';
+    await callSimulator(cluster, 1, "/_simulator/faults", { script });
+    const { id } = await cluster.call("POST", `/v1/orders/${order.id}/refunds`, { amount: 500 });
+    const refund = () => cluster.call("GET", `/v1/refunds/${id}`);
+    await expect.poll(refund).toMatchObject({ outcome_unknown: true });
+
+    await signIn(page, cluster, "#/alarms");
+    await page.getByRole("table", { name: "Refunds of unknown outcome" }).getByText("View order").click();
+    await expect(page.getByText("neither made nor refused the refund of €5.00")).toBeVisible();
+    await inspect(page, "order-unknown-refund");
+    await page.getByRole("button", { name: "Abandon refund" }).click();
+    await page.getByRole("dialog").getByRole("button", { name: "Abandon" }).click();
+
+    await expect(page.getByText("neither made nor refused")).toBeHidden();
+    expect(await refund()).toMatchObject({ status: "failed", failure_reason: "abandoned" });
+});
 
 test("finds an order, refunds it once and records a return", async ({ page, cluster }) => {
     await cluster.product("boot.42", { max_per_buyer: 3 });
@@ -335,6 +355,49 @@ test("support finds an order by email, corrects and refunds it, and both are in 
         await expect(dialog.getByRole("alert")).toContainText("Erase those too: ben");
     } finally {
         await cluster.stop();
+    }
+});
+
+test("marks orders that must not be shipped, and shows test mode", async ({ page, cluster }) => {
+    await cluster.product("kite.red", { name: "Red kite" });
+    const [reviewed] = await Promise.all([
+        buy(cluster, "kite.red", "rosa", { quantity: 1 }, "pm_card_riskLevelElevated"),
+        buy(cluster, "kite.red", "sven", { quantity: 1 }, "pm_card_createIssuerFraudRecord"),
+    ]);
+    await signIn(page, cluster, `#/orders/${reviewed.id}`);
+    await expect(page.getByRole("banner").getByText("Test mode")).toBeVisible();
+    const notice = page.locator(".notice", { hasText: "Do not ship this order" });
+    await expect(notice).toContainText(/paid in test mode.*is in review/);
+    await inspect(page, "order-do-not-ship");
+
+    const warned = async () => JSON.stringify(await cluster.call("GET", "/v1/orders?group=kite"));
+    await expect.poll(warned).toContain("fraud_warning");
+    await page.goto(`${cluster.adminUrl}/console#/orders?group=kite`);
+    const rows = page.getByRole("table", { name: "Orders" }).locator("tbody tr");
+    const badgesOf = (buyer: string) => rows.filter({ hasText: buyer }).locator(".badge");
+    await expect(badgesOf("rosa")).toHaveText(["Confirmed", "Test mode", "In review"]);
+    await expect(badgesOf("sven")).toHaveText(["Confirmed", "Test mode", "Fraud warning"]);
+    await inspect(page, "orders-do-not-ship");
+});
+
+test("a shop with live keys shows no test mode", async ({ page, cluster }) => {
+    const shop = await Cluster.single(`
+        [auth]
+        buyers = "open"
+        [payment]
+        base_url = "${simulatorUrl(cluster)}"
+        webhook_secrets = ["whsec_unused"]
+        account = [{ name = "main", secret_key = "sk_live_flashsale_0001", publishable_key = "pk_live_flashsale_0001" }]
+        [shop]
+        enabled = true`);
+    try {
+        await shop.product("vase", { name: "Glass vase" });
+        await page.goto(`${shop.url}/shop/vase`);
+        await expect(page.getByRole("button", { name: "Buy now" })).toBeVisible();
+        await expect(page.getByText("Test mode")).toHaveCount(0);
+    } finally {
+        await page.goto("about:blank");
+        await shop.stop();
     }
 });
 

@@ -260,6 +260,7 @@ test("a buyer passes a CAPTCHA and pays through Stripe.js", async ({ page, clust
     });
 
     await page.goto(`${shop.url}/shop/mug`);
+    await expect(page.getByText("Test mode")).toBeVisible();
     await button(page, "Buy now").click();
     await reach(page, "Confirm that you are human");
     await page.keyboard.press("Escape");

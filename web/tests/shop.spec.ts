@@ -86,6 +86,11 @@ test("a buyer waits in the queue, is declined, and pays with 3-D Secure", async 
     await expect(page.getByRole("alert")).toHaveText(/insufficient funds.*2 attempts left/);
     await inspect(page, "payment-declined");
 
+    await rateLimit(page, "**/v1/reservations/*/payment", 360, "declines");
+    await button(page, "Pay €129.00").click();
+    await expect(page.getByText("Too many payments were declined")).toBeVisible();
+    await page.unroute("**/v1/reservations/*/payment");
+
     await page.getByLabel("3-D Secure").check();
     await button(page, "Pay €129.00").click();
     await expect(button(page, "Complete authentication")).toBeVisible();

@@ -13,7 +13,7 @@ import {
     stats,
     tokens,
 } from "./resources/operation.js";
-import { orders, refunds, returns } from "./resources/orders.js";
+import { orders, refunds, returns, shopIds } from "./resources/orders.js";
 import { groups, products, shop } from "./resources/products.js";
 import { codes, quotas } from "./resources/quotas-and-codes.js";
 import { paymentConfig, reservations } from "./resources/reservations.js";
@@ -44,6 +44,7 @@ export class Flashsale {
     readonly gates: ReturnType<typeof gates>;
     readonly orders: ReturnType<typeof orders>;
     readonly refunds: ReturnType<typeof refunds>;
+    readonly shopIds: ReturnType<typeof shopIds>;
     readonly returns: ReturnType<typeof returns>;
     readonly events: ReturnType<typeof events>;
     readonly sinks: ReturnType<typeof sinks>;
@@ -80,6 +81,7 @@ export class Flashsale {
         this.gates = gates(transport);
         this.orders = orders(transport);
         this.refunds = refunds(transport);
+        this.shopIds = shopIds(transport);
         this.returns = returns(transport);
         this.events = events(transport);
         this.sinks = sinks(transport);

@@ -802,7 +802,13 @@ export interface components {
          * @description The kind of a payment alarm. Each kind is described by the field of the same name in `Alarms`.
          * @enum {string}
          */
-        AlarmKind: "unsettled" | "compensating" | "capture_failed" | "refund_returned" | "disputed";
+        AlarmKind:
+            | "unsettled"
+            | "compensating"
+            | "capture_failed"
+            | "refund_returned"
+            | "disputed"
+            | "refund_unknown";
         /** @description Counts of open payment alarms: known issues that are being resolved. */
         Alarms: {
             /**
@@ -825,6 +831,11 @@ export interface components {
              * @description Orders that were restocked by a refund that the bank later returned.
              */
             refund_returned: number;
+            /**
+             * Format: int64
+             * @description Refunds whose outcome is unknown.
+             */
+            refund_unknown: number;
             /**
              * Format: int64
              * @description Payments whose units were released but whose cancellation the provider has not confirmed.
@@ -1427,6 +1438,8 @@ export interface components {
             scheduled_backups: boolean;
             /** @description The shards of the cluster. */
             shards: components["schemas"]["ShardStatus"][];
+            /** @description Whether one of its payment accounts has test keys and is not retired. Test cards then buy real stock. */
+            test_mode: boolean;
             /** @description The IDs of the old and the new node of a replacement that has started and not finished, if any. */
             unfinished_replacement?: number[] | null;
         };
@@ -2946,6 +2959,10 @@ export interface components {
             /** @example usd */
             currency: string;
             dispute?: components["schemas"]["Dispute"] | null;
+            /** @description Present while the order's money may not stay with the shop. Do not ship the order, also for a reason that you do not know. Buyers do not see `in_review` and `fraud_warning`. */
+            do_not_ship?: (
+                "test_mode" | "refund_pending" | "dispute" | "fraud_warning" | "in_review" | "capture_pending"
+            )[];
             /** Format: uuid */
             id: string;
             /**
@@ -4085,6 +4102,11 @@ export interface components {
             lines: components["schemas"]["RefundLine"][];
             /** Format: uuid */
             order_id: string;
+            /**
+             * @description Whether the refund is `pending` after a request that the provider has neither completed nor refused. It is not
+             *     sent again, and waits until the provider lists it or an operator abandons it.
+             */
+            outcome_unknown: boolean;
             /** @description Whether the refund returns units to stock: those of `lines`, or else all of the order. */
             restock: boolean;
             /**
@@ -4764,6 +4786,8 @@ export interface components {
             products: components["schemas"]["SalePageProduct"][];
             sale: components["schemas"]["Group"];
             shop: components["schemas"]["ShopProfile"];
+            /** @description Whether the payment provider has test keys, so that only test cards are accepted. */
+            test_mode: boolean;
         };
         /** @description The public fields of a product. */
         SalePageProduct: {
@@ -5030,6 +5054,11 @@ export interface components {
              */
             offset_millis: number;
             step?: components["schemas"]["TimeStep"] | null;
+        };
+        /** @description The ids that tell the shop's payments from those of others on the same provider account. */
+        ShopIds: {
+            /** @description The id of each shard, in the order of their numbers. It is null until the shard has rules version 7. */
+            data: (string | null)[];
         };
         /** @description The shop's branding and links. */
         ShopProfile: {

@@ -95,6 +95,7 @@ export type Quotas = Schemas["Quotas"];
 export type Refund = Schemas["Refund"];
 export type RefundLine = Schemas["RefundLine"];
 export type RefundPreview = Schemas["RefundPreview"];
+export type ShopIds = Schemas["ShopIds"];
 export type RefundRequest = Schemas["RefundRequest"];
 export type Replacement = Schemas["Replacement"];
 export type Compaction = Schemas["Compaction"];

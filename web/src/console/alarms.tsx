@@ -54,6 +54,17 @@ const GUIDES: Record<AlarmKind, Guide> = {
         ],
         hasOrder: true,
     },
+    refund_unknown: {
+        title: "Refunds of unknown outcome",
+        meaning:
+            "The provider has neither made nor refused a refund, and may still make it. Sending it again could pay the buyer twice.",
+        steps: [
+            "Wait: the alarm clears if the provider makes the refund.",
+            "If the alarm stays, ask the provider's support whether the refund will be made.",
+            "If it will not, abandon the refund on the order's page, and refund the order again.",
+        ],
+        hasOrder: true,
+    },
     capture_failed: {
         title: "Failed captures",
         meaning:

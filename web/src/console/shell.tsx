@@ -68,7 +68,11 @@ export function Shell(): JSX.Element {
 
     return (
         <div class="shell">
-            <Sidebar section={section === "products" && isAboutSale(rest) ? "sales" : section} feed={feed} />
+            <Sidebar
+                section={section === "products" && isAboutSale(rest) ? "sales" : section}
+                feed={feed}
+                isTestMode={!!health.load.data?.test_mode}
+            />
             <main ref={main} class="stack" tabIndex={-1}>
                 <HealthContext.Provider value={health}>
                     <FreshnessContext.Provider value={freshness}>
@@ -127,7 +131,9 @@ function Page({ section, route, feed }: { section: string; route: Route; feed: F
     }
 }
 
-function Sidebar({ section, feed }: { section: string; feed: Feed }): JSX.Element {
+type SidebarProps = { section: string; feed: Feed; isTestMode: boolean };
+
+function Sidebar({ section, feed, isTestMode }: SidebarProps): JSX.Element {
     const { cluster, canEdit, role } = useSession();
     const canOpen = (name: string): boolean =>
         role === "stock" ? name === "products" : canEdit || name !== "staff";
@@ -140,6 +146,7 @@ function Sidebar({ section, feed }: { section: string; feed: Feed }): JSX.Elemen
                 <div>
                     flashsale
                     <small title={cluster}>{cluster}</small>
+                    {isTestMode && <Badge tone="warning">Test mode</Badge>}
                 </div>
             </div>
             <nav aria-label="Console">

@@ -49,6 +49,7 @@ export function explain(error: unknown): string | null {
     const { reason, policy, in_article } = error.problem;
     if (error.code === "access_code_refused")
         return t(reason === "used_up" ? "code.used_up" : "code.refused");
+    if (policy === "declines") return t("error.too_many_declines");
     if (policy === "wrong_codes") return t("code.too_many");
     if (reason === "mailbox_entered" || reason === "excluded") return t(`draw.${reason}`);
     if (reason === "out_of_stock") return t("error.out_of_stock");

@@ -155,9 +155,7 @@ function App(): JSX.Element {
                 <div class="summary">
                     {sale.page && (
                         <Brand>
-                            {sale.page.payment_form === "test_cards" && (
-                                <Badge tone="warning">{t("page.test_mode")}</Badge>
-                            )}
+                            {sale.page.test_mode && <Badge tone="warning">{t("page.test_mode")}</Badge>}
                         </Brand>
                     )}
                     {reservation ? (

@@ -73,6 +73,15 @@ export const refunds = (transport: Transport) => ({
 
     retrieve: (id: string, options?: RequestOptions): Promise<api.Refund> =>
         transport.get(v1`/refunds/${id}`, options),
+
+    /** Marks a refund with `outcome_unknown` as failed. It cancels nothing at the provider. */
+    abandon: (orderId: string, id: string, options?: RequestOptions): Promise<api.Refund> =>
+        transport.send({ method: "POST", path: v1`/orders/${orderId}/refunds/${id}/abandon` }, options),
+});
+
+export const shopIds = (transport: Transport) => ({
+    /** Returns the ids that the shop's payments have as `shop` in their metadata at the provider. */
+    list: (options?: RequestOptions): Promise<api.ShopIds> => transport.get(v1`/shop-ids`, options),
 });
 
 export const returns = (transport: Transport) => ({

@@ -71,7 +71,7 @@ export function OrderExportDialog({ filter, onClose }: { filter: Filter; onClose
                 The file covers{" "}
                 {isFiltered ? "every order that matches the current search and filters" : "all orders"}.{" "}
                 {isPacking
-                    ? "It has a row for each product to ship, with the address."
+                    ? "It has a row for each product to ship, with the address. Ship only the rows whose last column, do_not_ship, is empty."
                     : "It can include orders that must not be shipped. Use the packing list for that."}
             </p>
             <Loaded load={matches} rows={1}>

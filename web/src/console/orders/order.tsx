@@ -23,8 +23,10 @@ import { DialogButton, MoreOptions } from "../kit/form";
 import { ProductLines, ProductLink, useProductNames } from "../products/names";
 import { OrderActions } from "./actions";
 import { ContactDetails, CorrectDialog, otherMetadata } from "./contact";
+import { DoNotShipBadges, DoNotShipNotice } from "./do-not-ship";
 import { ERASED, EraseDialog } from "./erase";
 import { NotePanel } from "./note";
+import { UnknownRefundNotice } from "./unknown-refund";
 
 const POLL_MS = 2000;
 const REFUNDS_MAX = 1000;
@@ -68,8 +70,9 @@ export function OrderPage({ id }: { id: string }): JSX.Element {
 export function OrderBadges({ order }: { order: Order }): JSX.Element {
     const { dispute } = order;
     return (
-        <span>
-            <StatusBadge status={shownStatus(order)} />{" "}
+        <span class="order-badges">
+            <StatusBadge status={shownStatus(order)} />
+            <DoNotShipBadges order={order} />
             {dispute?.open && <Badge tone="danger">Disputed</Badge>}
             {order.sale_cancelled && <Badge tone="warning">Sale cancelled</Badge>}
             {order.withdrawal_requested_at && <Badge tone="warning">Withdrawal</Badge>}
@@ -146,6 +149,7 @@ function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX
     );
     return (
         <>
+            <DoNotShipNotice order={order} />
             {order.capture === "failed" && (
                 <Notice tone="danger">
                     The payment could not be captured, so the order is cancelled and its units are back on
@@ -160,6 +164,11 @@ function OrderDetails({ order, refunds, activity, onChange }: DetailsProps): JSX
                     The buyer asked to withdraw from this order on {dateTime(order.withdrawal_requested_at)}.
                 </Notice>
             )}
+            {refunds
+                .filter((refund) => refund.outcome_unknown)
+                .map((refund) => (
+                    <UnknownRefundNotice key={refund.id} refund={refund} onChange={onChange} />
+                ))}
             {order.dispute && <DisputeDetails dispute={order.dispute} />}
             <div class="columns panels order-panels">
                 <Section title="Summary">
@@ -272,8 +281,7 @@ function DisputeDetails({ dispute }: { dispute: Dispute }): JSX.Element {
         <Section title="Dispute">
             {open && (
                 <Notice tone="danger">
-                    The buyer has disputed this payment. Hold the shipment, and respond in the provider's
-                    dashboard.
+                    The buyer has disputed this payment. Respond in the provider's dashboard.
                 </Notice>
             )}
             <Details
