@@ -5,6 +5,7 @@
 //! disputes from the provider.
 
 use engine::UnixMillis;
+use engine::marks::PaymentMarks;
 use engine::saga::{ObservedPayment, PaymentTask, PaymentTaskStep, ProviderResult};
 use engine::view::RefundStatus;
 use serde_json::{Value, json};
@@ -13,6 +14,7 @@ use super::fixtures::*;
 use super::harness::SagaCoreHarness;
 use crate::client::{CallOutcome, Endpoint, ProviderObject, RetryReason};
 use crate::saga::{AlarmCause, PaymentPhase};
+use crate::webhook::review_hash;
 
 fn sync_step() -> PaymentTaskStep {
     PaymentTaskStep::Sync { intent: intent_id("pi_1"), order: order_id() }
@@ -33,6 +35,10 @@ fn dispute_page_outcome(disputes: &[Value]) -> CallOutcome {
     CallOutcome::Success(ProviderObject::Disputes(
         serde_json::from_value(json!({"data": disputes})).expect("a page"),
     ))
+}
+
+fn forbidden_outcome() -> CallOutcome {
+    CallOutcome::retry(RetryReason::Unauthorized(403))
 }
 
 /// Answers the sync step's three provider calls with a fully captured payment without refunds or disputes.
@@ -166,10 +172,64 @@ fn api_key_without_access_to_disputes_delays_only_disputed_payments() {
         );
         let charge = json!({"latest_charge": {"id": "ch_1", "disputed": is_disputed}});
         harness.respond_to_call(Endpoint::GetIntent, intent_outcome_with_fields("succeeded", charge));
+        harness.respond_to_call(Endpoint::ListEarlyFraudWarnings, forbidden_outcome());
         harness.respond_with_refunds(&[dashboard_refund("re_1", "succeeded", 1)]);
-        harness.respond_to_call(Endpoint::ListDisputes, CallOutcome::retry(RetryReason::Unauthorized(403)));
+        harness.respond_to_call(Endpoint::ListDisputes, forbidden_outcome());
         assert_eq!(harness.take_results().len(), usize::from(!is_disputed));
         assert!(matches!(harness.alarms[..], [AlarmCause::Misconfigured(_)]));
         assert_eq!(harness.core.oldest_task(PaymentPhase::Sync), Some((SHARD, AUTHORIZATION_DEADLINE)));
+    }
+}
+
+#[test]
+fn sync_reads_reviews_and_fraud_warnings_if_the_key_may() {
+    let intent = |review: Value| {
+        intent_outcome_with_fields(
+            "succeeded",
+            json!({"latest_charge": "ch_1", "livemode": true, "review": review}),
+        )
+    };
+    let warnings = json!({"data": [{"id": "issfr_1", "actionable": false}]});
+    let warnings = ProviderObject::EarlyFraudWarnings(serde_json::from_value(warnings).expect("a page"));
+    let review = Some(review_hash("prv_1"));
+
+    for (review_outcome, warnings_outcome, expected) in [
+        (
+            intent(json!({"id": "prv_1", "open": false})),
+            CallOutcome::Success(warnings),
+            PaymentMarks { closed_review: review, has_fraud_warning: true, ..PaymentMarks::default() },
+        ),
+        (
+            forbidden_outcome(),
+            forbidden_outcome(),
+            PaymentMarks { open_review: review, ..PaymentMarks::default() },
+        ),
+    ] {
+        let mut harness = harness_with_sync_task();
+        harness.respond_to_call(Endpoint::GetIntent, intent(json!("prv_1")));
+        let call = harness.respond_to_call(Endpoint::GetIntent, review_outcome);
+        assert!(call.path_and_query().ends_with("=review"), "{call:?}");
+        harness.respond_to_call(Endpoint::ListEarlyFraudWarnings, warnings_outcome);
+        harness.respond_with_refunds(&[]);
+        harness.respond_to_call(Endpoint::ListDisputes, dispute_page_outcome(&[]));
+
+        assert_eq!(harness.next_report().expect("a report").1.marks, expected);
+        assert_eq!(harness.alarms, []);
+    }
+}
+
+#[test]
+fn only_a_payment_in_test_mode_ends_a_sync_that_cannot_find_it() {
+    let in_sandbox =
+        "; a similar object exists in test mode, but a live mode key was used to make this request.";
+    for (suffix, expected) in [(in_sandbox, vec![ProviderResult::PaidInTestMode(order_id())]), ("", vec![])] {
+        let CallOutcome::Refused(mut refused) = refused_outcome("resource_missing") else { unreachable!() };
+        refused.status = 404;
+        refused.message = Some(format!("No such payment_intent: 'pi_1'{suffix}"));
+
+        let mut harness = harness_with_sync_task();
+        harness.respond_to_call(Endpoint::GetIntent, CallOutcome::Refused(refused));
+        assert_eq!(harness.take_results(), expected);
+        assert_eq!(harness.alarms.is_empty(), !expected.is_empty());
     }
 }
