@@ -90,7 +90,8 @@ impl Run {
             Step::ToggleReview => {
                 let closed_review = self.truth.open_review.take();
                 if closed_review.is_none() {
-                    self.truth.open_review = Some((self.events.len() as u32).to_le_bytes());
+                    let number = u32::try_from(self.events.len()).expect("a run has few events");
+                    self.truth.open_review = Some(number.to_le_bytes());
                 }
                 let open_review = self.truth.open_review;
                 self.events.push(PaymentMarks { open_review, closed_review, ..PaymentMarks::default() });
