@@ -8,7 +8,7 @@ use super::commands::erase_buyer;
 use crate::containers::StorageSlot;
 use crate::state::orders::saga::Saga;
 use crate::types::sign_in::SignInOutcome;
-use crate::types::view::{Grant, PaymentView, RefundOutcome, RefundStatus, RefundView, ReservationStatus};
+use crate::types::view::{Grant, PaymentView, RefundStatus, RefundView, ReservationStatus};
 use crate::types::{
     BuyerId, CommandSuccess, OrderId, Query, RefundId, Refusal, ReservationId, ShardResponse, UnixMillis,
 };
@@ -109,8 +109,8 @@ impl Shard {
 
     fn refund_response(&self, id: RefundId, status: RefundStatus) -> ShardResponse {
         let Some(slot) = self.refunds.find(id) else { return ShardResponse::Empty };
-        let mut view =
-            RefundView { status, error: None, outcome: RefundOutcome::default(), ..self.refund_view(slot) };
+        let mut view = RefundView { status, error: None, ..self.refund_view(slot) };
+        view.extension.is_outcome_unknown = false;
         view.price.amount = self.refunds.at(slot).requested_amount();
         ShardResponse::Refund(Box::new(view))
     }

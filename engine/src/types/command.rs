@@ -461,9 +461,14 @@ crate::extension! {
 impl RestockOptions {
     /// `lines` are those of the refund.
     pub fn exact_units_of(&self, lines: &[(ProductId, u32)], product: &ProductId) -> Option<u32> {
-        let index = lines.iter().position(|(id, _)| id == product)?;
-        self.exact_units.get(index).copied()
+        units_of_line(&self.exact_units, lines, product)
     }
+}
+
+/// Returns the number in `units` that stands where `product` does in `lines`.
+pub(super) fn units_of_line(units: &[u32], lines: &[(ProductId, u32)], product: &ProductId) -> Option<u32> {
+    let index = lines.iter().position(|(id, _)| id == product)?;
+    units.get(index).copied()
 }
 
 /// The units that a refund takes out of an order.

@@ -6,7 +6,7 @@ use bincode::{Decode, Encode};
 
 use super::ExtraChargeKind;
 use super::cart::Line;
-use super::command::RestockOptions;
+use super::command::units_of_line;
 use super::id::{AdjustmentId, OrderId, RefundId, ReservationId, ReturnId};
 use super::lane::ProductViewLane;
 use super::marks::OrderMarks;
@@ -311,20 +311,29 @@ pub struct RefundView {
     /// Whether the refund was made outside this server, directly at the provider (for example, in its
     /// dashboard).
     pub is_made_at_provider: OmittedIfDefault<bool>,
-    pub extension: RestockOptions,
+    pub extension: RefundViewExtension,
     /// Whether units go back on sale: those of `lines`, or else all once the order is fully refunded.
     pub restock: bool,
-    pub outcome: RefundOutcome,
     pub status: RefundStatus,
     pub error: Option<ProviderErrorCode>,
     pub created_at: UnixMillis,
 }
 
 crate::extension! {
-    pub struct RefundOutcome {
+    /// Its first fields are those of [`RestockOptions`](super::command::RestockOptions), which is what earlier releases send.
+    pub struct RefundViewExtension {
+        1 => pub exact_units: Vec<u32>,
+        2 => pub ignores_write_offs: bool,
         /// Whether the refund is pending, and the provider has neither made nor refused it. It stays so until the
         /// provider lists it, or an operator abandons it.
-        1 => pub is_unknown: bool,
+        3 => pub is_outcome_unknown: bool,
+    }
+}
+
+impl RefundViewExtension {
+    /// `lines` are those of the refund.
+    pub fn exact_units_of(&self, lines: &[(ProductId, u32)], product: &ProductId) -> Option<u32> {
+        units_of_line(&self.exact_units, lines, product)
     }
 }
 

@@ -283,7 +283,7 @@ impl From<&RefundView> for RefundJson {
             currency: refund.price.currency.to_string(),
             restock: refund.restock,
             status: refund.status.into(),
-            outcome_unknown: refund.outcome.is_unknown,
+            outcome_unknown: refund.extension.is_outcome_unknown,
             failure_reason: refund.error.as_deref().map(String::from),
             created_at: time_text(refund.created_at),
             source: if *refund.is_made_at_provider { "provider" } else { "api" }.to_string(),

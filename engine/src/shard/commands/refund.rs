@@ -63,7 +63,7 @@ pub(super) fn abandon(ctx: &mut ApplyContext<'_>, order: OrderId, id: RefundId) 
     }
     ctx.check_idempotency_key_unused()?;
 
-    if refund.outcome.is_unknown {
+    if refund.extension.is_outcome_unknown {
         ctx.on_refund_failed(slot, &ProviderErrorCode::new(ABANDONED_CODE).expect("a valid code"));
     } else if refund.error.as_deref() != Some(ABANDONED_CODE) {
         return Err(Refusal::Conflict(ConflictingStatus::RefundOutcomeKnown(refund.status)));

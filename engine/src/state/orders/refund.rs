@@ -12,7 +12,7 @@ use crate::containers::{StorageSlot, hashing};
 use crate::state::state_hash::{DigestKind, DigestMixer};
 use crate::types::command::RestockOptions;
 use crate::types::limits::REFUND_RECHECK_PERIOD;
-use crate::types::view::{RefundOutcome, RefundStatus, RefundView};
+use crate::types::view::{RefundStatus, RefundView, RefundViewExtension};
 use crate::types::{
     Currency, Money, OrderId, ProductId, ProviderErrorCode, ProviderRefundId, RefundId, UnixMillis,
 };
@@ -28,6 +28,13 @@ pub(crate) struct ProviderRefund {
     pub(crate) error: Option<ProviderErrorCode>,
     pub(crate) event_counter: ProviderEventCounter,
     pub(crate) seen_events: RecentEventHashes,
+}
+
+crate::extension! {
+    pub(crate) struct RefundOutcome {
+        /// See [`RefundViewExtension::is_outcome_unknown`].
+        1 => pub(crate) is_unknown: bool,
+    }
 }
 
 /// How a provider refund came about.
@@ -150,9 +157,12 @@ impl Refund {
             lines: OmittedIfDefault(self.lines.clone()),
             price: Money { amount: self.amount, currency },
             is_made_at_provider: OmittedIfDefault(self.origin() == RefundOrigin::AtProvider),
-            extension: self.restock_options.clone(),
+            extension: RefundViewExtension {
+                exact_units: self.restock_options.exact_units.clone(),
+                ignores_write_offs: self.restock_options.ignores_write_offs,
+                is_outcome_unknown: self.is_outcome_unknown(),
+            },
             restock: self.wants_restock,
-            outcome: RefundOutcome { is_unknown: self.is_outcome_unknown() },
             status: self.status(),
             error: self.provider_refund.as_ref().and_then(|provider| provider.error.clone()),
             created_at: self.created_at,

@@ -509,7 +509,7 @@ impl Model {
             assert_eq!(order.metadata.iter().next().map_or("", |(_, city)| city), purchase.city);
             let pending = pending_refunds(subject, number)
                 .into_iter()
-                .map(|it| (it.price.amount, it.outcome.is_unknown));
+                .map(|it| (it.price.amount, it.extension.is_outcome_unknown));
             let expected = purchase.pending_refund.map(|amount| (amount, purchase.is_refund_unknown));
             assert_eq!(Vec::from_iter(pending), Vec::from_iter(expected));
             assert_eq!(activity_numbers(subject, &Query::OrderActivity(order.id)), purchase.activity);

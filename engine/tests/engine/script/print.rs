@@ -408,7 +408,7 @@ pub(crate) fn format_refund(view: &RefundView) -> String {
     let error = format_optional(", ", view.error.as_ref());
     let status = variant_to_words(view.status);
     let lines: String = view.lines.iter().map(|(product, units)| format!(", {units} x {product}")).collect();
-    let outcome = if view.outcome.is_unknown { ", outcome unknown" } else { "" };
+    let outcome = if view.extension.is_outcome_unknown { ", outcome unknown" } else { "" };
     format!("{id} {status}: {} of {order}{lines}{restock}{error}{outcome}", format_money(view.price))
 }
 

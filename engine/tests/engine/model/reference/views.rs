@@ -135,7 +135,6 @@ impl ModelShard {
             price: engine::Money { amount: refund.amount, ..self.orders[&refund.order].price },
             is_made_at_provider: OmittedIfDefault(refund.is_made_at_provider),
             restock: refund.restock,
-            outcome: Default::default(),
             status: refund.status,
             error: refund.error.clone(),
             created_at: refund.created_at,
