@@ -111,7 +111,15 @@ pub struct PaymentTask {
     /// shard's state machine. Such a payment must keep sending the request bodies of version 1, because the
     /// provider binds each idempotency key to its request body.
     pub intent_options: Option<Box<IntentOptions>>,
+    pub extension: PaymentTaskExtension,
     pub step: PaymentTaskStep,
+}
+
+crate::extension! {
+    pub struct PaymentTaskExtension {
+        /// Whether the task is for an order that is known to have been paid with test keys.
+        1 => pub is_test_order: bool,
+    }
 }
 
 impl PaymentTask {

@@ -205,6 +205,7 @@ impl Rehearsal<'_> {
             deadline: UnixMillis::NEVER,
             pending_event: None,
             intent_options: Some(Box::new(options)),
+            extension: Default::default(),
             step: PaymentTaskStep::Create { method: method.clone() },
         };
 

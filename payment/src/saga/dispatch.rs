@@ -1,10 +1,16 @@
 //! Passes the outcome of a call to the payment provider to the code that handles that kind of outcome.
 
-use engine::types::saga::PaymentTaskStep;
+use engine::types::saga::{PaymentTask, PaymentTaskStep, ProviderResult};
 
 use super::outcome_handler::{OutcomeHandler, TaskDecision};
-use super::{intent, order_sync, refund};
-use crate::client::{CallOutcome, Endpoint, ProviderObject, Retry, RetryReason};
+use super::{intent, order_sync, refund, sanitize};
+use crate::client::{CallOutcome, Endpoint, ProviderObject, RefusedRequest, Retry, RetryReason};
+
+/// Part of the provider's message when a live key asks for a test object of its own account. No error code says so, and
+/// a sandbox can be another account, whose objects are simply missing.
+const TEST_OBJECT_MESSAGE: &str = "a similar object exists in test mode";
+/// flashsale's own failure code for the refund of an order whose payment is in a sandbox that the key cannot see.
+const PAID_IN_TEST_MODE_CODE: &str = "paid_in_test_mode";
 
 /// Decides what to do after a call to `endpoint`.
 pub(super) fn on_outcome(
@@ -24,12 +30,16 @@ pub(super) fn on_outcome(
 
     handler.alarms.extend(intent::key_mismatch(&outcome));
 
+    if let CallOutcome::Refused(refused) = &outcome
+        && let Some(result) = end_of_test_payment(handler.task, refused)
+    {
+        handler.progress.require_fetch();
+        return TaskDecision::Report(vec![result]);
+    }
+
     match outcome {
         _ if order_sync::is_optional_read_refused(handler, &outcome) => {
             order_sync::skip_optional_read(handler)
-        }
-        CallOutcome::Refused(refused) if is_order_sync && order_sync::is_in_test_mode(&refused) => {
-            order_sync::on_test_payment(handler)
         }
         CallOutcome::Retry(retry)
             if endpoint == Endpoint::ListDisputes && retry.reason == RetryReason::Unauthorized(403) =>
@@ -73,5 +83,23 @@ pub(super) fn on_outcome(
             code if is_refund => refund::on_refund_call_refused(handler, code),
             code => intent::on_declined(handler, code, decline.intent.as_deref()),
         },
+    }
+}
+
+/// Returns the result that ends the task, if its order was paid before the change to live keys. No retry can succeed,
+/// and no money is at stake, so the task must not raise the alerts of real payments.
+fn end_of_test_payment(task: &PaymentTask, refused: &RefusedRequest) -> Option<ProviderResult> {
+    let is_test = task.extension.is_test_order
+        || refused.message.as_ref().is_some_and(|message| message.contains(TEST_OBJECT_MESSAGE));
+    if !is_test || refused.error.code_or_kind() != refund::RESOURCE_MISSING_CODE {
+        return None;
+    }
+
+    match task.step {
+        PaymentTaskStep::Sync { order, .. } => Some(ProviderResult::PaidInTestMode(order)),
+        PaymentTaskStep::Refund { refund, .. } | PaymentTaskStep::FindRefund { refund, .. } => {
+            Some(ProviderResult::RefundFailed(refund, sanitize::sanitize_error_code(PAID_IN_TEST_MODE_CODE)))
+        }
+        _ => None,
     }
 }

@@ -14,12 +14,9 @@ use super::progress::FetchState;
 use super::sanitize;
 use crate::client::{
     CallOutcome, Dispute, EarlyFraudWarning, Expandable, Intent, IntentStatus, Refund, RefundState,
-    RefusedRequest, RetryReason,
+    RetryReason,
 };
 use crate::webhook::review_hash;
-
-/// Part of the provider's message when a live key asks for a sandbox's object. No error code says so.
-const TEST_OBJECT_MESSAGE: &str = "a similar object exists in test mode";
 
 /// Returns what an intent says about its payment. A review that is only an id counts as open, which the order ignores
 /// if it knows better.
@@ -81,20 +78,6 @@ pub(super) fn skip_optional_read(handler: &mut OutcomeHandler<'_>) -> TaskDecisi
         _ => FetchState::ListRefunds,
     };
     TaskDecision::Continue
-}
-
-pub(super) fn is_in_test_mode(refused: &RefusedRequest) -> bool {
-    refused.status == 404
-        && refused.message.as_ref().is_some_and(|message| message.contains(TEST_OBJECT_MESSAGE))
-}
-
-/// Ends the sync of an order that was paid before the change to live keys.
-pub(super) fn on_test_payment(handler: &mut OutcomeHandler<'_>) -> TaskDecision {
-    let PaymentTaskStep::Sync { order, .. } = handler.task.step else {
-        return handler.on_invalid_response("unexpected test payment for this step");
-    };
-    handler.progress.require_fetch();
-    TaskDecision::Report(vec![ProviderResult::PaidInTestMode(order)])
 }
 
 /// Handles the list of disputes, which is the last read. Reports the captured amount, refunds

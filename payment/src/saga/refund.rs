@@ -14,7 +14,7 @@ use crate::client::{Intent, IntentStatus, Page, Refund, RefundState};
 const REFUNDS_MAX: usize = 1_000;
 /// The provider's error code for an unknown intent. The likely cause is a wrong API key, so this error does
 /// not mark the refund as failed.
-const RESOURCE_MISSING_CODE: &str = "resource_missing";
+pub(super) const RESOURCE_MISSING_CODE: &str = "resource_missing";
 const ALREADY_REFUNDED_CODE: &str = "charge_already_refunded";
 /// flashsale's own failure code: a compensating refund succeeded, but the intent's refunds still add up to
 /// less than the captured amount.
@@ -257,19 +257,20 @@ fn reduced_refund_amount(handler: &OutcomeHandler<'_>) -> Option<u64> {
     (1..amount).contains(&remaining).then_some(remaining)
 }
 
-/// Leaves a refund to an operator if the provider has not known its payment for a day, as after the change from a
-/// sandbox's keys to live ones. Only then can the refund be abandoned.
 pub(super) fn on_fetch_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
     let retry = handler.on_fetch_refused(code);
-    match handler.task.step {
-        PaymentTaskStep::Refund { refund, provider_refund: None, .. }
-            if code == RESOURCE_MISSING_CODE
-                && idempotency_keys_may_have_expired(handler.task, handler.now) =>
-        {
-            TaskDecision::Report(vec![ProviderResult::RefundUnknown(refund)])
-        }
-        _ => retry,
-    }
+    leave_to_operator(handler, code).unwrap_or(retry)
+}
+
+/// Stops sending a refund if the provider has not known its payment for a day, as after a change of the account. Only
+/// then can the refund be abandoned.
+fn leave_to_operator(handler: &OutcomeHandler<'_>, code: &str) -> Option<TaskDecision> {
+    let PaymentTaskStep::Refund { refund, provider_refund: None, .. } = handler.task.step else {
+        return None;
+    };
+
+    (code == RESOURCE_MISSING_CODE && idempotency_keys_may_have_expired(handler.task, handler.now))
+        .then(|| TaskDecision::Report(vec![ProviderResult::RefundUnknown(refund)]))
 }
 
 pub(super) fn on_refund_call_refused(handler: &mut OutcomeHandler<'_>, code: &str) -> TaskDecision {
@@ -293,7 +294,7 @@ pub(super) fn on_refund_call_refused(handler: &mut OutcomeHandler<'_>, code: &st
             handler.progress.exhausted_key_count.saturating_add(new_key_count);
         handler.progress.require_fetch();
     }
-    TaskDecision::Retry(None)
+    leave_to_operator(handler, code).unwrap_or(TaskDecision::Retry(None))
 }
 
 fn refund_kind(handler: &OutcomeHandler<'_>) -> Option<RefundKind> {

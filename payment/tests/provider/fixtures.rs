@@ -40,6 +40,7 @@ pub(crate) fn payment_task(step: PaymentTaskStep) -> PaymentTask {
         deadline: UnixMillis(120_000),
         pending_event: None,
         intent_options: None,
+        extension: Default::default(),
         step,
     }
 }

@@ -8,7 +8,7 @@ use crate::state::orders::order::Order;
 use crate::state::orders::refund::RefundOrigin;
 use crate::state::orders::saga::{PaymentAttempt, PaymentStage};
 use crate::state::reservation::Reservation;
-use crate::types::saga::{PaymentTask, PaymentTaskStep, SagaTasks};
+use crate::types::saga::{PaymentTask, PaymentTaskExtension, PaymentTaskStep, SagaTasks};
 use crate::types::view::{AlarmCounts, AlarmCountsExtension, CaptureStatus};
 use crate::types::{Money, ReservationId, UnixMillis};
 
@@ -133,6 +133,7 @@ impl Shard {
             deadline,
             pending_event: payment.event_counter.pending_event(),
             intent_options: payment.settings.intent_options.clone(),
+            extension: PaymentTaskExtension::default(),
             step,
         })
     }
@@ -191,6 +192,7 @@ impl Shard {
             deadline: UnixMillis::NEVER,
             pending_event: None,
             intent_options: None,
+            extension: PaymentTaskExtension { is_test_order: payment.marks.is_test_mode },
             step,
         })
     }

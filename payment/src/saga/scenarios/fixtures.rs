@@ -70,6 +70,7 @@ pub(super) fn task_at_step(step: PaymentTaskStep) -> PaymentTask {
         deadline: if has_deadline { AUTHORIZATION_DEADLINE } else { UnixMillis::NEVER },
         pending_event: None,
         intent_options: None,
+        extension: Default::default(),
         step,
     }
 }

@@ -67,6 +67,36 @@ fn new_leader_sends_a_partial_refund_only_while_its_first_key_is_valid() {
 }
 
 #[test]
+fn full_refund_of_a_payment_that_stays_missing_is_left_to_an_operator() {
+    let mut harness = SagaCoreHarness::with_task(task_at_step(refund_of(PRICE)), START_TIME.after(DAY));
+    harness.respond_with_refunds(&[]);
+    harness.respond_to_call(Endpoint::CreateRefund, refused_outcome("resource_missing"));
+    assert_eq!(harness.take_results(), [ProviderResult::RefundUnknown(refund_id())]);
+}
+
+#[test]
+fn tasks_of_a_test_order_end_without_an_alarm_once_the_key_cannot_see_it() {
+    let failed = ProviderResult::RefundFailed(refund_id(), "paid_in_test_mode".parse().expect("a code"));
+    let sync = PaymentTaskStep::Sync { intent: intent_id("pi_1"), order: order_id() };
+
+    for (step, endpoint, result) in [
+        (refund_of(PRICE), Endpoint::CreateRefund, failed.clone()),
+        (refund_step(Some("re_1")), Endpoint::GetRefund, failed.clone()),
+        (find_step(), Endpoint::ListRefunds, failed),
+        (sync, Endpoint::GetIntent, ProviderResult::PaidInTestMode(order_id())),
+    ] {
+        let mut task = task_at_step(step);
+        task.extension.is_test_order = true;
+        task.pending_event = (endpoint != Endpoint::CreateRefund).then_some(1);
+
+        let mut harness = SagaCoreHarness::with_task(task, START_TIME);
+        harness.respond_to_call(endpoint, refused_outcome("resource_missing"));
+        assert_eq!(harness.take_results(), [result]);
+        assert_eq!(harness.alarms, []);
+    }
+}
+
+#[test]
 fn partial_refund_keeps_its_key_after_a_refusal_for_the_wrong_account() {
     let mut harness = SagaCoreHarness::with_step(refund_step(None));
     let first = harness.respond_to_call(Endpoint::CreateRefund, refused_outcome("resource_missing"));
