@@ -1,8 +1,12 @@
 //! Tests what `config check --live` and `rehearse --pay` say about right and wrong Stripe setups.
 
 use std::fs;
+use std::time::Duration;
 
-use cluster::{CliOutput, Cluster, ClusterSettings, PaymentProviderSimulator, Product, ProviderApi};
+use cluster::{
+    ApiRequest, CheckoutClient, CliOutput, Cluster, ClusterSettings, Customer, PaymentProviderSimulator,
+    Product, ProviderApi, TestCard, wait_until,
+};
 use serde_json::{Value, json};
 
 const TEST_KEYS: (&str, &str) = ("sk_test_flashsale_0001", "pk_test_flashsale_0001");
@@ -253,14 +257,21 @@ async fn with_live_keys_the_merchant_causes_the_webhook_and_a_rehearsal_fails() 
         &["warning webhook: no webhook reached a node"],
     );
 
-    let merchant = async {
-        loop {
-            shop.post(LIVE_KEYS.0, "/v1/payment_intents", "amount=100&currency=usd").await;
+    // The sandbox's endpoint has the same URL, and a secret that the nodes no longer know.
+    shop.post(TEST_KEYS.0, "/v1/webhook_endpoints", &format!("url={url}&enabled_events[]=*")).await;
+    for (key, wait, expected) in
+        [(TEST_KEYS.0, "3s", "lists no new event for this key"), (LIVE_KEYS.0, "1m", "ok webhook:")]
+    {
+        let merchant = async {
+            loop {
+                shop.post(key, "/v1/payment_intents", "amount=100&currency=usd").await;
+            }
+        };
+        let options = format!("--wait-for-webhook {wait}");
+        tokio::select! {
+            output = shop.check(&options) => assert_report(&output, 0, &[expected]),
+            () = merchant => {}
         }
-    };
-    tokio::select! {
-        output = shop.check("--wait-for-webhook") => assert_report(&output, 0, &["ok webhook:"]),
-        () = merchant => {}
     }
 
     shop.cluster.api.put_product(&Product::new("shoe", 2).with_provider_payment()).await;
@@ -271,6 +282,37 @@ async fn with_live_keys_the_merchant_causes_the_webhook_and_a_rehearsal_fails() 
         &["BROKEN good cards pay", "failed with `payment_request_failed`; --pay needs test keys"],
     );
     assert!(run.stdout.ends_with("\nFAIL\n"), "{}", run.stdout);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refund_of_a_test_order_ends_without_an_alert_after_the_change_to_live_keys() {
+    let mut shop = Shop::prepare().await;
+    shop.set_keys(TEST_KEYS);
+    shop.cluster.start_all().await;
+    shop.cluster.api.put_product(&Product::new("shoe", 1).with_provider_payment()).await;
+    let customers = vec![Customer::new("shoe", 0, &[TestCard::GOOD])];
+    CheckoutClient::new(&shop.cluster).run_all(customers, 1).await;
+    let timeout = Duration::from_secs(30);
+    shop.cluster.api.wait_for_payment_tasks(&[1], 0, timeout).await;
+
+    shop.cluster.kill(&[1]);
+    shop.set_keys(LIVE_KEYS);
+    shop.cluster.start_all().await;
+    let cli = async |line: String| shop.cluster.run_cli(&[1], &line).await;
+    let orders = cli("order list --json".to_owned()).await.json();
+    let order = orders["data"][0]["id"].as_str().expect("an order");
+    cli(format!("order refund {order} --restock")).await;
+
+    let refunds = ApiRequest::get(format!("/v1/orders/{order}/refunds")).with_admin_token();
+    wait_until("the refund fails", timeout, async || {
+        shop.cluster.api.call(1, &refunds).await.body["data"][0]["failure_reason"] == "paid_in_test_mode"
+    })
+    .await;
+    shop.cluster.api.wait_for_payment_tasks(&[1], 0, timeout).await;
+    assert_eq!(shop.cluster.api.metric_sum(1, "flashsale_payment_request_failures_total", "").await, Some(0));
+
+    cli(format!("order return {order} --quantity 1")).await.assert_success();
+    assert_eq!(shop.cluster.api.fetch_stock(1, "shoe").await.expect("a product")["available"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -58,14 +58,27 @@ impl Preflight<'_> {
         }
     }
 
-    /// Returns whether Stripe says that an endpoint has yet to accept an event from after the check began.
-    pub async fn has_undelivered_events(&self) -> bool {
+    /// Returns what Stripe says about the account's events from after the check began.
+    pub async fn event_deliveries(&self) -> Deliveries {
         let since = (self.now_ms / 1_000).to_string();
         let fields = [("created[gte]", since.as_str()), ("limit", "100")];
         let call = ProviderCall::for_check(&self.account.name, Endpoint::ListEvents, &["events"], &fields);
-        let page = self.send::<Page<EventDelivery>>(&call).await;
-        page.is_ok_and(|page| page.data.iter().any(|event| event.pending_webhooks > 0))
+
+        match self.send::<Page<EventDelivery>>(&call).await {
+            Ok(page) if page.data.iter().any(|event| event.pending_webhooks > 0) => Deliveries::Pending,
+            Ok(page) if !page.data.is_empty() => Deliveries::Accepted,
+            _ => Deliveries::NoneKnown,
+        }
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deliveries {
+    /// There is no event, or the list cannot be read.
+    NoneKnown,
+    /// An endpoint has yet to accept an event.
+    Pending,
+    Accepted,
 }
 
 fn judge(endpoints: &[WebhookEndpoint], shop_url: Option<&str>) -> Finding {

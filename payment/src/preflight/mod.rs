@@ -11,7 +11,7 @@ mod step;
 
 use std::time::Duration;
 
-pub use endpoint::WEBHOOK_EVENTS;
+pub use endpoint::{Deliveries, WEBHOOK_EVENTS};
 use engine::Money;
 use serde::de::DeserializeOwned;
 pub use step::{Finding, Judgment, Step};

@@ -9,7 +9,7 @@ use config::{Config, outbound_http};
 use engine::{Currency, Money, PaymentMode, ProductStatus};
 use payment::amount_limits;
 use payment::client::ProviderClient;
-use payment::preflight::{Finding, Judgment, Preflight, Step};
+use payment::preflight::{Deliveries, Finding, Judgment, Preflight, Step};
 
 use super::{Args, Check, Error};
 use crate::admin_client::{self, ApiRequest, ConnectionArgs};
@@ -160,7 +160,7 @@ async fn list_products(
     }
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, PartialEq)]
 struct WebhookCounts {
     accepted: u64,
     refused: u64,
@@ -178,37 +178,46 @@ async fn wait_for_webhook(
     output::print_note(format_args!("waiting up to {} s for a webhook of {account}{cause}", wait.as_secs()));
 
     let mut deadline = Instant::now() + wait;
+    let mut arrived = WebhookCounts::default();
+    let mut deliveries = Deliveries::NoneKnown;
     loop {
-        let counts = count_webhooks(connection).await?;
-        let accepted = counts.accepted.saturating_sub(before.accepted);
-        let refused = counts.refused.saturating_sub(before.refused);
-        if accepted + refused > 0 {
-            deadline = deadline.min(Instant::now() + DELIVERY_GRACE);
-        }
+        let counts = count_webhooks(connection).await?.since(before);
 
-        // The counts do not name the account, so Stripe must confirm that this one's events were accepted.
-        if accepted > 0 && !preflight.has_undelivered_events().await {
+        // The counts name neither the account nor its mode, so Stripe must confirm that the events were this one's. It
+        // limits reads, so ask only when the answer may have changed.
+        if std::mem::replace(&mut arrived, counts) != counts || deliveries != Deliveries::NoneKnown {
+            deliveries = preflight.event_deliveries().await;
+        }
+        if deliveries == Deliveries::Accepted && arrived.accepted > 0 {
             return Ok(Finding::ok("a node accepted a signed webhook"));
         }
+
+        if deliveries != Deliveries::NoneKnown {
+            deadline = deadline.min(Instant::now() + DELIVERY_GRACE);
+        }
         if Instant::now() >= deadline {
-            return Ok(judge_undelivered(WebhookCounts { accepted, refused }));
+            return Ok(judge_undelivered(arrived, deliveries));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
-fn judge_undelivered(WebhookCounts { accepted, refused }: WebhookCounts) -> Finding {
-    let deliveries = "see the endpoint's deliveries in Stripe's dashboard";
-    match (accepted, refused) {
-        (0, 0) => {
-            Finding::warning(format!("no webhook reached a node; {deliveries}, and pass every node's --url"))
+fn judge_undelivered(WebhookCounts { accepted, refused }: WebhookCounts, deliveries: Deliveries) -> Finding {
+    let advice = "see the endpoint's deliveries in Stripe's dashboard";
+    match (accepted, refused, deliveries) {
+        (0, 0, _) => {
+            Finding::warning(format!("no webhook reached a node; {advice}, and pass every node's --url"))
         }
-        (_, 0) => Finding::warning(format!(
-            "a node accepted a signed webhook, but some are not delivered; {deliveries}"
-        )),
-        _ => Finding::failed(format!(
+        (_, _, Deliveries::NoneKnown) => Finding::warning(
+            "webhooks arrived, but Stripe lists no new event for this key; cause one in this account and mode, and \
+             disable the endpoint of a sandbox that you no longer use",
+        ),
+        (_, 1.., Deliveries::Pending) => Finding::failed(format!(
             "the nodes refused {refused} signatures; put this endpoint's signing secret in `webhook_secrets` and restart \
              them, or else check their clocks"
+        )),
+        _ => Finding::warning(format!(
+            "webhooks arrived, but not all of this account's are confirmed; {advice}"
         )),
     }
 }
@@ -231,6 +240,13 @@ async fn count_webhooks(connection: &ConnectionArgs) -> Result<WebhookCounts, ad
 }
 
 impl WebhookCounts {
+    fn since(self, before: WebhookCounts) -> WebhookCounts {
+        WebhookCounts {
+            accepted: self.accepted.saturating_sub(before.accepted),
+            refused: self.refused.saturating_sub(before.refused),
+        }
+    }
+
     fn add(&mut self, metrics: &str) {
         for line in metrics.lines().filter(|line| line.starts_with("flashsale_webhooks_total{")) {
             let count = line.rsplit(' ').next().and_then(|count| count.parse::<u64>().ok()).unwrap_or(0);
