@@ -43,6 +43,7 @@ const STAND_INS: &[(&str, &str, &str)] = &[
     ("draw.one_entry", "draw.enter", ""),
     ("product.choose", "product.option", "{older}?"),
     ("error.out_of_stock", "error.taken", "{older}"),
+    ("error.open_payments", "error.busy", "{older}"),
     ("error.too_many_declines", "error.busy", "{older}"),
     ("gate.progress", "gate.waiting.title", "{older}"),
     ("gate.keep_place", "gate.waiting.title", ""),

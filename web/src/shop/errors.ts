@@ -50,6 +50,7 @@ export function explain(error: unknown): string | null {
     if (error.code === "access_code_refused")
         return t(reason === "used_up" ? "code.used_up" : "code.refused");
     if (policy === "declines") return t("error.too_many_declines");
+    if (policy === "open_payments") return t("error.open_payments");
     if (policy === "wrong_codes") return t("code.too_many");
     if (reason === "mailbox_entered" || reason === "excluded") return t(`draw.${reason}`);
     if (reason === "out_of_stock") return t("error.out_of_stock");
