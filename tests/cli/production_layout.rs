@@ -33,6 +33,11 @@ impl Operator {
         output.stdout
     }
 
+    async fn run_refused(&self, command_line: &str, expected: &str) {
+        self.command_lines.borrow_mut().push(format!("{command_line} "));
+        self.cluster.run_cli(&NODE_IDS, command_line).await.assert_fails(1, expected);
+    }
+
     async fn wait_for(&self, command_line: &str, expected: &str) {
         let has_output = || async { self.run(command_line, "").await.contains(expected) };
         wait_until(&format!("`{command_line}` prints {expected}"), TIMEOUT, has_output).await;
@@ -209,6 +214,9 @@ async fn every_client_command_works_against_the_admin_listeners() {
     let orders: serde_json::Value = operator.run("order list --json", "").await.parse().expect("JSON");
     let order = orders["data"][0]["id"].as_str().expect("an order");
     operator.run(&format!("order sync {order}"), "sync requested").await;
+    operator.run_refused(&format!("order abandon-refund {order} {order}"), "has no refund").await;
+    let check = "config check --config cluster.toml --node 1 --live --sale none";
+    operator.run_refused(check, "no product that is paid through Stripe").await;
     let number = orders["data"][0]["number"].as_str().expect("a number").to_lowercase();
     operator.run(&format!("order edit #{number} --set email=zoe@example.org"), order).await;
     operator.run(&format!("order resend {order}"), "sent again").await;

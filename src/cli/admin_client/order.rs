@@ -216,7 +216,17 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::AbandonRefund { id, refund, connection } => {
             let id = resolve_number(id, &connection).await?;
             let path = order_path(&id, &format!("/refunds/{}/abandon", url_path::encode_segment(&refund)));
-            connection.call_and_print(ApiRequest::post(path, None), format_refund).await
+            let request = ApiRequest::post(path, None);
+            connection.call_and_print(request, format_refund).await.map_err(|error| match error {
+                Error::Refused { status: 404, code, .. } => Error::Refused {
+                    status: 404,
+                    code,
+                    detail: format!(
+                        "order {id} has no refund {refund}; `flashsale order show {id}` lists its refunds"
+                    ),
+                },
+                other => other,
+            })
         }
         Command::Return { id, quantity, product, connection } => {
             let id = resolve_number(id, &connection).await?;
