@@ -91,7 +91,7 @@ async fn rehearsal_passes_through_every_fault_of_its_leader() {
     let report = run.json();
     let results =
         report["verdict"]["guarantees"].as_array().expect("guarantees").iter().map(|it| &it["result"]);
-    assert_eq!(json!(Vec::from_iter(results)), json!(["held", "held", "held", "held"]), "{report}");
+    assert_eq!(json!(Vec::from_iter(results)), json!(vec!["held"; 5]), "{report}");
 
     assert_eq!(json!([report["sold"], report["audit"]["nodes"]]), json!([report["audit"]["orders"], 2]));
 

@@ -77,7 +77,8 @@ fn fill_path(path: &str) -> String {
         Some("cluster") => "1",
         _ => UNKNOWN_ID,
     };
-    path.replace("{id}", id).replace("{group}", product).replace(['{', '}'], "")
+    let path = path.replace("{id}", id).replace("{refund_id}", UNKNOWN_ID);
+    path.replace("{group}", product).replace(['{', '}'], "")
 }
 
 fn request_as_caller(fixture: &GatewayFixture, rule: &AccessRule, caller_index: usize) -> TestRequest {
@@ -176,6 +177,7 @@ async fn support_is_a_viewer_who_can_change_orders() {
         "POST /v1/orders/{id}/confirmation",
         "POST /v1/orders/{id}/refunds",
         "POST /v1/orders/{id}/refunds/preview",
+        "POST /v1/orders/{id}/refunds/{refund_id}/abandon",
         "POST /v1/orders/{id}/returns",
         "POST /v1/orders/{id}/sync",
         "PUT /v1/orders/{id}/note",
