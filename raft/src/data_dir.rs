@@ -8,7 +8,7 @@ use bincode::{Decode, Encode};
 use uuid::Uuid;
 
 use crate::disk::atomic_file::{self, AtomicFile};
-use crate::disk::{Disk, FileLockGuard, ReadOnlyDisk};
+use crate::disk::{Disk, FileLockGuard, PinnedDisk, ReadOnlyDisk};
 use crate::operator_advice;
 use crate::types::NodeId;
 
@@ -21,6 +21,9 @@ const LOG_CREATED_FILE: &str = "log-begun";
 const DIVERGED_FILE: &str = "diverged";
 /// Maximum number of bytes read from [`DIVERGED_FILE`].
 const DIVERGENCE_REASON_BYTES_MAX: u64 = 4 << 10;
+/// A file that a restore creates first and removes last. Without it, a node would take what a killed restore leaves
+/// for a new or a damaged directory.
+pub const UNFINISHED_RESTORE_FILE: &str = "restore-unfinished";
 const MAGIC: [u8; 8] = *b"FLASHDIR";
 
 /// A node's data directory, locked by this process until dropped.
@@ -36,6 +39,15 @@ pub struct DataDir {
 struct DataDirIdentity {
     owner: DataDirOwner,
     instance_id: u128,
+}
+
+impl DataDirIdentity {
+    fn check_owner(&self, path: &Path, owner: &DataDirOwner) -> Result<(), Error> {
+        if self.owner == *owner {
+            return Ok(());
+        }
+        Err(Error::WrongOwner { path: path.to_owned(), found: self.owner.clone(), expected: owner.clone() })
+    }
 }
 
 /// The cluster and node that a data directory belongs to.
@@ -88,6 +100,16 @@ pub enum Error {
     MissingLog { path: PathBuf },
     #[error("{path} is corrupt: {reason}; {remedy}", remedy = operator_advice::CORRUPT_FILES_ADVICE)]
     Corrupt { path: PathBuf, reason: String },
+    #[error(
+        "a restore into {path} is still running or was interrupted: let it finish, or run the same `flashsale restore` \
+         again; to start without the backup, empty the directory"
+    )]
+    UnfinishedRestore { path: PathBuf },
+    #[error(
+        "cannot {action} {path}: {source}; the user that runs the node must own its data directory, which a restore \
+         or a copy by root leaves to root: run `chown -R USER: DIR` on the directory in `storage.data`"
+    )]
+    Denied { action: &'static str, path: PathBuf, source: io::Error },
     #[error("cannot {action} {path}: {source}")]
     Io { action: &'static str, path: PathBuf, source: io::Error },
 }
@@ -96,7 +118,7 @@ impl From<atomic_file::Error> for Error {
     fn from(error: atomic_file::Error) -> Error {
         match error {
             atomic_file::Error::Corrupt { path, reason } => Error::Corrupt { path, reason },
-            atomic_file::Error::Io { action, path, source } => Error::Io { action, path, source },
+            atomic_file::Error::Io { action, path, source } => Error::io(action, path)(source),
         }
     }
 }
@@ -104,7 +126,10 @@ impl From<atomic_file::Error> for Error {
 impl Error {
     fn io(action: &'static str, path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Error {
         let path = path.into();
-        move |source| Error::Io { action, path, source }
+        move |source| match source.kind() {
+            io::ErrorKind::PermissionDenied => Error::Denied { action, path, source },
+            _ => Error::Io { action, path, source },
+        }
     }
 }
 
@@ -120,11 +145,7 @@ impl DataDir {
             Some(identity) => identity,
             None => create_identity(&**disk, path, owner)?,
         };
-        if identity.owner != *owner {
-            let found = identity.owner;
-            let expected = owner.clone();
-            return Err(Error::WrongOwner { path: path.to_owned(), found, expected });
-        }
+        identity.check_owner(path, owner)?;
         if let Some(reason) = read_divergence_reason(&**disk, path)? {
             return Err(Error::Diverged { path: path.join(DIVERGED_FILE), reason });
         }
@@ -189,12 +210,24 @@ impl DataDir {
     }
 }
 
+/// Creates the directory at `path` if needed, and returns a disk that stays with it.
+///
+/// # Errors
+/// Fails on I/O errors.
+pub fn pin(path: &Path) -> Result<Arc<dyn Disk>, Error> {
+    Ok(Arc::new(PinnedDisk::open(path).map_err(Error::io("create", path))?))
+}
+
 /// Creates the directory at `path` if needed, and locks it.
 ///
 /// # Errors
-/// Fails if the directory is locked, and on I/O errors.
+/// Fails if the directory is locked or a restore into it has not finished, and on I/O errors.
 pub fn lock(disk: &dyn Disk, path: &Path) -> Result<Box<dyn FileLockGuard>, Error> {
     disk.create_dir(path).map_err(Error::io("create", path))?;
+
+    if disk.list(path).map_err(Error::io("list", path))?.iter().any(|name| name == UNFINISHED_RESTORE_FILE) {
+        return Err(Error::UnfinishedRestore { path: path.to_owned() });
+    }
 
     let lock_path = path.join(LOCK_FILE);
     disk.lock(&lock_path).map_err(|error| match error.kind() {
@@ -206,6 +239,15 @@ pub fn lock(disk: &dyn Disk, path: &Path) -> Result<Box<dyn FileLockGuard>, Erro
 /// Returns the instance id of the directory at `path`, if it has a readable one.
 pub fn read_instance_id(disk: &dyn Disk, path: &Path) -> Option<u128> {
     Some(identity_file(path).read::<DataDirIdentity>(disk).ok()??.instance_id)
+}
+
+/// Passes a directory without a readable identity.
+///
+/// # Errors
+/// Fails if the directory at `path` has another owner.
+pub fn check_owner(disk: &dyn Disk, path: &Path, owner: &DataDirOwner) -> Result<(), Error> {
+    let identity = identity_file(path).read::<DataDirIdentity>(disk).ok().flatten();
+    identity.map_or(Ok(()), |identity| identity.check_owner(path, owner))
 }
 
 /// Gives the directory at `path` the id that a rejoin has allotted. The caller must hold its lock.
