@@ -31,6 +31,10 @@ const CLUSTER_WIDE_KEY_PREFIXES: [&str; 10] = [
     "sink.",
 ];
 
+pub(super) fn is_cluster_wide(key: &str) -> bool {
+    CLUSTER_WIDE_KEY_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+}
+
 /// Output of `flashsale config check`.
 #[derive(Debug, Serialize)]
 pub struct ConfigReport {
@@ -115,11 +119,7 @@ fn build_row(
         _ => format_for_display(&value),
     };
 
-    let scope = if CLUSTER_WIDE_KEY_PREFIXES.iter().any(|key_prefix| key.starts_with(key_prefix)) {
-        "cluster"
-    } else {
-        "node"
-    };
+    let scope = if is_cluster_wide(&key) { "cluster" } else { "node" };
     SettingRow { key, value, display_value, from, scope, takes: setting.accepted_values }
 }
 

@@ -32,6 +32,7 @@ mod retention;
 mod sale_page;
 mod schema;
 mod secret;
+mod shared_settings;
 mod tls;
 pub mod tls_files;
 mod untyped_settings;

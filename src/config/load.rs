@@ -7,7 +7,7 @@ use super::untyped_settings::RawSettings;
 use super::validated_config::{ClusterSection, Config, StorageConfig, Topology};
 use super::{
     auth, backup, draw, event_sink, file_and_env, limits, mail, nodes, outbound_connections,
-    payment_provider, retention, sale_page, tls, validate, waiting_page, webhook,
+    payment_provider, retention, sale_page, shared_settings, tls, validate, waiting_page, webhook,
 };
 use crate::tls_files::load_peer_credentials;
 
@@ -46,6 +46,7 @@ impl Config {
             event_sinks: event_sink::read_sinks(settings)?,
             journal_retention: retention::read_journal_retention(settings, cluster.keep_events)?,
             archive_orders_after: retention::read_archive_after(settings)?,
+            shared_settings: shared_settings::digest(settings),
             cluster,
         };
 

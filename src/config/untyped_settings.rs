@@ -90,7 +90,7 @@ impl RawSettings {
 
     /// Returns the value of `key`, with references to secrets replaced by the secrets. If `key` is not set,
     /// returns its default or null.
-    fn resolve(&self, key: &str) -> Result<Json, Error> {
+    pub(super) fn resolve(&self, key: &str) -> Result<Json, Error> {
         let setting = schema::find_setting(key).expect("the schema lists every key that is read");
         let Some((value, _)) = self.explicit_settings.get(key) else {
             return Ok(setting.kind.normalize(setting.default_value()));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use node::Role;
+use node::cluster::health::upkeep::SettingDigests;
 use serde::{Deserialize, Deserializer};
 
 use super::auth::AuthConfig;
@@ -59,6 +60,7 @@ pub struct Config {
     /// Time after which a finished sale's orders move from memory to archive files, or `None` if they never
     /// do.
     pub archive_orders_after: Option<Duration>,
+    pub shared_settings: SettingDigests,
 }
 
 /// The part of the configuration that can be loaded without the cluster's secrets.
@@ -119,6 +121,8 @@ fn replica_count<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u16>, D::
 /// Disk and memory settings.
 #[derive(Clone, Debug, Deserialize)]
 pub struct StorageConfig {
+    /// Whether a node starts only once its volume has its mark.
+    pub require_mark: bool,
     /// Size of a write-ahead log segment.
     #[serde(deserialize_with = "segment_bytes")]
     pub segment_bytes: u64,

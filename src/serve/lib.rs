@@ -32,6 +32,8 @@ mod stats;
 mod test_node;
 mod threads;
 mod trace_export;
+mod upkeep;
+mod volume;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -51,6 +53,8 @@ use node::jobs::payments::{PaymentWorker, ProviderHandle};
 use node::replica::shard::leader::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
 use node::{Eviction, Node, NodeEnvironment};
 use prometheus_client::registry::Registry;
+use raft::data_dir;
+use raft::disk::Disk;
 use scheduled_backups::ScheduledBackups;
 use threads::HttpWorkerThreads;
 use tokio::net::TcpListener;
@@ -60,6 +64,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trace_export::TraceExporter;
 use tracing::info;
+use upkeep::UpkeepMonitor;
 
 /// Whether the environment can inject bugs or skew the clock. Cargo turns those features on in any build that
 /// includes the tests' crates, so this asks the crates that have them.
@@ -107,25 +112,46 @@ fn log_platform() {
     }
 }
 
-/// Starts the node again each time the cluster has admitted it with a new data directory.
+/// Why a node that could have gone on has stopped.
+enum Stop {
+    Signal,
+    VolumeAppeared,
+}
+
+/// Starts the node again each time the cluster has admitted it with a new data directory, or its volume has appeared.
 async fn serve_and_rejoin(config: &Config, id: u64, http_runtimes: Vec<Handle>) -> Result<(), Error> {
     let mut shutdown_signal = pin!(signals::shutdown_signal().map_err(Error::Signals)?);
+    let settings = config.node(id)?;
 
-    while let Err(error) = serve(config, id, http_runtimes.clone(), shutdown_signal.as_mut()).await {
-        tokio::select! {
-            admitted = rejoin::apply(config, id, error) => admitted?,
-            () = &mut shutdown_signal => break,
+    loop {
+        if config.storage.require_mark {
+            tokio::select! {
+                () = volume::wait_for_mark(id, &settings.mark_path) => {}
+                () = &mut shutdown_signal => return Ok(()),
+            }
+        }
+
+        // One start and the application that follows it use the same directory, whatever is mounted meanwhile.
+        let disk = data_dir::pin(&settings.data_dir)
+            .map_err(|cause| Error::NodeStart { node: id, cause: cause.into() })?;
+        match serve(config, id, Arc::clone(&disk), http_runtimes.clone(), shutdown_signal.as_mut()).await {
+            Ok(Stop::Signal) => return Ok(()),
+            Ok(Stop::VolumeAppeared) => {}
+            Err(error) => tokio::select! {
+                admitted = rejoin::apply(config, id, disk, error) => admitted?,
+                () = &mut shutdown_signal => return Ok(()),
+            },
         }
     }
-    Ok(())
 }
 
 async fn serve(
     config: &Config,
     id: u64,
+    disk: Arc<dyn Disk>,
     http_runtimes: Vec<Handle>,
     mut shutdown_signal: Pin<&mut impl Future<Output = ()>>,
-) -> Result<(), Error> {
+) -> Result<Stop, Error> {
     let node_settings = config.node(id)?;
     let certificates = NodeCertificates::open(config, id).map_err(config::Error::from)?;
     let listening_since_us = platform::micros_since_boot();
@@ -137,7 +163,7 @@ async fn serve(
     // the stored state is loaded, so that loading can use the prefaulted memory.
     tokio::select! {
         () = memory::prefault(config.storage.prefault_bytes, memory_limit) => {}
-        () = &mut shutdown_signal => return Ok(()),
+        () = &mut shutdown_signal => return Ok(Stop::Signal),
     }
 
     let trace_exporter = TraceExporter::start(config, id).map_err(Error::TraceExporter)?;
@@ -157,6 +183,7 @@ async fn serve(
         .map_or_else(|| Arc::new(AdmitAllPayments) as SharedPaymentAdmission, ProviderHandle::admission);
 
     let env = NodeEnvironment {
+        disk,
         tls: certificates.as_ref().and_then(NodeCertificates::peer_tls),
         randomness_beacon: randomness_beacon_relay::build_beacon(config),
         ..NodeEnvironment::real()
@@ -181,6 +208,7 @@ async fn serve(
     jwt_key_watcher.register_metrics(&mut registry);
     let memory_monitor = MemoryMonitor::new(memory_limit, &mut registry);
     let backups = ScheduledBackups::new(config.backup.clone(), &mut registry);
+    let upkeep = UpkeepMonitor::new(config, &node, &backups, certificates.as_ref(), &mut registry);
     let webhook_runtime = http_runtimes.first().cloned().unwrap_or_else(Handle::current);
     let delivery_tasks =
         EventDeliveryTasks::start(config, &node, &mut registry, webhook_runtime, webhook_client);
@@ -224,9 +252,10 @@ async fn serve(
     };
 
     let drain = async {
-        let eviction = tokio::select! {
-            () = shutdown_signal => None,
-            eviction = node.wait_for_eviction() => Some(eviction),
+        let stop = tokio::select! {
+            () = shutdown_signal => Ok(Stop::Signal),
+            () = volume::wait_for_better_directory(&node) => Ok(Stop::VolumeAppeared),
+            eviction = node.wait_for_eviction() => Err(eviction),
         };
         info!(node = id, "shutting down: transferring leadership and draining requests");
         if let Some(problem) = node.health.disk().describe_problem() {
@@ -237,21 +266,26 @@ async fn serve(
         is_draining.store(true, Ordering::Release);
         node.transfer_leadership().await;
         shutdown.cancel();
-        eviction
+        stop
     };
 
     let jwt_key_watcher = jwt_key_watcher.run(gateway.buyer_auth(), shutdown.clone());
     let keeps_reserve = !config.storage.has_explicit_prefault_bytes;
-    let memory_monitor = shutdown.run_until_cancelled(Box::pin(memory_monitor.run(&node, keeps_reserve)));
+    let memory_monitor = shutdown.run_until_cancelled(Box::pin(memory_monitor.run(
+        &node,
+        keeps_reserve,
+        config.limits.memory_bytes > 0,
+    )));
     let remote_read_server = shutdown.run_until_cancelled(Box::pin(node.serve_remote_reads(&list_cache)));
     let backups = shutdown.run_until_cancelled(Box::pin(backups.run(&node, &shutdown)));
+    let upkeep = shutdown.run_until_cancelled(Box::pin(upkeep.run()));
     let revocations = shutdown.run_until_cancelled(Box::pin(revocations));
     let copies = shutdown.run_until_cancelled(gateway.follow_shards());
     let health = node.health.clone();
     let addresses = gateway.watch_addresses(move |warning| health.set_shared_address(warning));
     let addresses = shutdown.run_until_cancelled(addresses);
     let refusal_counts = Box::pin(gateway_sync::submit_refusal_counts(&node, &shutdown));
-    let (_drained, (), (), (), _, _, _, _, _, _, (), eviction) = tokio::join!(
+    let (_drained, (), (), (), _, _, _, _, _, _, _, (), stop) = tokio::join!(
         public_server,
         admin_server,
         jwt_key_watcher,
@@ -261,6 +295,7 @@ async fn serve(
         copies,
         addresses,
         backups,
+        upkeep,
         revocations,
         refusal_counts,
         drain
@@ -275,7 +310,7 @@ async fn serve(
     if let Some(trace_exporter) = trace_exporter {
         trace_exporter.shutdown().await;
     }
-    eviction.map_or(Ok(()), |Eviction { reason, loss }| Err(Error::RejectedByPeer { node: id, reason, loss }))
+    stop.map_err(|Eviction { reason, loss }| Error::RejectedByPeer { node: id, reason, loss })
 }
 
 async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {

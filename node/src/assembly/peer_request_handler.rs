@@ -30,6 +30,7 @@ use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::failover::silence::SilentLeaders;
 use crate::cluster::healing::healer::{HealingObstaclesCall, RetirementPointCall};
 use crate::cluster::health::history::HistoryCall;
+use crate::cluster::health::upkeep::UpkeepCall;
 use crate::cluster::health::{FullHealthCall, Health, HealthCall, HealthReport};
 use crate::cluster::journal_repair::{self, EventJournalCall};
 use crate::cluster::log_doubt::answers::{LogReportCall, SurveyCall};
@@ -39,7 +40,7 @@ use crate::cluster::membership::coordinator::{
     AdvanceReplicaMoveCall, MembershipCoordinator, ReplicaMoveProgressCall,
 };
 use crate::cluster::membership::eviction::{self, DirectoryRejectedCall};
-use crate::cluster::membership::node_reports::NodeReportCall;
+use crate::cluster::membership::node_reports::{CapacityCall, NodeReportCall};
 use crate::cluster::membership::replace::{ReplacementHistoryCall, ReplacementStepCall};
 use crate::cluster::membership::state_machine_upgrade::StateMachineVersionCall;
 use crate::cluster::membership::status::NodeStatusCall;
@@ -133,6 +134,7 @@ impl NodePeerRequestHandler {
             | AccessViewsCall::KIND
             | DrawProofCall::KIND => self.remote_cache.handle_call(from, shard, kind, &body).await,
             NodeReportCall::KIND => NodeReportCall::respond(&coordinator.local_report()),
+            CapacityCall::KIND => CapacityCall::respond(&coordinator.local_capacity().await),
             AdvanceReplicaMoveCall::KIND => {
                 AdvanceReplicaMoveCall::respond(&coordinator.advance_move_locally(shard).await)
             }
@@ -166,6 +168,7 @@ impl NodePeerRequestHandler {
             HistoryCall::KIND => {
                 HistoryCall::respond(&self.health.answer_history(&HistoryCall::request(&body)?))
             }
+            UpkeepCall::KIND => UpkeepCall::respond(&self.health.answer_upkeep(UpkeepCall::request(&body)?)),
             CheckFilesCall::KIND => CheckFilesCall::respond(&self.file_repair.check().await),
             DoubtsCall::KIND => {
                 DoubtsCall::respond(&self.cluster_view.local_doubts(DoubtsCall::request(&body)?).await)

@@ -1,5 +1,6 @@
 //! Loads and reloads a node's TLS certificates, and reports when they expire.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,17 +22,22 @@ use crate::{CertKeyPaths, Config, TlsPaths};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval between expiry warnings.
 const WARN_INTERVAL: Duration = Duration::from_secs(86_400);
+const AUDIENCES: [&str; 2] = ["nodes", "clients"];
 
 /// Reloadable peer and client-facing certificates of a running node.
 pub struct NodeCertificates {
     peer_reloader: Option<FileReloader<Arc<Credentials>>>,
     https_reloader: Option<FileReloader<Arc<CertifiedKey>>>,
-    expiry_metric: ExpiryMetric,
+    expiries: Expiries,
 }
 
-/// Gauges of certificate expiry, in seconds since the Unix epoch.
+/// When the loaded certificates expire, in seconds since the Unix epoch. Clones share it.
 #[derive(Clone, Debug, Default)]
-struct ExpiryMetric(Family<ExpiryLabel, Gauge>);
+pub struct Expiries {
+    presented: Family<ExpiryLabel, Gauge>,
+    /// By the certificate that the CA has signed.
+    authorities: Family<ExpiryLabel, Gauge>,
+}
 
 /// Metric label: whether a certificate is presented to nodes or to clients.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -43,25 +49,25 @@ impl NodeCertificates {
     /// Loads the certificates of node `node_id`, or returns `None` if TLS is not configured. Blocks briefly.
     pub fn open(config: &Config, node_id: u64) -> Result<Option<NodeCertificates>, Error> {
         let Some(paths) = config.tls.as_ref().map(|tls| tls.paths(node_id)) else { return Ok(None) };
-        let expiry_metric = ExpiryMetric::default();
+        let expiries = Expiries::default();
         let cluster_name = config.cluster.name.clone();
         let TlsPaths { ca, peer: CertKeyPaths { certificate, key }, http } = paths.clone();
 
-        let metric = expiry_metric.clone();
+        let recorded = expiries.clone();
         let peer = config.nodes.iter().any(|node| node.peer.is_some()).then(|| {
-            FileReloader::open("the peer certificates", vec![ca, certificate, key], move || {
+            FileReloader::open("the peer certificates", vec![ca.clone(), certificate, key], move || {
                 let (credentials, certificate) = load_peer_credentials(&paths, &cluster_name, node_id)?;
-                metric.record("nodes", &certificate);
+                recorded.record("nodes", &certificate, find_ca(&paths.peer.certificate, &paths.ca));
                 Ok(Arc::new(credentials))
             })
         });
 
-        let metric = expiry_metric.clone();
+        let recorded = expiries.clone();
         let http = http.map(|cert_key_paths| {
             let files = vec![cert_key_paths.certificate.clone(), cert_key_paths.key.clone()];
             FileReloader::open("the HTTPS certificate", files, move || {
                 let (certified_key, certificate) = load_https_certificate(&cert_key_paths)?;
-                metric.record("clients", &certificate);
+                recorded.record("clients", &certificate, find_ca(&cert_key_paths.certificate, &ca));
                 Ok(Arc::new(certified_key))
             })
         });
@@ -69,7 +75,7 @@ impl NodeCertificates {
         Ok(Some(NodeCertificates {
             peer_reloader: peer.transpose()?,
             https_reloader: http.transpose()?,
-            expiry_metric,
+            expiries,
         }))
     }
 
@@ -88,8 +94,16 @@ impl NodeCertificates {
         registry.register(
             "flashsale_certificate_expiry_timestamp_seconds",
             help,
-            self.expiry_metric.0.clone(),
+            self.expiries.presented.clone(),
         );
+
+        let help =
+            "Expiry time of the CA that signed the presented certificate, in seconds since the Unix epoch";
+        registry.register("flashsale_ca_expiry_timestamp_seconds", help, self.expiries.authorities.clone());
+    }
+
+    pub fn expiries(&self) -> Expiries {
+        self.expiries.clone()
     }
 
     /// Reloads changed files and logs expiry warnings until `stop` is cancelled.
@@ -100,7 +114,7 @@ impl NodeCertificates {
             tokio::select! {
                 _ = poll_timer.tick() => {}
                 _ = warning_timer.tick() => {
-                    self.expiry_metric.warn_if_expiring();
+                    self.expiries.warn_if_expiring();
                     continue;
                 }
                 () = stop.cancelled() => return,
@@ -150,30 +164,71 @@ pub(super) fn load_https_certificate(
     Ok((certified_key, certificate))
 }
 
-impl ExpiryMetric {
-    /// Records the expiry of the certificate that is presented to `audience`: "nodes" or "clients".
-    fn record(&self, audience: &'static str, certificate: &CertificateInfo) {
-        let expires_at = i64::try_from(certificate.not_after.as_secs()).unwrap_or(i64::MAX);
-        self.0.get_or_create(&ExpiryLabel { to: audience }).set(expires_at);
+/// Returns the CA that expires first among those between a certificate and `ca_file`, or `None` if none in that file has
+/// signed it. The file's other CAs do not count: during a rotation, it has both the old and the new one. Blocks.
+pub(super) fn find_ca(certificate_file: &Path, ca_file: &Path) -> Option<CertificateInfo> {
+    let read = |path: &Path| {
+        let certificates = pem::read_certificates(path).unwrap_or_default();
+        Vec::from_iter(certificates.iter().filter_map(|der| CertificateInfo::parse(der, path).ok()))
+    };
+    let chain = read(certificate_file);
+    let top = chain.last()?;
+
+    let root =
+        read(ca_file).into_iter().filter(|ca| top.names_as_issuer(ca)).max_by_key(|ca| ca.not_after)?;
+    chain.into_iter().skip(1).chain([root]).min_by_key(|ca| ca.not_after)
+}
+
+impl Expiries {
+    /// Returns when the first of the presented certificates expires, as time since the Unix epoch.
+    pub fn of_certificates(&self) -> Option<Duration> {
+        earliest(&self.presented)
+    }
+
+    /// Like [`Expiries::of_certificates`], for their CAs.
+    pub fn of_authorities(&self) -> Option<Duration> {
+        earliest(&self.authorities)
+    }
+
+    /// Records the expiry of the certificate that is presented to `audience`, and of its CA.
+    fn record(&self, audience: &'static str, certificate: &CertificateInfo, ca: Option<CertificateInfo>) {
+        let label = ExpiryLabel { to: audience };
+        let seconds = |info: &CertificateInfo| i64::try_from(info.not_after.as_secs()).unwrap_or(i64::MAX);
+
+        self.presented.get_or_create(&label).set(seconds(certificate));
+        if let Some(ca) = ca {
+            self.authorities.get_or_create(&label).set(seconds(&ca));
+        } else {
+            self.authorities.remove(&label);
+        }
     }
 
     /// Logs certificates that have expired or expire soon.
     fn warn_if_expiring(&self) {
-        let now = i64::try_from(telemetry::wall_clock::now().as_secs()).unwrap_or(0);
-        for audience in ["nodes", "clients"] {
-            let Some(expires_at) =
-                self.0.get(&ExpiryLabel { to: audience }).map(|expires_at| expires_at.get())
-            else {
-                continue;
-            };
-            let days_left = (expires_at - now).div_euclid(86_400);
-            if days_left < 0 {
-                tracing::error!("the certificate presented to {audience} has expired; replace it");
-            } else if days_left < i64::try_from(EXPIRY_WARNING_DAYS).unwrap_or(i64::MAX) {
-                tracing::warn!(
-                    "the certificate presented to {audience} expires in {days_left} days; renew it"
-                );
-            }
+        for audience in AUDIENCES {
+            let subject = format!("the certificate presented to {audience}");
+            warn_if_near(expiry(&self.presented, audience), &subject, "renew it");
         }
+        warn_if_near(self.of_authorities(), "the CA", "see docs/operate/credentials.md#rotate-the-ca");
+    }
+}
+
+fn expiry(gauges: &Family<ExpiryLabel, Gauge>, audience: &'static str) -> Option<Duration> {
+    gauges.get(&ExpiryLabel { to: audience }).map(|seconds| Duration::from_secs(seconds.get().unsigned_abs()))
+}
+
+fn earliest(gauges: &Family<ExpiryLabel, Gauge>) -> Option<Duration> {
+    AUDIENCES.into_iter().filter_map(|audience| expiry(gauges, audience)).min()
+}
+
+fn warn_if_near(expires_at: Option<Duration>, subject: &str, remedy: &str) {
+    let Some(expires_at) = expires_at else { return };
+
+    match expires_at.checked_sub(telemetry::wall_clock::now()).map(|left| left.as_secs() / 86_400) {
+        None => tracing::error!("{subject} has expired; {remedy}"),
+        Some(days) if days < EXPIRY_WARNING_DAYS => {
+            tracing::warn!("{subject} expires in {days} days; {remedy}")
+        }
+        Some(_) => {}
     }
 }

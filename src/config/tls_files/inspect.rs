@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::certificates::{load_https_certificate, load_peer_credentials};
+use super::certificates::{find_ca, load_https_certificate, load_peer_credentials};
 use super::x509::EXPIRY_WARNING_DAYS;
 use super::{CertificateInfo, Error};
 use crate::{Config, NodeSection};
@@ -44,6 +44,8 @@ pub fn summarize_certificates(
         let separate_http_cert_paths = paths.http.as_ref().filter(|&http| Some(http) != peer_cert_paths);
         let mut add_summary = |shown_to, path: &Path, certificate: CertificateInfo| {
             warnings.extend(expiry_warning(&certificate, path));
+            let ca_warning = find_ca(path, &paths.ca).and_then(|ca| ca_expiry_warning(&ca));
+            warnings.extend(ca_warning.filter(|it| !warnings.contains(it)));
             if shown_to != "nodes" {
                 // Nodes often share the certificate for clients.
                 let warning = slow_key_warning(&certificate, path).filter(|it| !warnings.contains(it));
@@ -91,6 +93,15 @@ fn expiry_warning(certificate: &CertificateInfo, path: &Path) -> Option<String> 
         Some(days) if days < EXPIRY_WARNING_DAYS => Some(format!("{path} expires in {days} days; renew it")),
         Some(_) => None,
     }
+}
+
+fn ca_expiry_warning(ca: &CertificateInfo) -> Option<String> {
+    ca.days_until_expiry().is_none_or(|days| days < EXPIRY_WARNING_DAYS).then(|| {
+        format!(
+            "the CA is valid only until {}; see docs/operate/credentials.md#rotate-the-ca",
+            ca.expiry_date()
+        )
+    })
 }
 
 fn slow_key_warning(certificate: &CertificateInfo, path: &Path) -> Option<String> {

@@ -10,6 +10,6 @@ pub mod pem;
 mod reloader;
 mod x509;
 
-pub use certificates::{NodeCertificates, load_peer_credentials};
+pub use certificates::{Expiries, NodeCertificates, load_peer_credentials};
 pub use error::Error;
 pub use x509::CertificateInfo;

@@ -22,6 +22,8 @@ pub struct CertificateInfo {
     /// Expiry, as time since the Unix epoch.
     pub not_after: Duration,
     pub(super) has_rsa_key: bool,
+    subject: Vec<u8>,
+    issuer: Vec<u8>,
     subject_key_id: Option<Vec<u8>>,
     authority_key_id: Option<Vec<u8>>,
 }
@@ -53,6 +55,8 @@ impl CertificateInfo {
             subject_alt_names,
             not_after: Duration::from_secs(not_after),
             has_rsa_key: parsed.public_key().algorithm.algorithm == OID_PKCS1_RSAENCRYPTION,
+            subject: parsed.subject().as_raw().to_vec(),
+            issuer: parsed.issuer().as_raw().to_vec(),
             subject_key_id,
             authority_key_id,
         })
@@ -62,6 +66,10 @@ impl CertificateInfo {
     /// identifier is missing.
     pub fn has_other_issuer(&self, ca: &CertificateInfo) -> bool {
         matches!((&self.authority_key_id, &ca.subject_key_id), (Some(authority_key_id), Some(ca_key_id)) if authority_key_id != ca_key_id)
+    }
+
+    pub(super) fn names_as_issuer(&self, ca: &CertificateInfo) -> bool {
+        self.issuer == ca.subject && !self.has_other_issuer(ca)
     }
 
     /// Returns the expiry date as `YYYY-MM-DD`.

@@ -1,11 +1,12 @@
 //! Takes the scheduled backups while this node leads shard 0 (ADR 15).
 
 mod node_source;
+mod room;
 
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use backups::series::{BackupId, Series};
 use backups::{Error, private_files, retention, store};
@@ -21,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info};
 
 use self::node_source::NodeSource;
+use self::room::Room;
 
 /// The directory in the data directory that holds the snapshot being uploaded.
 const WORK_DIR: &str = "backup.tmp";
@@ -39,6 +41,16 @@ pub(super) struct ScheduledBackups {
     age_seconds: Gauge,
     taken: Counter,
     failures: Counter,
+    record: watch::Sender<BackupRecord>,
+}
+
+/// What this node has learned about the scheduled backups while it led shard 0.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BackupRecord {
+    /// The id and start of the newest complete backup, which another node or an earlier process may have taken.
+    pub last_good: Option<(String, SystemTime)>,
+    /// Why the last attempt to take or delete backups failed. `None` after a success.
+    pub error: Option<String>,
 }
 
 /// The threads that do a backup's I/O. Unlike the node's own, they are abandoned at shutdown, because the
@@ -74,7 +86,15 @@ impl ScheduledBackups {
             "Failed attempts to take or delete backups",
             failures.clone(),
         );
-        ScheduledBackups { config, age_seconds, taken, failures }
+        ScheduledBackups { config, age_seconds, taken, failures, record: watch::Sender::default() }
+    }
+
+    pub(crate) fn age_seconds(&self) -> Gauge {
+        self.age_seconds.clone()
+    }
+
+    pub(crate) fn record(&self) -> watch::Receiver<BackupRecord> {
+        self.record.subscribe()
     }
 
     /// Runs until it is dropped. `shutdown` releases the node from a backup in progress.
@@ -116,6 +136,7 @@ impl ScheduledBackups {
         let mut last_duration = Duration::ZERO;
         let mut last_problem = None;
         let mut has_backed_up = false;
+        let mut last_good_term = None;
         loop {
             sleep(LEADER_POLL_INTERVAL).await;
             let started_at = Instant::now();
@@ -127,12 +148,15 @@ impl ScheduledBackups {
             let Some(history) = node.history_id() else { continue };
 
             let name = format!("{}-{history}", node.config.cluster_name);
-            let source = NodeSource::new(node, term, shutdown);
+            let source = NodeSource::new(node, term, Room::new(&node.config, &config.location), shutdown);
             let should_prune = started_at >= prune_at;
             let settings = config.clone();
             let dir = node.config.data_dir.join(WORK_DIR);
-            let round =
-                io_threads.spawn_blocking(move || run_round(&source, &settings, name, &dir, should_prune));
+            // After a success in this term, no other node can have added a backup.
+            let outdated_record = (last_good_term != Some(term)).then(|| self.record.clone());
+            let round = io_threads.spawn_blocking(move || {
+                run_round(&source, &settings, name, &dir, should_prune, outdated_record.as_ref())
+            });
             let result = round.await.unwrap_or_else(|panic| Err(Error::Cluster(panic.to_string())));
 
             // The shorter of two durations ignores a single slow backup, such as the first upload of the archive.
@@ -146,7 +170,9 @@ impl ScheduledBackups {
             let problem = match result {
                 Ok((id, pruned)) => {
                     current_at.send_replace(started_at);
-                    let is_first = id.as_deref().and_then(BackupId::parse).is_some_and(|id| id.number == 1);
+                    last_good_term = Some(term);
+                    let id = id.as_deref().and_then(BackupId::parse);
+                    let is_first = id.as_ref().is_some_and(|id| id.number == 1);
                     if std::mem::replace(&mut has_backed_up, true) && is_first {
                         self.failures.inc();
                         error!(
@@ -155,7 +181,8 @@ impl ScheduledBackups {
                     }
                     if let Some(id) = id {
                         self.taken.inc();
-                        debug!(id, ?duration, "took a scheduled backup");
+                        debug!(id = id.text, ?duration, "took a scheduled backup");
+                        self.record.send_modify(|record| record.last_good = Some((id.text, id.started_at)));
                     }
                     if should_prune && pruned.is_ok() {
                         prune_at =
@@ -176,6 +203,9 @@ impl ScheduledBackups {
 
     /// Counts every failure, but logs only a change of its cause.
     fn report(&self, problem: Option<(&str, Error)>, last_cause: &mut Option<String>) {
+        let text = problem.as_ref().map(|(_, error)| error.to_string());
+        self.record.send_modify(|record| record.error = text);
+
         let Some((summary, error)) = problem else {
             if last_cause.take().is_some() {
                 info!("scheduled backups work again");
@@ -196,15 +226,22 @@ impl ScheduledBackups {
     }
 }
 
+/// Sets the last good backup in `outdated_record` to what the store has.
 fn run_round(
     source: &NodeSource,
     config: &BackupConfig,
     name: String,
     work_dir: &Path,
     should_prune: bool,
+    outdated_record: Option<&watch::Sender<BackupRecord>>,
 ) -> RoundResult {
     let store = store::open(&config.location)?;
     let series = Series { store: &*store, name };
+    if let Some(record) = outdated_record {
+        let newest = series.newest_complete()?;
+        record.send_modify(|record| record.last_good = newest.map(|id| (id.text, id.started_at)));
+    }
+
     // Pruning comes first, because it may free the space that the backup needs.
     let pruned = if should_prune { retention::prune(&series, source, config.retention) } else { Ok(()) };
     private_files::create_dir(work_dir).map_err(Error::io("create", work_dir))?;
