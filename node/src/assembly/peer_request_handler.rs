@@ -29,6 +29,7 @@ use crate::cluster::failover::fast_failover::IsLeaderSilentCall;
 use crate::cluster::failover::leadership::{CanLeadCall, StoppingCall};
 use crate::cluster::failover::silence::SilentLeaders;
 use crate::cluster::healing::healer::{HealingObstaclesCall, RetirementPointCall};
+use crate::cluster::healing::volume::VolumeReportCall;
 use crate::cluster::health::history::HistoryCall;
 use crate::cluster::health::upkeep::UpkeepCall;
 use crate::cluster::health::{FullHealthCall, Health, HealthCall, HealthReport};
@@ -151,6 +152,9 @@ impl NodePeerRequestHandler {
             }
             HealingObstaclesCall::KIND => {
                 HealingObstaclesCall::respond(&coordinator.lock_healing().obstacles)
+            }
+            VolumeReportCall::KIND => {
+                VolumeReportCall::respond(&self.cluster_view.local_volume_report().await)
             }
             StateMachineVersionCall::KIND => {
                 StateMachineVersionCall::respond(&self.config.max_state_machine_version)
