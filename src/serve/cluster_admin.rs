@@ -4,8 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
+use api_model::diagnosis::diagnose;
 use api_model::{
     AcceptedLoss, AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut,
     CutShardSnapshot, LogTime, ReplacementStage, ReplacementStatus, ShardLoss, ShardReplacementStatus,
@@ -79,7 +80,7 @@ impl ClusterAdmin for NodeClusterAdmin {
         for node in &mut status.nodes {
             node.console_url = self.console_urls.of(node.id, &node.http);
         }
-        ClusterStatus {
+        let status = ClusterStatus {
             sales: sales.statuses(&status.shards),
             sale_count: sales.group_count(),
             scheduled_backups: self.has_scheduled_backups,
@@ -87,7 +88,10 @@ impl ClusterAdmin for NodeClusterAdmin {
             test_mode: self.is_test_mode,
             open_buyers_exposed: self.exposes_open_buyers,
             ..status
-        }
+        };
+
+        let problems = diagnose(&status, UNIX_EPOCH + telemetry::wall_clock::now());
+        ClusterStatus { problems: Some(problems), ..status }
     }
 
     async fn compact_logs(&self, deadline: Instant) -> Vec<(u64, Result<(), String>)> {

@@ -4,14 +4,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use api_model::diagnosis::LOG_TIME_GAP_MAX_MILLIS;
 use api_model::{
-    ClusterChange, ClusterChangeStatus, ClusterStatus, LeaderChange, LeaderChangeCause, LogTime, MemberRole,
-    MemberStatus, MoveStage, NewNode, NodeRole, NodeStatus, ReplicaStatus, RoundTrip, RulesStatus, ShardMove,
-    ShardStatus, ShardTime, TimeStep, time_text,
+    BackupStatus, ClusterChange, ClusterChangeStatus, ClusterStatus, DifferingSetting, LeaderChange,
+    LeaderChangeCause, LogTime, MemberRole, MemberStatus, MoveStage, NewNode, NodeRole, NodeStatus,
+    ReplicaStatus, RoundTrip, RulesStatus, ShardMove, ShardStatus, ShardTime, TimeStep, time_text,
 };
-use engine::{CommandResult, Query, ShardId, ShardResponse};
+use engine::{CommandResult, Query, ShardId, ShardResponse, UnixMillis};
 use futures_util::future::join_all;
 use node::cluster::health::HealthReport;
+use node::cluster::health::upkeep::ClusterUpkeep;
+use node::replica::shard::clock::WALL_CLOCK_GAP_MAX;
 use node::replica::shard::request::ShardOp;
 use node::{
     AbsentVoters, ChangeProgress, Cure, DepartureCause, LogTimeAction, Node, ReplicaChangeStage,
@@ -19,12 +22,15 @@ use node::{
 };
 use raft::members::Members;
 
+const _: () =
+    assert!(LOG_TIME_GAP_MAX_MILLIS == WALL_CLOCK_GAP_MAX.0, "the status and the log must warn alike");
+
 /// Maximum wait for the cluster layout, after which the status is built without it. Operators need the status
 /// most during an outage, when the layout may be unreadable.
 const LAYOUT_TIMEOUT: Duration = Duration::from_secs(3);
 const PAUSE_QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Returns the cluster status as seen by `node`.
+/// Returns the cluster status as seen by `node`, without its problems.
 pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u64, String>) -> ClusterStatus {
     let config = &node.config;
     let report_fetches = (0..config.shard_count)
@@ -37,12 +43,29 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         let responding_nodes = topology.http_addresses.keys().copied().collect();
         (topology, node.cluster_view.replicas_in_doubt_on(responding_nodes, AbsentVoters::Wait).await)
     };
-    let (reports, (topology, doubts), layout, paused_shards, health, history, log_times, obstacles, rules) = tokio::join!(
+    let node_reports = async {
+        tokio::join!(
+            node.health.fetch_reports(),
+            node.health.fetch_upkeep(),
+            node.cluster_view.fetch_volume_reports()
+        )
+    };
+    let (
+        reports,
+        (topology, doubts),
+        layout,
+        paused_shards,
+        (health, upkeep, volumes),
+        history,
+        log_times,
+        obstacles,
+        rules,
+    ) = tokio::join!(
         join_all(report_fetches),
         topology_and_doubts,
         layout,
         paused_shards(node),
-        node.health.fetch_reports(),
+        node_reports,
         node.health.fetch_history(),
         node.cluster_view.log_times(LogTimeAction::Compare),
         node.membership.fetch_healing_obstacles(),
@@ -63,6 +86,8 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         .map(|(&id, layout_node)| (id, layout_node.peer_address.clone()));
     let member_addresses = topology.members.values().flat_map(|members| members.addresses.clone());
     let peer_addresses: BTreeMap<u64, String> = member_addresses.chain(layout_addresses).collect();
+    let applicants = node.health.applicants();
+    let now = telemetry::wall_clock::now();
     let nodes = peer_addresses.into_iter().map(|(id, peer)| {
         let layout_node = layout.as_ref().and_then(|layout| layout.nodes.get(&id));
         let configured_attributes = config.node_attributes.get(&id).cloned().unwrap_or_default();
@@ -82,6 +107,9 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             !peer.is_empty() && configured_peer.is_some_and(|configured| *configured != peer);
         let reachable = reported_http.is_some() || pids.contains_key(&id);
         let degraded = health.get(&id).and_then(HealthReport::describe_problem);
+        let rejoin = layout.as_ref().and_then(|layout| layout.healing.rejoins.get(&id));
+        let rejoin = rejoin.filter(|record| record.streak > 0);
+        let upkeep = upkeep.reports.get(&id);
         NodeStatus {
             id,
             http: http_address.cloned().unwrap_or_default(),
@@ -116,6 +144,14 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
                     .map(|(&node, &time)| RoundTrip { node, micros: to_micros(time) })
                     .collect()
             }),
+            waiting_to_rejoin: !reachable && applicants.contains(&id),
+            rejoined_at: rejoin.map(|record| time_text(UnixMillis(record.started_at_ms))),
+            rejoin_streak: rejoin.map_or(0, |record| record.streak),
+            started_at: upkeep.map(|report| time_text(unix_millis(now.saturating_sub(report.uptime)))),
+            certificate_expires_at: upkeep.and_then(|report| report.certificate_expires_at).map(time_text),
+            ca_expires_at: upkeep.and_then(|report| report.ca_expires_at).map(time_text),
+            has_retired_files: volumes.get(&id).is_some_and(|report| report.has_retired_files),
+            directory_displaced: volumes.get(&id).is_some_and(|report| report.is_displaced),
         }
     });
 
@@ -160,7 +196,27 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
         sale_count: 0,
         leader_changes: history.leader_changes.iter().map(leader_change).collect(),
         rules,
+        backups: backup_status(&upkeep),
+        differing_settings: upkeep
+            .differing_settings
+            .iter()
+            .map(|(name, nodes)| DifferingSetting { name: name.clone(), nodes: nodes.clone() })
+            .collect(),
+        problems: None,
     }
+}
+
+/// The last good backup may be that of an earlier leader.
+fn backup_status(upkeep: &ClusterUpkeep) -> Option<BackupStatus> {
+    let reports = || upkeep.reports.values();
+    let (time, id) = reports().filter_map(|report| report.last_backup.clone()).max().unzip();
+    let error = reports().find_map(|report| report.backup_error.clone());
+
+    (id.is_some() || error.is_some()).then(|| BackupStatus {
+        last_good: id,
+        last_good_at: time.map(time_text),
+        error,
+    })
 }
 
 async fn rules_status(node: &Node) -> Option<RulesStatus> {
@@ -211,6 +267,10 @@ pub(super) async fn log_time(node: &Node, action: LogTimeAction) -> LogTime {
         }),
     });
     LogTime { shards: shards.collect(), not_answered }
+}
+
+pub(super) fn unix_millis(since_epoch: Duration) -> UnixMillis {
+    UnixMillis(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX))
 }
 
 fn to_micros(time: Duration) -> u64 {

@@ -3,6 +3,7 @@
 mod after_sale;
 pub(crate) mod archive;
 mod captcha;
+mod diagnosis;
 mod event_streams;
 mod identity_provider;
 mod injected_bug;

@@ -4,7 +4,7 @@ use engine::ProductStatus;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{ClusterChangeStatus, Word, schemas};
+use crate::{ClusterChangeStatus, ClusterProblem, Word, schemas};
 
 /// The status of the cluster as seen by the responding node.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -71,6 +71,36 @@ pub struct ClusterStatus {
     pub leader_changes: Vec<LeaderChange>,
     /// The rules version and the progress of an upgrade. Null while a shard has no leader.
     pub rules: Option<RulesStatus>,
+    /// The results of the scheduled backups. Null if no reachable node reports one.
+    pub backups: Option<BackupStatus>,
+    /// The settings that must be equal on all nodes, and differ between the reachable ones.
+    #[serde(default)]
+    #[schema(required)]
+    pub differing_settings: Vec<DifferingSetting>,
+    /// What is wrong, the most severe first. A node of 0.6.0 or earlier omits the list.
+    #[schema(value_type = Vec<ClusterProblem>)]
+    pub problems: Option<Vec<ClusterProblem>>,
+}
+
+/// The results of the scheduled backups.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct BackupStatus {
+    /// The ID of the newest complete backup that a reachable node knows, if any.
+    pub last_good: Option<String>,
+    /// When that backup was taken.
+    #[schema(schema_with = schemas::time_or_null)]
+    pub last_good_at: Option<String>,
+    /// Why the last attempt of shard 0's leader failed. Null if it did not.
+    pub error: Option<String>,
+}
+
+/// A setting on which the nodes disagree. Its values are never reported.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct DifferingSetting {
+    /// The key, such as `backup.url`, or a section that some nodes lack, such as `webhook.shop`.
+    pub name: String,
+    /// The IDs of the nodes, with one list for each value. The shortest list is first.
+    pub nodes: Vec<Vec<u64>>,
 }
 
 /// The rules version of the cluster, and the nodes that are behind.
@@ -230,6 +260,34 @@ pub struct NodeStatus {
     pub shared_address: Option<String>,
     /// The round trip to each node that this node is connected to. Null if the node did not report them.
     pub round_trips: Option<Vec<RoundTrip>>,
+    /// Whether the node runs without a usable data directory, and has applied to rejoin. It is not `reachable` meanwhile.
+    #[serde(default)]
+    #[schema(required)]
+    pub waiting_to_rejoin: bool,
+    /// When the node's latest rejoin started. Null if it has never rejoined.
+    #[schema(schema_with = schemas::time_or_null)]
+    pub rejoined_at: Option<String>,
+    /// The number of its rejoins up to that one that followed each other within a day.
+    #[serde(default)]
+    #[schema(required)]
+    pub rejoin_streak: u8,
+    /// When the node started. Null if it did not report that.
+    #[schema(schema_with = schemas::time_or_null)]
+    pub started_at: Option<String>,
+    /// When the first of the node's certificates expires. Null without TLS, or if it did not report that.
+    #[schema(schema_with = schemas::time_or_null)]
+    pub certificate_expires_at: Option<String>,
+    /// When the CA that signed the node's certificate expires. Null without TLS, or if it did not report that.
+    #[schema(schema_with = schemas::time_or_null)]
+    pub ca_expires_at: Option<String>,
+    /// Whether the node has files from before a rejoin, which no erasure changes. False if it did not report that.
+    #[serde(default)]
+    #[schema(required)]
+    pub has_retired_files: bool,
+    /// Whether the node's configured path no longer leads to the data directory that it runs on.
+    #[serde(default)]
+    #[schema(required)]
+    pub directory_displaced: bool,
 }
 
 /// The round trip from one node to another.
@@ -278,6 +336,29 @@ pub struct ShardStatus {
     /// By how many milliseconds the shard's log time is ahead of most nodes' clocks, or behind them if negative. Null
     /// if the leader did not report it.
     pub log_time_offset_millis: Option<i64>,
+}
+
+impl ShardStatus {
+    /// Returns the old and the new voters. They differ only during joint consensus.
+    pub fn voter_sets(&self) -> [Vec<u64>; 2] {
+        [MemberRole::Joining, MemberRole::Leaving].map(|excluded| {
+            let is_voter =
+                |member: &&MemberStatus| member.role != MemberRole::Learner && member.role != excluded;
+            self.members.iter().filter(is_voter).map(|member| member.node).collect()
+        })
+    }
+
+    /// Returns whether the nodes that `counts` accepts are a majority of the old voters and of the new.
+    pub fn is_quorum(&self, counts: impl Fn(u64) -> bool) -> bool {
+        let has_majority =
+            |voters: &Vec<u64>| voters.iter().filter(|&&voter| counts(voter)).count() * 2 > voters.len();
+        self.voter_sets().iter().all(has_majority)
+    }
+
+    /// Returns the replica on `node`, if it is reachable.
+    pub fn replica(&self, node: u64) -> Option<&ReplicaStatus> {
+        self.replicas.iter().find(|replica| replica.node == node)
+    }
 }
 
 /// A member of a shard's Raft group.

@@ -1,6 +1,7 @@
 //! `flashsale cluster accept-loss`: resumes shards that wait for an absent voter.
 
-use api_model::{AcceptedLoss, ClusterStatus, ShardLoss};
+pub(super) use api_model::diagnosis::list;
+use api_model::{AcceptedLoss, ClusterProblem, ClusterProblemCode, ClusterStatus, ShardLoss};
 
 use super::{ApiRequest, ConnectionArgs, Error};
 use crate::output;
@@ -46,7 +47,7 @@ pub(super) async fn run(Args { yes, connection }: Args) -> Result<(), Error> {
         return Err(Error::AwaitsVoter { reason });
     }
 
-    let waiting = Vec::from_iter(shards.iter().filter(|shard| !shard.accepted).map(|shard| shard.id.into()));
+    let waiting = Vec::from_iter(shards.iter().filter(|shard| !shard.accepted).map(|shard| shard.id));
     if waiting.is_empty() { Ok(()) } else { Err(Error::NoQuorum { shards: list("shard", &waiting) }) }
 }
 
@@ -85,30 +86,9 @@ fn format_result(shards: &[ShardLoss]) -> String {
 
 /// Says which shards wait for whom and what to do, if any shard waits.
 pub(super) fn describe_wait(cluster: &ClusterStatus) -> Option<String> {
-    let waiting = Vec::from_iter(cluster.shards.iter().filter(|shard| !shard.awaited_voters.is_empty()));
-    if waiting.is_empty() {
-        return None;
-    }
-
-    let shards = Vec::from_iter(waiting.iter().map(|shard| shard.id.into()));
-    let replicas = waiting.iter().flat_map(|shard| &shard.replicas);
-    let in_doubt = Vec::from_iter(replicas.filter(|replica| replica.in_doubt).map(|replica| replica.node));
-    let awaited = Vec::from_iter(waiting.iter().flat_map(|shard| shard.awaited_voters.iter().copied()));
-
-    let awaited = list("node", &awaited);
-    Some(format!(
-        "{} must wait for {awaited}, which may have the only copy of a damaged write that {} dropped after a crash; \
-         start {awaited} or, if that is impossible, run `flashsale cluster accept-loss` ({RUNBOOK})",
-        list("shard", &shards),
-        list("node", &in_doubt),
-    ))
-}
-
-/// Formats ids as "node 1" or "nodes 1, 3".
-pub(super) fn list(noun: &str, ids: &[u64]) -> String {
-    let ids = std::collections::BTreeSet::from_iter(ids);
-    let plural = if ids.len() == 1 { "" } else { "s" };
-    format!("{noun}{plural} {}", Vec::from_iter(ids.into_iter().map(u64::to_string)).join(", "))
+    let ClusterProblem { cause, remedy, runbook, .. } =
+        cluster.find_problem(ClusterProblemCode::AwaitingVoter)?;
+    Some(format!("{cause}; {remedy} ({runbook})"))
 }
 
 #[cfg(test)]

@@ -1,16 +1,11 @@
 //! `flashsale cluster advance-time`: moves log time forward to the nodes' clocks.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
+pub(crate) use api_model::diagnosis::format_gap;
+use api_model::diagnosis::{list, wrong_log_time};
+use api_model::{LogTime, ShardTime, TimeStep};
 
-use api_model::{ClusterStatus, LogTime, ShardTime, TimeStep};
-use node::replica::shard::clock::WALL_CLOCK_GAP_MAX;
-
-use super::accept_loss::list;
 use super::{ApiRequest, ConnectionArgs, Error};
 use crate::output;
-
-const RUNBOOK: &str = "docs/operate/alerts.md#wrong-log-time";
 
 /// Moves log time forward to the nodes' clocks, after those were stepped.
 ///
@@ -36,7 +31,8 @@ pub(super) async fn run(Args { yes, connection }: Args) -> Result<(), Error> {
     let LogTime { shards, not_answered } = response.json()?;
 
     let mut lines = Vec::from_iter(shards.iter().map(describe_shard));
-    lines.extend(describe_offset(shards.iter().map(|shard| (shard.id, shard.offset_millis.max(0)))));
+    let ahead = wrong_log_time(shards.iter().map(|shard| (shard.id, shard.offset_millis.max(0))));
+    lines.extend(ahead.iter().map(ToString::to_string));
     lines.push(match (shards.iter().any(|shard| shard.step.is_some()), yes) {
         (true, true) => "moved log time forward".to_owned(),
         (true, false) => {
@@ -49,9 +45,7 @@ pub(super) async fn run(Args { yes, connection }: Args) -> Result<(), Error> {
     if not_answered.is_empty() {
         return Ok(());
     }
-    Err(Error::LogTimeUnknown {
-        shards: list("shard", &Vec::from_iter(not_answered.into_iter().map(u64::from))),
-    })
+    Err(Error::LogTimeUnknown { shards: list("shard", &not_answered) })
 }
 
 fn describe_shard(ShardTime { id, offset_millis, step }: &ShardTime) -> String {
@@ -70,34 +64,4 @@ fn describe_shard(ShardTime { id, offset_millis, step }: &ShardTime) -> String {
         }
     }
     text
-}
-
-/// Warns of the shards whose log time is far from the nodes' clocks.
-pub(super) fn status_warnings(cluster: &ClusterStatus) -> Vec<String> {
-    describe_offset(cluster.shards.iter().filter_map(|shard| Some((shard.id, shard.log_time_offset_millis?))))
-}
-
-/// `offsets` has the id and the offset in milliseconds of each shard.
-fn describe_offset(offsets: impl Iterator<Item = (u16, i64)>) -> Vec<String> {
-    let far = BTreeSet::from_iter(offsets.filter(|(_, offset)| offset.unsigned_abs() > WALL_CLOCK_GAP_MAX.0));
-    let cases = [
-        (1, "ahead of", "early", "a restore can set it back"),
-        (-1, "behind", "late", "run `flashsale cluster advance-time`"),
-    ];
-
-    let warnings = cases.into_iter().filter_map(|(sign, side, effect, remedy)| {
-        let shards = far.iter().filter(|(_, offset)| offset.signum() == sign);
-        let gap = format_gap(shards.clone().map(|(_, offset)| offset.unsigned_abs()).max()?);
-        let shards = list("shard", &Vec::from_iter(shards.map(|&(id, _)| id.into())));
-        Some(format!(
-            "warning: the log time of {shards} is {gap} {side} the nodes' clocks, so sales open {effect}; if the \
-             clocks are right, {remedy} ({RUNBOOK})"
-        ))
-    });
-    warnings.collect()
-}
-
-/// Formats a number of milliseconds, rounded to seconds.
-pub(crate) fn format_gap(millis: u64) -> String {
-    humantime::format_duration(Duration::from_secs(millis.saturating_add(500) / 1_000)).to_string()
 }

@@ -1,8 +1,9 @@
 //! `flashsale cluster can-stop`: says whether stopping a node would cost a shard its quorum.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use api_model::{ClusterStatus, MemberRole, ShardStatus};
+use api_model::{ClusterProblem, ClusterStatus, ShardStatus};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -38,6 +39,7 @@ pub(super) async fn run(Args { node, strict, within, connection }: Args) -> Resu
     let deadline = Instant::now() + within.unwrap_or_default();
 
     let mut shown = None;
+    let mut problems = Vec::new();
     let obstacle = loop {
         let is_last = Instant::now() >= deadline;
         let obstacle = match read_twice(&connection).await {
@@ -46,7 +48,10 @@ pub(super) async fn run(Args { node, strict, within, connection }: Args) -> Resu
                     "node {node} is not a member; `flashsale cluster status` lists the members"
                 )));
             }
-            Ok((earlier, now)) => find_obstacle(node, strict, &earlier, &now),
+            Ok((earlier, now)) => {
+                problems = now.problems().into_owned();
+                find_obstacle(node, strict, &earlier, &now)
+            }
             Err(error @ (Error::NoResponse { .. } | Error::Unavailable { .. })) if !is_last => {
                 sleep(POLL_INTERVAL).await;
                 Some(error.to_string())
@@ -62,12 +67,23 @@ pub(super) async fn run(Args { node, strict, within, connection }: Args) -> Resu
 
     if connection.json {
         output::print_line(
-            json!({ "node": node, "can_stop": obstacle.is_none(), "reason": obstacle }).to_string(),
+            json!({ "node": node, "can_stop": obstacle.is_none(), "reason": obstacle, "problems": problems })
+                .to_string(),
         );
-    } else if obstacle.is_none() {
-        output::print_line(format!("node {node} can be stopped"));
+    } else {
+        print_problems(&problems);
+        if obstacle.is_none() {
+            output::print_line(format!("node {node} can be stopped"));
+        }
     }
     obstacle.map_or(Ok(()), |reason| Err(Error::CannotStop { node, reason }))
+}
+
+/// Only those that affect a quorum change the answer, so that nothing prevents the restart that repairs another.
+fn print_problems(problems: &[ClusterProblem]) {
+    for problem in problems.iter().filter(|problem| problem.needs_attention()) {
+        output::print_note(output::escape_for_terminal(&problem.to_string()));
+    }
 }
 
 async fn read_twice(connection: &ConnectionArgs) -> Result<(ClusterStatus, ClusterStatus), Error> {
@@ -85,7 +101,7 @@ fn find_obstacle(node: u64, is_strict: bool, earlier: &ClusterStatus, now: &Clus
         if let Some(other) =
             now.nodes.iter().find(|other| other.id != node && !other.reachable && !other.evacuated)
         {
-            return Some(format!("node {} is not reachable", other.id));
+            return Some(format!("node {} {}", other.id, describe_absence(other.id, now)));
         }
         if let Some(change) = &now.change {
             return Some(format!("a change is in progress: {}", cluster_change::describe_change(change)));
@@ -113,16 +129,21 @@ fn find_problem(
     cluster: &ClusterStatus,
     applied_min: u64,
 ) -> Option<String> {
-    let degraded = cluster.nodes.iter().find(|node| node.id == voter).and_then(|node| node.degraded.as_ref());
+    let degraded = cluster.node(voter).and_then(|node| node.degraded.as_ref());
 
-    let problem = match (shard.replicas.iter().find(|replica| replica.node == voter), degraded) {
-        (None, _) => "is not reachable".to_owned(),
+    let problem = match (shard.replica(voter), degraded) {
+        (None, _) => describe_absence(voter, cluster).to_owned(),
         (Some(replica), _) if replica.in_doubt => "is in doubt".to_owned(),
         (Some(replica), _) if replica.applied_index < applied_min => "is behind".to_owned(),
         (Some(_), Some(cause)) => format!("is degraded: {cause}"),
         (Some(_), None) => return None,
     };
     Some(format!("node {voter} {problem}"))
+}
+
+fn describe_absence(node: u64, cluster: &ClusterStatus) -> &'static str {
+    let is_waiting = cluster.node(node).is_some_and(|node| node.waiting_to_rejoin);
+    if is_waiting { "is not reachable while it waits to rejoin" } else { "is not reachable" }
 }
 
 fn check_shard(
@@ -132,28 +153,20 @@ fn check_shard(
     problem_of: impl Fn(u64) -> Option<String>,
 ) -> Option<String> {
     let id = shard.id;
-    let voters_but = |role: MemberRole| {
-        let members =
-            shard.members.iter().filter(|member| member.role != MemberRole::Learner && member.role != role);
-        Vec::from_iter(members.map(|member| member.node))
-    };
-    // During joint consensus, a quorum needs a majority of the old voters and one of the new.
-    let voter_sets = [voters_but(MemberRole::Joining), voters_but(MemberRole::Leaving)];
-    if !is_strict && voter_sets.iter().all(|voters| !voters.contains(&node)) {
+    let mut others = BTreeSet::from_iter(shard.voter_sets().concat());
+    if !others.remove(&node) && !is_strict {
         return None;
     }
 
-    for voters in voter_sets {
-        let others = Vec::from_iter(voters.iter().copied().filter(|&voter| voter != node));
-        let problems = Vec::from_iter(others.iter().copied().filter_map(&problem_of));
-
-        if (others.len() - problems.len()) * 2 <= voters.len() {
-            let cause = problems.first().map_or("it has too few other voters", String::as_str);
-            return Some(format!("shard {id} would have no quorum, because {cause}"));
-        }
-        if is_strict && let Some(problem) = problems.first() {
-            return Some(format!("in shard {id}, {problem}"));
-        }
+    let problems =
+        BTreeMap::from_iter(others.into_iter().filter_map(|voter| Some((voter, problem_of(voter)?))));
+    let first_problem = problems.values().next();
+    if !shard.is_quorum(|voter| voter != node && !problems.contains_key(&voter)) {
+        let cause = first_problem.map_or("it has too few other voters", String::as_str);
+        return Some(format!("shard {id} would have no quorum, because {cause}"));
+    }
+    if is_strict && let Some(problem) = first_problem {
+        return Some(format!("in shard {id}, {problem}"));
     }
     shard.leader.is_none().then(|| format!("shard {id} has no leader"))
 }

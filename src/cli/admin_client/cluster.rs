@@ -1,14 +1,15 @@
 //! `flashsale cluster`: cluster status and membership.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use api_model::{ClusterStatus, ShardStatus};
+use api_model::{ClusterProblemCode, ClusterStatus, ShardStatus};
 use clap::Subcommand;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::status_text::{format_status, has_reachable_quorum};
+use super::status_text::format_status;
 use super::{
     ApiClient, ApiRequest, ConnectionArgs, Error, accept_loss, advance_time, can_stop, cluster_change,
     replace_node,
@@ -29,6 +30,9 @@ pub enum Command {
         /// Exit with status 1 unless every shard has a leader and a reachable quorum.
         #[arg(long)]
         check: bool,
+        /// With --check, also exit with status 1 for any other problem that needs attention, such as a failing backup.
+        #[arg(long, requires = "check")]
+        strict: bool,
         #[command(flatten)]
         connection: ConnectionArgs,
     },
@@ -52,8 +56,8 @@ pub enum Command {
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Status { check: true, connection } => check_health(&connection).await,
-        Command::Status { check: false, connection } => {
+        Command::Status { check: true, strict, connection } => check_health(&connection, strict).await,
+        Command::Status { check: false, connection, .. } => {
             connection.call_and_print(ApiRequest::get("/v1/cluster"), format_status).await
         }
         Command::Resume { connection } => {
@@ -74,22 +78,43 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
     }
 }
 
-/// Prints the status, and fails if a shard has no leader.
-async fn check_health(target: &ConnectionArgs) -> Result<(), Error> {
+/// Prints the status, and fails if a shard has no leader or, if `is_strict`, any problem needs attention.
+async fn check_health(target: &ConnectionArgs, is_strict: bool) -> Result<(), Error> {
     let (json, status) = fetch_healthiest_status(target).await?;
-    let leaderless_shard_names: Vec<String> =
-        leaderless_shards(&status).map(|shard| format!("shard {}", shard.id)).collect();
-    let result = if leaderless_shard_names.is_empty() {
-        Ok(())
-    } else if let Some(reason) = accept_loss::describe_wait(&status) {
-        Err(Error::AwaitsVoter { reason })
-    } else if leaderless_shards(&status).all(has_reachable_quorum) {
-        Err(Error::NoLeader { node: status.answered_by, shards: leaderless_shard_names.join(", ") })
-    } else {
-        Err(Error::NoQuorum { shards: leaderless_shard_names.join(", ") })
-    };
+    let result =
+        check_leaders(&status).and_then(|()| if is_strict { check_problems(&status) } else { Ok(()) });
+
     output::print_line(if target.json { json } else { format_status(status) });
     result
+}
+
+fn check_leaders(status: &ClusterStatus) -> Result<(), Error> {
+    let shards =
+        Vec::from_iter(leaderless_shards(status).map(|shard| format!("shard {}", shard.id))).join(", ");
+
+    if shards.is_empty() {
+        Ok(())
+    } else if let Some(reason) = accept_loss::describe_wait(status) {
+        Err(Error::AwaitsVoter { reason })
+    } else if let Some(problem) = status.find_problem(ClusterProblemCode::NoQuorum) {
+        Err(Error::DiagnosedNoQuorum { shards, remedy: problem.remedy })
+    } else {
+        Err(Error::NoLeader { node: status.answered_by, shards })
+    }
+}
+
+fn check_problems(status: &ClusterStatus) -> Result<(), Error> {
+    if status.problems.is_none() {
+        output::print_note(format!(
+            "node {} runs an older release, so settings, backups, certificates and rejoins were not checked",
+            status.answered_by
+        ));
+    }
+
+    let problems = status.problems();
+    let codes = problems.iter().filter(|problem| problem.needs_attention()).map(|problem| &*problem.code);
+    let codes = Vec::from_iter(BTreeSet::from_iter(codes)).join(", ");
+    if codes.is_empty() { Ok(()) } else { Err(Error::NeedsAttention { codes }) }
 }
 
 /// Queries all nodes and prefers the status with the most leaders, because an isolated node sees no
@@ -128,8 +153,12 @@ async fn fetch_node_status(api: &ApiClient) -> Result<(String, ClusterStatus), E
     loop {
         let reply = api.call(ApiRequest::get("/v1/cluster")).await?;
         let json = reply.raw_body.clone();
-        let status = reply.json()?;
-        if !leaderless_shards(&status).any(has_reachable_quorum) || Instant::now() >= deadline {
+        let status: ClusterStatus = reply.json()?;
+
+        let without_quorum = status.shards_without_quorum();
+        if leaderless_shards(&status).all(|shard| without_quorum.contains(&shard.id))
+            || Instant::now() >= deadline
+        {
             return Ok((json, status));
         }
         sleep(POLL_INTERVAL).await;

@@ -3,13 +3,16 @@
 
 use std::time::{Duration, Instant};
 
-use api_model::{ClusterChangeStatus, ClusterChangeType, ClusterStatus, MoveStage, ShardMove};
+use api_model::{
+    ClusterChangeStatus, ClusterChangeType, ClusterProblem, ClusterProblemCode, ClusterStatus, MoveStage,
+    ShardMove,
+};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use serde_json::{Value, json};
 
 use super::replace_node::parse_duration;
 use super::table::Table;
-use super::{ApiClient, ApiRequest, ConnectionArgs, Error, status_text};
+use super::{ApiClient, ApiRequest, ConnectionArgs, Error};
 use crate::output;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -229,13 +232,19 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
     }
 }
 
-/// Prints the warnings that `flashsale cluster status` would show. A failure to fetch them is ignored,
+/// These are normal just after a change.
+const PASSING_PROBLEMS: [ClusterProblemCode; 3] =
+    [ClusterProblemCode::NoLeader, ClusterProblemCode::LinkDown, ClusterProblemCode::ReplicaBehind];
+
+/// Prints the problems that `flashsale cluster status` would show. A failure to fetch them is ignored,
 /// because the change has already succeeded.
 pub(super) async fn print_warnings(api: &ApiClient) {
     let reply = tokio::time::timeout(STATUS_TIMEOUT, api.call(ApiRequest::get("/v1/cluster"))).await;
     if let Ok(Ok(status)) = reply.map(|reply| reply?.json::<ClusterStatus>()) {
-        for warning in status_text::cluster_warnings(&status) {
-            output::print_note(warning);
+        let is_lasting =
+            |problem: &&ClusterProblem| !PASSING_PROBLEMS.iter().any(|code| problem.code == *code);
+        for problem in status.problems().iter().filter(is_lasting) {
+            output::print_note(output::escape_for_terminal(&problem.to_string()));
         }
     }
 }

@@ -61,6 +61,10 @@ pub enum Error {
     WriteStdout { source: std::io::Error },
     #[error("no quorum for {shards}; restart the stopped nodes or restore the network between them")]
     NoQuorum { shards: String },
+    #[error("no quorum for {shards}; {remedy}")]
+    DiagnosedNoQuorum { shards: String, remedy: String },
+    #[error("the cluster needs attention: {codes}; the status gives each cause and remedy")]
+    NeedsAttention { codes: String },
     #[error(
         "node {node} finds no leader for {shards}, although it reaches a quorum; check that it can reach every \
          node at the peer address shown, or repeat the check after the election"

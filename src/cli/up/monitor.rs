@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::{Duration, Instant, SystemTime};
 
-use api_model::ClusterStatus;
+use api_model::{ClusterProblemCode, ClusterStatus};
 
 use crate::cluster_watch::{Change, ChangeFinder, ClusterWatch, NewLeader, Observation, check_healthy};
 use crate::output;
@@ -90,17 +90,22 @@ impl Monitor {
 }
 
 /// Returns what the cluster cannot get over by itself. The detail of a trouble can change while its subject stays.
-fn troubles_in(status: &ClusterStatus) -> Vec<(String, &str)> {
+fn troubles_in(status: &ClusterStatus) -> Vec<(String, String)> {
     let mut troubles = Vec::new();
-    for shard in status.shards.iter().filter(|shard| shard.leader.is_none()) {
-        if shard.replicas.len() * 2 <= shard.members.len() {
-            troubles
-                .push((format!("shard {} has no quorum", shard.id), "its sales wait until a node is back"));
+    for problem in status.problems().iter() {
+        match problem.code.known() {
+            // The problem's remedy is not for nodes that `up` owns.
+            Some(ClusterProblemCode::NoQuorum) => troubles.extend(problem.shards.iter().map(|shard| {
+                (format!("shard {shard} has no quorum"), "its sales wait until a node is back".to_owned())
+            })),
+            Some(ClusterProblemCode::CannotHeal) => troubles.extend(problem.nodes.iter().filter_map(|&id| {
+                Some((format!("node {id} cannot be healed yet"), status.node(id)?.cannot_heal.clone()?))
+            })),
+            Some(ClusterProblemCode::NoMemory | ClusterProblemCode::BackupFailing) => {
+                troubles.push((problem.code.to_string(), format!("{}; {}", problem.cause, problem.remedy)));
+            }
+            _ => {}
         }
-    }
-    for node in &status.nodes {
-        let subject = format!("node {} cannot be healed yet", node.id);
-        troubles.extend(node.cannot_heal.as_deref().map(|reason| (subject, reason)));
     }
     troubles
 }

@@ -162,7 +162,7 @@ pub(super) fn write_replication_metrics(writer: &mut MetricWriter<'_, '_>, node:
 }
 
 pub(super) fn write_healing_metrics(writer: &mut MetricWriter<'_, '_>, node: &Node) -> WriteResult {
-    let HealingState { obstacles, step_counts } = node.membership.healing_state();
+    let HealingState { obstacles, step_counts, .. } = node.membership.healing_state();
     let steps = HealingStep::ALL
         .map(|step| ([("step", step.name().to_owned())], step_counts.get(&step).copied().unwrap_or(0)));
     let help = "Steps of rejoins, evacuations and readmissions that this node has recorded";
@@ -170,6 +170,15 @@ pub(super) fn write_healing_metrics(writer: &mut MetricWriter<'_, '_>, node: &No
 
     let help = "Nodes that need healing and cannot get it, reported by the leader of shard 0";
     writer.write_gauge("flashsale_healing_blocked_nodes", help, obstacles.len() as u64)?;
+
+    let layout = node.cluster_view.layout().unwrap_or_default();
+    let rejoins = node.cluster_view.nodes().into_iter().map(|id| {
+        let started_at_ms = layout.healing.rejoins.get(&id).map_or(0, |record| record.started_at_ms);
+        ([("node", id.to_string())], started_at_ms / 1_000)
+    });
+    let help = "Start of the node's latest rejoin, in seconds since the Unix epoch, or 0";
+    writer.write_labeled_gauge("flashsale_rejoin_timestamp_seconds", help, rejoins)?;
+
     let help = "1 while a rejoin, an evacuation or a readmission is in progress";
     writer.write_gauge("flashsale_healing", help, u64::from(node.membership.is_healing()))
 }

@@ -63,6 +63,14 @@ impl ClusterAdmin for FakeBackend {
                 console_url: None,
                 unreachable_since: None,
                 degraded_since: None,
+                waiting_to_rejoin: false,
+                rejoined_at: None,
+                rejoin_streak: 0,
+                started_at: None,
+                certificate_expires_at: None,
+                ca_expires_at: None,
+                has_retired_files: false,
+                directory_displaced: false,
             }],
             shards: Vec::new(),
             replicas: 1,
@@ -72,6 +80,9 @@ impl ClusterAdmin for FakeBackend {
             sale_count: 0,
             leader_changes: Vec::new(),
             rules: None,
+            backups: None,
+            differing_settings: Vec::new(),
+            problems: Some(Vec::new()),
         }
     }
 

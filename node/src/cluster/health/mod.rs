@@ -4,6 +4,7 @@ mod disk;
 pub(crate) mod history;
 mod links;
 mod probation;
+pub mod upkeep;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -90,6 +91,7 @@ struct State {
     shortage: Option<Arc<str>>,
     links: LinkHealth,
     shared_address: Option<String>,
+    upkeep: Option<Arc<upkeep::UpkeepSource>>,
     observations: history::Observations,
     peer_reports: BTreeMap<NodeId, HealthReport>,
 }
