@@ -67,6 +67,25 @@ groups:
           summary: "{{ $labels.job }}: scheduled backups are overdue or failing"
           runbook: docs/operate/backup.md#failures
 
+      - alert: FlashsaleBackupFailing
+        expr: max by (job) (flashsale_backup_failing) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: every scheduled backup fails; flashsale cluster status has the error"
+          runbook: docs/operate/backup.md#failures
+
+      - alert: FlashsaleSettingsDiffer
+        # Settings may differ during a rolling restart, which counts as over once no node has started for 10 minutes.
+        expr: >
+          max by (job) (flashsale_differing_settings) > 0
+            unless on (job) time() - max by (job) (process_start_time_seconds) < 600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} settings that must be equal differ between the nodes"
+          runbook: docs/operate/alerts.md#settings-differ
+
       - alert: FlashsaleCommitSlow
         expr: >
           histogram_quantile(0.99,
@@ -331,6 +350,13 @@ groups:
           summary: "{{ $labels.job }}: a rejoin or a move of replicas has not finished within an hour"
           runbook: docs/operate/alerts.md#cannot-heal
 
+      - alert: FlashsaleNodeRejoined
+        expr: time() - max by (job, node) (flashsale_rejoin_timestamp_seconds > 0) < 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: node {{ $labels.node }} lost its data directory, and began to rejoin {{ $value | humanizeDuration }} ago"
+          runbook: docs/operate/alerts.md#recent-rejoin
+
       - alert: FlashsaleCommitmentOverdue
         expr: max by (job, group) (flashsale_draw_wait_seconds{step="commitment"}) > 30
         labels: { severity: warning }
@@ -441,6 +467,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the certificate that {{ $labels.instance }} presents to {{ $labels.to }} expires in {{ $value | humanizeDuration }}"
           runbook: docs/operate/credentials.md#renew-certificates
+
+      - alert: FlashsaleCaExpires
+        expr: min by (job) (flashsale_ca_expiry_timestamp_seconds) - time() < 30 * 86400
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $labels.job }}: the CA of the nodes' certificates expires in {{ $value | humanizeDuration }}"
+          runbook: docs/operate/credentials.md#rotate-the-ca
 
       - alert: FlashsaleEventsRefused
         expr: sum by (job) (increase(flashsale_webhooks_total{outcome="refused"}[15m])) > 20

@@ -517,3 +517,29 @@ tests:
         exp_samples:
           - { labels: 'ALERTS{alertname="FlashsaleBackupOverdue", alertstate="firing", job="hanging", severity="warning"}', value: 1 }
           - { labels: 'ALERTS{alertname="FlashsaleBackupOverdue", alertstate="firing", job="failing", severity="warning"}', value: 1 }
+
+  - name: differing settings, failing backups, a rejoin and an old CA, beside their harmless forms
+    interval: 1m
+    input_series:
+      - { series: 'flashsale_differing_settings{job="differing", instance="a"}', values: '2x70' }
+      - { series: 'process_start_time_seconds{job="differing", instance="a"}', values: '0x70' }
+      - { series: 'flashsale_differing_settings{job="rolling", instance="a"}', values: '2x25 0x44' }
+      - { series: 'process_start_time_seconds{job="rolling", instance="a"}', values: '0x70' }
+      - { series: 'process_start_time_seconds{job="rolling", instance="b"}', values: '0x7 480x7 960x54' }
+      - { series: 'flashsale_backup_failing{job="failing", instance="a"}', values: '1x25 0x44' }
+      - { series: 'flashsale_backup_failing{job="once", instance="a"}', values: '0x18 1x1 0x49' }
+      - { series: 'flashsale_rejoin_timestamp_seconds{job="rejoined", instance="a", node="1"}', values: '0x70' }
+      - { series: 'flashsale_rejoin_timestamp_seconds{job="rejoined", instance="a", node="2"}', values: '0x1 120x68' }
+      - { series: 'flashsale_ca_expiry_timestamp_seconds{job="old", instance="a", to="nodes"}', values: '432000x25 315360000x44' }
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 20m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleSettingsDiffer", alertstate="firing", job="differing", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleBackupFailing", alertstate="firing", job="failing", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleNodeRejoined", alertstate="firing", job="rejoined", node="2", severity="warning"}', value: 1 }
+          - { labels: 'ALERTS{alertname="FlashsaleCaExpires", alertstate="firing", job="old", severity="info"}', value: 1 }
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 65m
+        exp_samples:
+          - { labels: 'ALERTS{alertname="FlashsaleSettingsDiffer", alertstate="firing", job="differing", severity="warning"}', value: 1 }
