@@ -17,6 +17,7 @@ use telemetry::traces::{Span, TraceParent};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::backup::restore_origin::{RestoreOrigin, RestoreOriginCall};
 use crate::base::config::Config;
 use crate::base::peer_call::Call;
 use crate::cluster::archive_calls::OrderArchiveCall;
@@ -98,6 +99,7 @@ pub(crate) struct NodePeerRequestHandler {
     pub(crate) silent_leaders: SilentLeaders,
     pub(crate) health: Health,
     pub(crate) file_repair: FileRepair,
+    pub(crate) restore_origin: Option<RestoreOrigin>,
 }
 
 impl NodePeerRequestHandler {
@@ -173,6 +175,7 @@ impl NodePeerRequestHandler {
                 HistoryCall::respond(&self.health.answer_history(&HistoryCall::request(&body)?))
             }
             UpkeepCall::KIND => UpkeepCall::respond(&self.health.answer_upkeep(UpkeepCall::request(&body)?)),
+            RestoreOriginCall::KIND => RestoreOriginCall::respond(&self.restore_origin),
             CheckFilesCall::KIND => CheckFilesCall::respond(&self.file_repair.check().await),
             DoubtsCall::KIND => {
                 DoubtsCall::respond(&self.cluster_view.local_doubts(DoubtsCall::request(&body)?).await)
@@ -278,6 +281,12 @@ impl PeerRequestHandler for NodePeerRequestHandler {
             && slot.log.doubt() != Some(Doubt::VotesAndEntries)
         {
             slot.has_heard_leader.store(true, std::sync::atomic::Ordering::Relaxed);
+        }
+    }
+
+    fn on_replication_start(&self, shard: u16, after: Option<LogId>) {
+        if let Some(origin) = &self.restore_origin {
+            origin.check_leader(shard, after);
         }
     }
 
