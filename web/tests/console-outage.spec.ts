@@ -126,9 +126,18 @@ test("a sale names its leader, and the cluster page says why it changed", async 
 test("an election shows no banner unless it lasts", async ({ page, victim }) => {
     // A real election is too short to be sure of meeting a poll, so the test answers each poll in turn.
     const healthy: ClusterStatus = await victim.call("GET", "/v1/cluster");
+    const electing = {
+        code: "no_leader",
+        severity: "critical",
+        cause: "the nodes have not elected a leader",
+        remedy: "check the network",
+        nodes: [],
+        shards: healthy.shards.map(({ id }) => id),
+    };
     const withLeader = (leader: number | null) => ({
         ...healthy,
         shards: healthy.shards.map((shard) => ({ ...shard, leader })),
+        problems: leader ? [] : [electing],
     });
     let status = withLeader(null);
     let polls = 0;
@@ -155,6 +164,39 @@ test("an election shows no banner unless it lasts", async ({ page, victim }) => 
     await expect(banner(page)).toContainText(/All sales are stopped\..*have not elected a leader/);
     allowedPolls = Infinity;
     await page.unrouteAll({ behavior: "wait" });
+});
+
+test("the console judges an older node's status by itself", async ({ page, victim }) => {
+    await page.route("**/v1/cluster", async (route) =>
+        route.fulfill({ json: { ...(await (await route.fetch()).json()), problems: undefined } }),
+    );
+    await signIn(page, victim, "#/cluster");
+    await expect(page.getByText("Healthy")).toBeVisible();
+
+    victim.kill(2);
+    await expect(banner(page)).toContainText(/Sales continue.*Node 2 has not responded.*Node 2: start it/);
+    victim.kill(3);
+    await expect(banner(page)).toContainText(/All sales are stopped, unless.*Start the stopped nodes/);
+    await page.unrouteAll({ behavior: "wait" });
+});
+
+test("failing backups are on every page, and differing settings on the cluster page", async ({
+    page,
+    victim,
+}) => {
+    await signIn(page, victim, "#/cluster");
+    victim.kill(1);
+    await expect(banner(page)).toContainText("is not responding");
+    victim.launch(1, { FLASHSALE__BACKUP__URL: "not-mounted" });
+
+    await expect(banner(page)).toContainText(
+        /backups are failing: .*not-mounted.*no running node knows a good one/,
+    );
+    await expect(page.getByText(/Settings differ between node 1 and nodes 2, 3: “backup.url”/)).toBeVisible();
+    await expect(page.getByText("Needs attention")).toBeVisible();
+    await inspect(page, "failing-backups");
+    await open(page, "Products");
+    await expect(banner(page)).toContainText("backups are failing");
 });
 
 test("when its own node dies, the console links to the others", async ({ page, victim }) => {

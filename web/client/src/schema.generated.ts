@@ -891,6 +891,15 @@ export interface components {
             /** @description A human-readable description of each inconsistency. */
             violations: string[];
         };
+        /** @description The results of the scheduled backups. */
+        BackupStatus: {
+            /** @description Why the last attempt of shard 0's leader failed. Null if it did not. */
+            error?: string | null;
+            /** @description The ID of the newest complete backup that a reachable node knows, if any. */
+            last_good?: string | null;
+            /** Format: date-time */
+            last_good_at?: string | null;
+        };
         /**
          * @description Parameters for creating several reservations.
          * @example {
@@ -1391,6 +1400,61 @@ export interface components {
             | "rejoin"
             | "evacuate"
             | "readmit";
+        /** @description Something that is wrong with the cluster. */
+        ClusterProblem: {
+            /** @description What is wrong, in English. It can quote text from outside the cluster. */
+            cause: string;
+            code: components["schemas"]["ClusterProblemCode"];
+            /** @description The IDs of the nodes that the problem is about. */
+            nodes: number[];
+            /** @description What to do, in English. */
+            remedy: string;
+            /** @description The section of the manual that has the details. */
+            runbook: string;
+            severity: components["schemas"]["ClusterProblemSeverity"];
+            /** @description The IDs of the shards that the problem is about. */
+            shards: number[];
+        };
+        /**
+         * @description The kind of a problem. Later releases can add kinds.
+         * @enum {string}
+         */
+        ClusterProblemCode:
+            | "no_quorum"
+            | "awaiting_voter"
+            | "no_leader"
+            | "no_memory"
+            | "paused"
+            | "partly_paused"
+            | "cut_off"
+            | "node_unreachable"
+            | "waiting_to_rejoin"
+            | "cannot_heal"
+            | "node_evacuated"
+            | "recent_rejoin"
+            | "retired_files"
+            | "directory_displaced"
+            | "node_degraded"
+            | "link_down"
+            | "links_on_probation"
+            | "slow_link"
+            | "replica_behind"
+            | "wrong_log_time"
+            | "outdated_release"
+            | "settings_differ"
+            | "backup_failing"
+            | "certificate_expires"
+            | "ca_expires"
+            | "open_buyers"
+            | "shared_address"
+            | "no_failover"
+            | "gateway_holds_replicas"
+            | "zone_majority";
+        /**
+         * @description How urgent a problem is.
+         * @enum {string}
+         */
+        ClusterProblemSeverity: "critical" | "warning" | "info";
         /** @description The status of the cluster as seen by the responding node. */
         ClusterStatus: {
             /**
@@ -1400,7 +1464,10 @@ export interface components {
             answered_by: number;
             /** @description Whether the responding node's configuration has `cluster.auto_heal`. */
             auto_heal: boolean;
+            backups?: components["schemas"]["BackupStatus"] | null;
             change?: components["schemas"]["ClusterChangeStatus"] | null;
+            /** @description The settings that must be equal on all nodes, and differ between the reachable ones. */
+            differing_settings: components["schemas"]["DifferingSetting"][];
             /** @description The last 100 changes of leader that the reachable nodes remember, newest first. */
             leader_changes: components["schemas"]["LeaderChange"][];
             /** @description The name of the cluster. */
@@ -1415,6 +1482,8 @@ export interface components {
             paused_shards: number[];
             /** @description Whether it has a `[payment]` section. */
             payment_provider: boolean;
+            /** @description What is wrong, the most severe first. A node of 0.6.0 or earlier omits the list. */
+            problems: components["schemas"]["ClusterProblem"][];
             /**
              * Format: int32
              * @description The number of replicas per shard.
@@ -1648,6 +1717,13 @@ export interface components {
              */
             id: number;
         };
+        /** @description A setting on which the nodes disagree. Its values are never reported. */
+        DifferingSetting: {
+            /** @description The key, such as `backup.url`, or a section that some nodes lack, such as `webhook.shop`. */
+            name: string;
+            /** @description The IDs of the nodes, with one list for each value. The shortest list is first. */
+            nodes: number[][];
+        };
         /** @description A buyer's claim, through their bank, against the payment of an order. */
         Dispute: {
             /**
@@ -1878,6 +1954,8 @@ export interface components {
             buyer_id: string;
             /** @description Always `true`. */
             erased: boolean;
+            /** @description The IDs of the nodes whose `retired` directory may still have the buyer's data. Omitted if there are none. */
+            nodes_with_retired_files?: number[];
         };
         /** @description Parameters for erasing a buyer. */
         ErasureRequest: {
@@ -2807,16 +2885,24 @@ export interface components {
         };
         /** @description The status of a node. */
         NodeStatus: {
+            /** Format: date-time */
+            ca_expires_at?: string | null;
             /** @description Why the cluster cannot let the node rejoin, or cannot move its replicas, if it needs that. */
             cannot_heal?: string | null;
+            /** Format: date-time */
+            certificate_expires_at?: string | null;
             /** @description The URL of the node's console, from its advertised address. Null if the responding node does not know it. */
             console_url?: string | null;
             /** @description Why the node avoids leading shards, if its disk is slow, stuck or failing, or it is short of memory. */
             degraded?: string | null;
             /** Format: date-time */
             degraded_since?: string | null;
+            /** @description Whether the node's configured path no longer leads to the data directory that it runs on. */
+            directory_displaced: boolean;
             /** @description Whether the cluster keeps replicas off the node, because it was unreachable for too long. */
             evacuated: boolean;
+            /** @description Whether the node has files from before a rejoin, which no erasure changes. False if it did not report that. */
+            has_retired_files: boolean;
             /** @description The address of the node's HTTP API. */
             http: string;
             /**
@@ -2840,6 +2926,13 @@ export interface components {
              *     in the responding node's configuration.
              */
             recorded_peer?: string | null;
+            /**
+             * Format: int32
+             * @description The number of its rejoins up to that one that followed each other within a day.
+             */
+            rejoin_streak: number;
+            /** Format: date-time */
+            rejoined_at?: string | null;
             /** @description Whether the node can hold replicas. */
             role: components["schemas"]["NodeRole"];
             /** @description The round trip to each node that this node is connected to. Null if the node did not report them. */
@@ -2849,7 +2942,11 @@ export interface components {
             /** @description Whether the node is short of memory. */
             short_of_memory: boolean;
             /** Format: date-time */
+            started_at?: string | null;
+            /** Format: date-time */
             unreachable_since?: string | null;
+            /** @description Whether the node runs without a usable data directory, and has applied to rejoin. It is not `reachable` meanwhile. */
+            waiting_to_rejoin: boolean;
             /** @description The node's zone, if it has one. */
             zone?: string | null;
         };

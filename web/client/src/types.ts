@@ -30,6 +30,7 @@ export type Charge = Schemas["Charge"];
 export type ClientAddress = Schemas["ClientAddress"];
 export type ClusterChange = Schemas["ClusterChange"];
 export type ClusterChangeStatus = Schemas["ClusterChangeStatus"];
+export type ClusterProblem = Schemas["ClusterProblem"];
 export type ClusterStatus = Schemas["ClusterStatus"];
 export type CodeChange = Schemas["CodeChange"];
 export type CodeCheck = Schemas["CodeCheck"];

@@ -12,14 +12,15 @@ import type { JSX } from "preact";
 import { Badge, Notice, type Tone } from "../shared/controls";
 import { count, exactTime, label } from "../shared/format";
 import { AuditSection, nodeNames } from "./audit";
+import { FindingNotices } from "./health/banner";
 import { LeaderChanges } from "./health/leader-changes";
+import { LAGGING_ENTRIES } from "./health/older-nodes";
 import { useHealth } from "./health/poll";
-import { abbreviate, hasLeader, salesOn } from "./health/problem";
+import { abbreviate, findingsOf, findMinorProblems, hasLeader, salesOn } from "./health/problem";
 import { client, Loaded, PageHeader, Section, Table, useLoad } from "./kit";
 
 const POLL = { pollMs: 2000 };
-/** The thresholds of the alerts in deploy/prometheus/alerts.yml. */
-const LAGGING_ENTRIES = 1000;
+/** The threshold of the alert in deploy/prometheus/alerts.yml. */
 const LAGGING_SECONDS = 15 * 60;
 /** With more storage nodes, a column for each does not fit the page. */
 const NODE_COLUMNS_MAX = 7;
@@ -28,8 +29,7 @@ export function ClusterPage(): JSX.Element {
     const { load: cluster, problem } = useHealth();
     const sinks = useLoad("sinks", (signal) => client.sinks.list({ signal, maxRetries: 0 }), POLL);
     const status = cluster.data;
-    // The banner already gives the advice for a problem.
-    const health = problem ? { ...problem, advice: undefined } : status && assess(status);
+    const health = problem ?? (status && assess(status));
     return (
         <>
             <PageHeader
@@ -37,12 +37,15 @@ export function ClusterPage(): JSX.Element {
                 badge={health && !cluster.error && <Badge tone={health.tone}>{health.name}</Badge>}
                 description={status && `As seen by node ${status.answered_by}`}
             />
-            {health?.advice && <Notice tone={health.tone}>{health.advice}</Notice>}
+            {status && !cluster.error && <FindingNotices findings={findMinorProblems(status)} />}
             {status?.scheduled_backups === false && (
                 <Notice tone="warning">
                     No scheduled backups are configured. If the disks are lost, so is every order since the
                     last manual backup. Add a [backup] section to each node's configuration.
                 </Notice>
+            )}
+            {status?.backups?.last_good_at && (
+                <p class="muted">The last good backup is from {exactTime(status.backups.last_good_at)}.</p>
             )}
             <Loaded load={cluster} rows={8}>
                 {(status) => (
@@ -64,28 +67,18 @@ export function ClusterPage(): JSX.Element {
     );
 }
 
-const isFarOffset = (millis: number): boolean => Math.abs(millis) > 5000;
+/** Covers the states that have no `Problem`. */
+function assess(status: ClusterStatus): { tone: Tone; name: string } {
+    if (!status.shards.every(hasLeader)) return { tone: "info", name: "Electing a leader" };
 
-/** Covers the states that are too minor for the banner. */
-function assess({ nodes, shards, change }: ClusterStatus): { tone: Tone; name: string; advice?: string } {
-    if (!shards.every(hasLeader)) return { tone: "info", name: "Electing a leader" };
-    const offset = shards.map((shard) => shard.log_time_offset_millis ?? 0).find(isFarOffset);
-    if (offset) {
-        const [effect, remedy] =
-            offset > 0
-                ? ["early", "a restore with “--reset-log-time”"]
-                : ["late", "“flashsale cluster advance-time”"];
-        const advice = `Sales open ${count(Math.round(Math.abs(offset) / 1000))} seconds ${effect}, by the nodes’ clocks. If those are right, correct the cluster’s time with ${remedy}.`;
-        return { tone: "warning", name: "Wrong time", advice };
-    }
-    // New replicas are behind during a change, which needs no attention.
-    if (change) return { tone: "info", name: "Moving replicas" };
-    const lagging = shards.flatMap(({ replicas }) => replicas.filter(({ lag }) => lag > LAGGING_ENTRIES));
-    const behind = nodes.map(({ id }) => id).filter((id) => lagging.some(({ node }) => node === id));
-    if (behind.length) {
-        const advice = `${label(nodeNames(behind))} ${behind.length === 1 ? "is" : "are"} behind. This is normal after a restart. If it lasts, check the disk and CPU there.`;
-        return { tone: "warning", name: "Catching up", advice };
-    }
+    const findings = findingsOf(status);
+    if (findings.some(({ code }) => code === "wrong_log_time"))
+        return { tone: "warning", name: "Wrong time" };
+    if (status.change) return { tone: "info", name: "Moving replicas" };
+    if (findings.some(({ code }) => code === "replica_behind"))
+        return { tone: "warning", name: "Catching up" };
+    if (findings.some(({ severity }) => severity !== "info"))
+        return { tone: "warning", name: "Needs attention" };
     return { tone: "success", name: "Healthy" };
 }
 
@@ -185,7 +178,7 @@ function NodeState({ node }: { node: NodeStatus }): JSX.Element {
             {node.reachable ? (
                 <Badge tone="warning">Degraded</Badge>
             ) : (
-                <Badge tone="danger">Unreachable</Badge>
+                <Badge tone="danger">{node.waiting_to_rejoin ? "Waiting to rejoin" : "Unreachable"}</Badge>
             )}{" "}
             {since && <span class="muted since">since {exactTime(since)}</span>}
         </>

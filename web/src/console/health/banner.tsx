@@ -3,19 +3,23 @@
 import type { JSX } from "preact";
 import { Notice } from "../../shared/controls";
 import { href } from "../kit";
+import type { Finding } from "./older-nodes";
 import { OtherConsoles } from "./other-consoles";
 import { useHealth } from "./poll";
-import type { Problem } from "./problem";
+import { findSilentFaults, type Problem, sentence } from "./problem";
 
 export function Banner({ section }: { section: string }): JSX.Element | null {
     const { load, problem } = useHealth();
     const status = load.data;
     const hasDetails = !!status && !load.error && section !== "cluster";
     const sharing = status?.nodes.filter((node) => node.shared_address) ?? [];
-    if (!problem && !status?.open_buyers_exposed && !status?.paused && sharing.length === 0) return null;
+    const faults = status && !load.error ? findSilentFaults(status) : [];
+    if (!problem && !status?.open_buyers_exposed && !status?.paused && !sharing.length && !faults.length)
+        return null;
     return (
         <section class="banner stack" aria-label="Cluster status">
             {problem && <ProblemNotice key={problem.tone} problem={problem} hasDetails={hasDetails} />}
+            <FindingNotices findings={faults} />
             {status?.open_buyers_exposed && (
                 <Notice tone="danger">
                     <strong>Anyone can read any buyer's name and address.</strong> Buyers are not
@@ -45,6 +49,26 @@ export function Banner({ section }: { section: string }): JSX.Element | null {
                 </Notice>
             )}
         </section>
+    );
+}
+
+export function FindingNotices({ findings }: { findings: Finding[] }): JSX.Element {
+    return (
+        <>
+            {findings.map(({ code, nodes, severity, cause, remedy, runbook }) => (
+                <Notice key={`${code} ${nodes.join()}`} tone={severity === "info" ? "info" : "warning"}>
+                    <p>{sentence(cause)}</p>
+                    <p>
+                        <b>What to do:</b> {sentence(remedy)}{" "}
+                        {runbook && (
+                            <>
+                                See <code>{runbook}</code>.
+                            </>
+                        )}
+                    </p>
+                </Notice>
+            ))}
+        </>
     );
 }
 

@@ -1,10 +1,33 @@
-// Decides from the cluster's status what is wrong, which sales that stops, and what to do.
+// Presents the problems that the cluster's status lists, with the sales that they stop.
 
-import type { ClusterStatus, NodeStatus, SaleStatus, ShardStatus } from "@flashsale/client";
+import type { ClusterStatus, SaleStatus, ShardStatus } from "@flashsale/client";
 import { count, dateTime, label } from "../../shared/format";
 import { nodeNames } from "../audit";
+import { type Finding, judgeOlderNode } from "./older-nodes";
 
 const LISTED_SALES = 5;
+
+type Code = Finding["code"];
+
+/** The most specific is first. */
+const OUTAGES: Code[] = ["awaiting_voter", "no_quorum", "no_leader"];
+const NODE_FAULTS: Code[] = [
+    "node_unreachable",
+    "waiting_to_rejoin",
+    "cannot_heal",
+    "node_evacuated",
+    "node_degraded",
+];
+/** The banner has its own text for these, as for the two lists above. */
+const OTHER_BANNERS: Code[] = ["no_memory", "cut_off", "paused", "open_buyers", "shared_address"];
+/** Nothing else shows these until it is too late, so every page does. */
+const SILENT_FAULTS: Code[] = [
+    "backup_failing",
+    "settings_differ",
+    "recent_rejoin",
+    "certificate_expires",
+    "ca_expires",
+];
 
 export type Problem = {
     tone: "danger" | "warning";
@@ -20,22 +43,39 @@ export type Problem = {
 
 export const hasLeader = ({ leader }: Pick<ShardStatus, "leader">): boolean => typeof leader === "number";
 
-/** While replicas move, a quorum needs a majority of the old voters and one of the new. */
-function hasQuorum({ members }: ShardStatus, nodes: NodeStatus[]): boolean {
-    return ["leaving", "joining"].every((changing) => {
-        const voters = members.filter(({ role }) => role === "voter" || role === changing);
-        const present = voters.filter(({ node }) => nodes.some(({ id }) => id === node));
-        return present.length * 2 > voters.length;
-    });
+/** A missing list is not an empty one. */
+export const findingsOf = (status: ClusterStatus): Finding[] => status.problems ?? judgeOlderNode(status);
+
+function find(status: ClusterStatus | undefined, code: Code): Finding | undefined {
+    return status && findingsOf(status).find((finding) => finding.code === code);
+}
+
+const isSilentFault = ({ code, severity }: Finding): boolean =>
+    SILENT_FAULTS.includes(code) && severity !== "info";
+
+export const findSilentFaults = (status: ClusterStatus): Finding[] =>
+    findingsOf(status).filter(isSilentFault);
+
+/** Returns the problems that the banner leaves to the cluster page. */
+export function findMinorProblems(status: ClusterStatus): Finding[] {
+    const inBanner = [...OUTAGES, ...NODE_FAULTS, ...OTHER_BANNERS];
+    return findingsOf(status).filter(
+        (finding) => !inBanner.includes(finding.code) && !isSilentFault(finding),
+    );
+}
+
+/** Turns a cause or a remedy into a sentence. */
+export function sentence(clause: string): string {
+    return `${clause.charAt(0).toUpperCase()}${clause.slice(1).replaceAll(/`([^`]*)`/g, "“$1”")}.`;
 }
 
 /** Leaves out a shard that can elect a leader and had one at the previous poll, so that an election shows nothing. */
 export function findStoppedShards(status: ClusterStatus, previous: ClusterStatus | undefined): ShardStatus[] {
-    const reachable = status.nodes.filter((node) => node.reachable);
     const wasLeaderless = ({ id }: ShardStatus): boolean =>
         !!previous?.shards.some((shard) => shard.id === id && !hasLeader(shard));
+    const withoutQuorum = find(status, "no_quorum")?.shards ?? [];
     return status.shards.filter(
-        (shard) => !hasLeader(shard) && (wasLeaderless(shard) || !hasQuorum(shard, reachable)),
+        (shard) => !hasLeader(shard) && (wasLeaderless(shard) || withoutQuorum.includes(shard.id)),
     );
 }
 
@@ -46,32 +86,20 @@ export function findProblem(status: ClusterStatus, stopped: ShardStatus[]): Prob
 }
 
 function outage(status: ClusterStatus, stopped: ShardStatus[]): Problem {
-    const { nodes, shards, answered_by } = status;
-    const reachable = nodes.filter((node) => node.reachable);
+    const finding = OUTAGES.map((code) => find(status, code)).find(Boolean);
     const scope = describeScope(status, stopped);
-    const cause = `Shards without a leader: ${stopped.length} of ${shards.length}.`;
-    const facts = [[...describeNodes(status), cause].join(" "), describeSales(status, stopped)];
-    const common = { tone: "danger", name: "Unavailable", title: `${scope}.`, facts } as const;
+    const causes = [`Shards without a leader: ${stopped.length} of ${status.shards.length}.`];
+    if (finding?.cause && finding.code !== "no_quorum") causes.push(sentence(finding.cause));
 
-    // During an upgrade, the answer can come from a node that lacks the field.
-    const awaited = [...new Set(stopped.flatMap((shard) => shard.awaited_voters))].filter(Number.isInteger);
-    if (awaited.length) {
-        const advice = `A node dropped a damaged write after a crash, and ${nodeNames(awaited)} may have the only copy. Start every stopped node. If that is impossible, run “flashsale cluster accept-loss”, which can lose orders.`;
-        return { ...common, name: "Waiting for a voter", advice };
-    }
-    if (stopped.every((shard) => hasQuorum(shard, reachable))) {
-        const advice =
-            "Enough nodes are running, but they have not elected a leader. Check the network between them, and their logs for a full disk. No order is lost.";
-        return { ...common, advice };
-    }
-
-    const advice =
-        "Start the stopped nodes. Sales then resume by themselves, and no order is lost. If the nodes are running, check the network between them.";
-    if (reachable.length * 2 > nodes.length) return { ...common, advice };
+    const facts = [[...describeNodes(status), ...causes].join(" "), describeSales(status, stopped)];
+    const advice = sentence(finding?.remedy ?? "run `flashsale cluster status`");
+    const common = { tone: "danger", name: "Unavailable", title: `${scope}.`, facts, advice } as const;
+    if (finding?.code === "awaiting_voter") return { ...common, name: "Waiting for a voter" };
+    if (!find(status, "cut_off")) return common;
 
     // A node in a minority cannot tell whether the others are down or are selling without it.
-    const title = `${scope}, unless node ${answered_by} is only cut off from the others.`;
-    return { ...common, title, advice, mayBeCutOff: true };
+    const title = `${scope}, unless node ${status.answered_by} is only cut off from the others.`;
+    return { ...common, title, mayBeCutOff: true };
 }
 
 function describeScope({ shards, sales, sale_count }: ClusterStatus, stopped: ShardStatus[]): string {
@@ -80,41 +108,44 @@ function describeScope({ shards, sales, sale_count }: ClusterStatus, stopped: Sh
     return isHarmless ? "Some shards are stopped" : "Some sales are stopped";
 }
 
-/** A shard takes new holds only while a quorum of its voters has room for them. */
 function memoryShortage(status: ClusterStatus): Problem | undefined {
-    const reachable = status.nodes.filter((node) => node.reachable);
-    const withRoom = reachable.filter((node) => !node.short_of_memory);
-    const full = status.shards.filter((shard) => hasQuorum(shard, reachable) && !hasQuorum(shard, withRoom));
-    if (!full.length) return undefined;
+    const finding = find(status, "no_memory");
+    if (!finding) return undefined;
 
-    const hasStoppedNode = reachable.length < status.nodes.length;
+    const full = status.shards.filter(({ id }) => finding.shards.includes(id));
     const cause = `Shards that refuse new holds and queue entries: ${full.length} of ${status.shards.length}. Existing holds can still be paid.`;
+    const absent = findingsOf(status).filter(({ code }) => code === "node_unreachable");
     return {
         tone: "danger",
         name: "No room for holds",
         title: "There is no room for new holds.",
         facts: [[...describeNodes(status), cause].join(" "), describeSales(status, full)],
-        advice: `${hasStoppedNode ? "Start the stopped nodes. " : ""}Give the nodes more memory and raise “limits.memory_bytes”, one node at a time, or add storage nodes.`,
+        advice: [sentence(finding.remedy), ...absent.map(adviseOnNode)].join(" "),
     };
 }
 
+function adviseOnNode({ nodes, remedy }: Finding): string {
+    return sentence(`${nodeNames(nodes)}: ${remedy}`);
+}
+
 function nodeFault(status: ClusterStatus): Problem | undefined {
-    const { nodes, change } = status;
-    const down = nodes.filter((node) => !node.reachable);
-    const facts = describeNodes(status);
-    if (!facts.length) return undefined;
+    const isDown = (id: number): boolean => status.nodes.some((node) => node.id === id && !node.reachable);
+    const faults = findingsOf(status).filter(
+        ({ code, nodes }) => NODE_FAULTS.includes(code) || (code === "link_down" && nodes.some(isDown)),
+    );
+    if (!faults.length) return undefined;
 
-    const common = { tone: "warning" as const, name: "Degraded", facts: [facts.join(" ")] };
-    if (down.length && down.every((node) => node.evacuated) && !change) {
+    const facts = [describeNodes(status).join(" ")].filter(Boolean);
+    const common = { tone: "warning" as const, facts, advice: faults.map(adviseOnNode).join(" ") };
+    if (faults.every(({ code }) => code === "node_evacuated") && !status.change) {
         const title = "Sales continue. The replicas have moved to other nodes.";
-        const advice = "A node that returns gets a share again. If its machine is lost, remove the node.";
-        return { ...common, name: "Node evacuated", title, advice };
+        return { ...common, name: "Node evacuated", title };
     }
-
-    const advice = down.length
-        ? "Start a stopped node, and it catches up. If it is running, check its network. If its machine is lost, replace the node."
-        : "Check the node’s disk, memory and log. It takes its share again once it has recovered.";
-    return { ...common, title: "Sales continue, but the cluster tolerates fewer failures.", advice };
+    return {
+        ...common,
+        name: "Degraded",
+        title: "Sales continue, but the cluster tolerates fewer failures.",
+    };
 }
 
 /** Returns a sentence for each fault of a node. */
@@ -122,7 +153,7 @@ function describeNodes({ nodes, answered_by }: ClusterStatus): string[] {
     const since = (time: string | null | undefined): string => (time ? ` since ${dateTime(time)}` : "");
     const sentences: string[] = [];
 
-    const down = nodes.filter((node) => !node.reachable);
+    const down = nodes.filter((node) => !node.reachable && !node.waiting_to_rejoin);
     if (down.length) {
         // All of them have been unreachable since the last one was lost.
         const times = down.map((node) => node.unreachable_since);
@@ -132,7 +163,8 @@ function describeNodes({ nodes, answered_by }: ClusterStatus): string[] {
         sentences.push(`${names} ${verb} not responded to node ${answered_by}${since(latest)}.`);
     }
 
-    for (const { id, degraded, degraded_since, cannot_heal } of nodes) {
+    for (const { id, degraded, degraded_since, cannot_heal, waiting_to_rejoin } of nodes) {
+        if (waiting_to_rejoin) sentences.push(`Node ${id} runs without its data, and waits to rejoin.`);
         if (degraded) sentences.push(`Node ${id} has been degraded${since(degraded_since)}: ${degraded}.`);
         if (cannot_heal) sentences.push(`The cluster cannot heal node ${id}: ${cannot_heal}.`);
     }

@@ -18,16 +18,26 @@ export function EraseDialog({ onChange, onClose, ...props }: Props): JSX.Element
     const form = useForm({ buyer: "", force: false });
     async function submit(): Promise<void> {
         const id = buyer ?? form.parse({ buyer: parseBuyerId }).buyer;
-        await client.buyers.erase(id, { force: form.values.force });
+        const erasure = await client.buyers.erase(id, { force: form.values.force });
         onChange();
         // Requests for erasure come with an email address, which is often only in the metadata of another buyer id.
         const left = id.includes("@") ? (await client.orders.list({ search: id, limit: 100 })).data : [];
         const others = [...new Set(left.map((order) => order.buyer_id))];
+        const nodes = erasure.nodes_with_retired_files ?? [];
+
+        const leftovers: string[] = [];
+        if (nodes.length > 0) {
+            leftovers.push(
+                "The buyer is erased, but files from before a rejoin may still have them. " +
+                    `Delete "retired" in the data directory of node ${nodes.join(" and node ")}.`,
+            );
+        }
         if (others.length > 0) {
-            throw new Error(
+            leftovers.push(
                 `Orders of other buyer ids still have this address. Erase those too: ${others.join(", ")}`,
             );
         }
+        if (leftovers.length > 0) throw new Error(leftovers.join(" "));
         toast("Buyer erased");
     }
     return (
