@@ -53,18 +53,29 @@ pub(crate) struct RoomRequest;
 
 /// How many more bytes this node can store, as last measured. It is 0 during a shortage.
 #[derive(Clone)]
-pub struct MemoryRoom(Arc<AtomicU64>);
+pub struct MemoryRoom(Arc<Measurements>);
+
+struct Measurements {
+    room_bytes: AtomicU64,
+    used_bytes: AtomicU64,
+    /// `u64::MAX` if there is no limit.
+    limit_bytes: AtomicU64,
+}
 
 impl MemoryRoom {
     pub(crate) fn unlimited() -> MemoryRoom {
-        MemoryRoom(Arc::new(u64::MAX.into()))
+        MemoryRoom(Arc::new(Measurements {
+            room_bytes: u64::MAX.into(),
+            used_bytes: 0.into(),
+            limit_bytes: u64::MAX.into(),
+        }))
     }
 
     /// Divides the room among the nodes that lead this node's shards.
     fn bytes_per_leader(&self, replicas: &Replicas) -> u64 {
         let slots = replicas.slots().iter().filter(|slot| replicas.get(slot.shard).is_some());
         let leaders: BTreeSet<NodeId> = slots.filter_map(|slot| *slot.leader.borrow()).collect();
-        self.0.load(Ordering::Relaxed).div_ceil(leaders.len().max(1) as u64)
+        self.get().div_ceil(leaders.len().max(1) as u64)
     }
 
     /// Handles [`MemoryShortageCall`].
@@ -80,11 +91,23 @@ impl MemoryRoom {
 
     /// Records how many more bytes this node can store, or 0 if it is short of memory.
     pub fn set(&self, bytes: u64) {
-        self.0.store(bytes, Ordering::Relaxed);
+        self.0.room_bytes.store(bytes, Ordering::Relaxed);
     }
 
     pub fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
+        self.0.room_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Records the figures from which the cluster estimates whether this node can take more replicas.
+    pub fn set_usage(&self, used_bytes: u64, limit_bytes: Option<u64>) {
+        self.0.used_bytes.store(used_bytes, Ordering::Relaxed);
+        self.0.limit_bytes.store(limit_bytes.unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    /// Returns the arguments of the latest call of [`MemoryRoom::set_usage`].
+    pub(crate) fn usage(&self) -> (u64, Option<u64>) {
+        let limit_bytes = self.0.limit_bytes.load(Ordering::Relaxed);
+        (self.0.used_bytes.load(Ordering::Relaxed), (limit_bytes < u64::MAX).then_some(limit_bytes))
     }
 
     pub(crate) fn is_short(&self) -> bool {

@@ -131,6 +131,11 @@ impl Replicas {
         self.slots.get(usize::from(shard.0))
     }
 
+    /// Returns the size of the last snapshot of this node's replica, and of the log since.
+    pub fn state_bytes(&self, shard: ShardId) -> u64 {
+        self.get(shard).map_or(0, |replica| replica.stats.state_bytes())
+    }
+
     pub(crate) fn slots(&self) -> &[ReplicaSlot] {
         &self.slots
     }

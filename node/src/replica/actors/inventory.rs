@@ -115,6 +115,7 @@ fn signal_done(done: oneshot::Sender<()>) {
 impl InventoryActor {
     pub(crate) fn new(mut core: ShardCore<ReplyTo>, deps: InventoryDeps) -> InventoryActor {
         deps.event_journal.record(core.engine_mut());
+        deps.stats.set_state_bytes(deps.snapshot_trigger.state_bytes());
         let proposer = Proposer::new(Arc::clone(&deps.raft), Arc::clone(&deps.inbox));
         InventoryActor {
             core,
@@ -211,6 +212,7 @@ impl InventoryActor {
                     observed.report_applied(self.deps.shard, self.core.hash_history());
                 }
                 self.deps.stats.record_apply(started_at.elapsed(), self.core.last_applied());
+                self.deps.stats.set_state_bytes(self.deps.stats.state_bytes().saturating_add(payload_bytes));
                 self.snapshot_if_due(ctx, payload_bytes);
                 signal_done(done_sender);
             }
@@ -228,7 +230,13 @@ impl InventoryActor {
                 self.update_product_cache(true);
                 signal_done(done_sender);
             }
-            InternalWork::SnapshotSaved(bytes) => self.deps.snapshot_trigger.set_snapshot_bytes(bytes),
+            InternalWork::SnapshotSaved(bytes) => {
+                self.deps.snapshot_trigger.set_snapshot_bytes(bytes);
+                // A postponed snapshot is reported as empty, but the state is as large as before.
+                if bytes > 0 {
+                    self.deps.stats.set_state_bytes(self.deps.snapshot_trigger.state_bytes());
+                }
+            }
             InternalWork::Inspect(inspect) => inspect(&self.core),
             InternalWork::RefusalRound(round, sender) => {
                 // Read the clock again, because the preceding work may have been slow.

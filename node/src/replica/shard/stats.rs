@@ -48,6 +48,7 @@ pub struct ShardStats {
     min_wait_us: WindowedMin,
     follower_refusal_count: AtomicU64,
     applied_index: AtomicU64,
+    state_bytes: AtomicU64,
     event_sequence: watch::Sender<u64>,
     unproposed_command_count: AtomicU64,
     last_compared_log_index: AtomicU64,
@@ -74,6 +75,7 @@ impl Default for ShardStats {
             min_wait_us: WindowedMin::default(),
             follower_refusal_count: AtomicU64::default(),
             applied_index: AtomicU64::default(),
+            state_bytes: AtomicU64::default(),
             event_sequence: watch::Sender::new(0),
             unproposed_command_count: AtomicU64::default(),
             last_compared_log_index: AtomicU64::default(),
@@ -132,6 +134,15 @@ impl ShardStats {
     /// Also needed after loading a snapshot, because no entry may follow it in an idle shard.
     pub(crate) fn set_applied(&self, applied: Option<LogId>) {
         self.applied_index.store(applied.map_or(0, |log_id| log_id.index), Ordering::Relaxed);
+    }
+
+    /// Returns the size of the replica's last snapshot and of the log since, which stands in for that of its state.
+    pub(crate) fn state_bytes(&self) -> u64 {
+        self.state_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_state_bytes(&self, bytes: u64) {
+        self.state_bytes.store(bytes, Ordering::Relaxed);
     }
 
     pub(crate) fn set_event_sequence(&self, sequence: u64) {
