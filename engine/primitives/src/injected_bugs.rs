@@ -79,10 +79,12 @@ pub enum Bug {
     VoteBeforeCatchingUp,
     /// A replica in doubt waits only for the voters of the newest log, and for the node with the highest vote.
     SurveyOfNewestVoters,
+    /// The cluster moves replicas by itself, whether or not their new nodes have the memory and disk space.
+    EvacuateWithoutRoom,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 35] = [
+    pub const ALL: [Bug; 36] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -118,6 +120,7 @@ impl Bug {
         Bug::FollowersApplyFirst,
         Bug::VoteBeforeCatchingUp,
         Bug::SurveyOfNewestVoters,
+        Bug::EvacuateWithoutRoom,
     ];
 
     pub fn name(self) -> &'static str {
@@ -157,6 +160,7 @@ impl Bug {
             Bug::FollowersApplyFirst => "followers-apply-first",
             Bug::VoteBeforeCatchingUp => "vote-before-catching-up",
             Bug::SurveyOfNewestVoters => "survey-of-newest-voters",
+            Bug::EvacuateWithoutRoom => "evacuate-without-room",
         }
     }
 

@@ -180,6 +180,8 @@ features! {
         ShopIds,
         /// A refund that the provider may still make waits for an operator, instead of being sent again.
         UnknownRefunds,
+        /// The layout records an evacuation that was aborted, so that it does not start again.
+        HealingAborts,
     }
 }
 

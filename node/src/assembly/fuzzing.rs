@@ -19,6 +19,7 @@ use crate::cluster::journal_repair::{FetchResponse, JournalRequest};
 use crate::cluster::log_doubt::ReplicaInDoubt;
 use crate::cluster::log_doubt::survey::{Answer, LogReport};
 use crate::cluster::log_time::LogTimeReport;
+use crate::cluster::membership::capacity::Capacity;
 use crate::cluster::membership::node_reports::NodeReport;
 use crate::cluster::membership::replica_change::{MembershipChangeRequest, ReplicaChangeStage};
 use crate::cluster::membership::status::{PeerStatus, StatusRequest};
@@ -52,6 +53,7 @@ fn count_accepting_decoders(body: &[u8]) -> usize {
         codec::decode::<AuditPageRequest>(call_body).is_ok(),
         codec::decode::<StatusRequest>(call_body).is_ok(),
         codec::decode::<PeerStatus>(body).is_ok(),
+        codec::decode::<Capacity>(body).is_ok(),
         codec::decode::<MembershipChangeRequest>(call_body).is_ok(),
         codec::decode::<ReplicaChangeStage>(body).is_ok(),
         codec::decode::<ReplacementUpdate>(call_body).is_ok(),

@@ -1,6 +1,6 @@
 //! Node startup: opens the data directory, builds the node's components and spawns their background tasks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -20,6 +20,7 @@ use tokio_util::task::TaskTracker;
 use crate::assembly::Node;
 use crate::assembly::peer_request_handler::NodePeerRequestHandler;
 use crate::backup::Backups;
+use crate::backup::restore_origin::RestoreOrigin;
 use crate::base::config::{Config, NodeEnvironment};
 use crate::base::error::Error;
 use crate::cluster::audit::{consistency_check, log_loss_check};
@@ -273,6 +274,8 @@ impl Node {
             peers: peers.clone(),
             peer_registry: peer_registry.clone(),
             archive: archive.clone(),
+            disk: Arc::clone(&disk),
+            memory_room: memory_room.clone(),
             replica_move_stages: Arc::default(),
             healing: Arc::default(),
         };
@@ -280,7 +283,9 @@ impl Node {
         let file_repair =
             FileRepair::new(cluster_view.clone(), LogHandle::clone(&raft_log), snapshot_store.clone());
         let silent_leaders = SilentLeaders::default();
+        let restore_origin = RestoreOrigin::read(&*disk, data_dir.path());
         let handler = NodePeerRequestHandler {
+            restore_origin: restore_origin.clone(),
             membership: membership.clone(),
             config: Arc::clone(&config),
             replicas: replicas.clone(),
@@ -345,6 +350,9 @@ impl Node {
             data_dir,
         };
 
+        if let Some(origin) = restore_origin {
+            node.spawn(origin.compare(BTreeSet::from_iter(node.config.peer_ids()), node.peers.clone()));
+        }
         node.spawn_tasks(disk, silent_leaders, read_monitor, lane_requests, draw_entries_per_command);
         Ok(node)
     }

@@ -113,6 +113,7 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::SelfHealing => rules_6::self_healing(case).await,
         Feature::SharedPayments => rules_6::shared_payments(case).await,
         Feature::LossNotices => rules_7::loss_notices(case).await,
+        Feature::HealingAborts => rules_7::healing_aborts(case).await,
         Feature::OrderMarks => rules_7::order_marks(case).await,
         Feature::ShopIds => rules_7::shop_ids(case).await,
         Feature::UnknownRefunds => rules_7::unknown_refunds(case).await,

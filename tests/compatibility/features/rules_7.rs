@@ -52,3 +52,9 @@ pub(super) async fn order_marks(case: &Case<'_>) {
     let order = case.ok(&format!("GET {order}"), EMPTY).await;
     case.expect(&order["do_not_ship"], json!([null, ["test_mode"]]));
 }
+
+/// No request starts an evacuation, so `e2e/membership/healing_room.rs` covers its abort. Other aborts need no upgrade.
+pub(super) async fn healing_aborts(case: &Case<'_>) {
+    let progress = case.ok("PUT cluster/change", json!({"type": "abort", "dry_run": true})).await;
+    assert_eq!(progress["done"], true, "{progress}");
+}

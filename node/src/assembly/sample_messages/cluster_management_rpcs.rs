@@ -21,11 +21,13 @@ use crate::cluster::log_doubt::answers::{LogReportCall, SurveyCall};
 use crate::cluster::log_doubt::survey::{Answer, LogReport};
 use crate::cluster::log_doubt::{AbsentVoters, CommitBlankCall, DoubtsCall, LogPosition, ReplicaInDoubt};
 use crate::cluster::log_time::{LogTimeAction, LogTimeCall, LogTimeReport};
+use crate::cluster::membership::capacity::{Capacity, ReplicaSize};
 use crate::cluster::membership::coordinator::{AdvanceReplicaMoveCall, ReplicaMoveProgressCall};
 use crate::cluster::membership::eviction::DirectoryRejectedCall;
 use crate::cluster::membership::layout::{
     ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,
 };
+use crate::cluster::membership::node_reports::CapacityCall;
 use crate::cluster::membership::node_reports::{NodeReport, NodeReportCall};
 use crate::cluster::membership::replica_change::ReplicaChangeStage;
 use crate::cluster::view::peer_polling::PollClusterViewCall;
@@ -111,8 +113,22 @@ fn healing_samples(point: LogPosition) -> Vec<FrameSample> {
         streak: 2,
         started_at_ms: 90_000,
     };
-    update.layout.as_mut().unwrap().healing =
-        HealingRecords { rejoins: [(1, record)].into(), evacuated_nodes: [2].into() };
+    update.layout.as_mut().unwrap().healing = HealingRecords {
+        rejoins: [(1, record)].into(),
+        evacuated_nodes: [2].into(),
+        ..HealingRecords::default()
+    };
+
+    let mut aborted = update.clone();
+    aborted.layout.as_mut().unwrap().healing.aborted_evacuations.insert(2);
+    let capacity = Capacity {
+        memory_used_bytes: 300,
+        memory_limit_bytes: Some(400),
+        is_short_of_memory: true,
+        disk_free_bytes: Some(500),
+        segment_bytes: 600,
+        replicas: [(2, ReplicaSize { state_bytes: 700, file_bytes: 800 })].into(),
+    };
 
     vec![
         FrameSample::with_codec(FrameKind::Application, "application", application),
@@ -123,6 +139,9 @@ fn healing_samples(point: LogPosition) -> Vec<FrameSample> {
             cluster_view_update(ClusterChange::Rejoin { node: 2 }),
         ),
         FrameSample::response("directory update: heal", update),
+        FrameSample::response("directory update: aborted evacuation", aborted),
+        empty_call::<CapacityCall>("call: capacity"),
+        FrameSample::response("capacity", capacity),
         call::<RetirementPointCall>("call: retirement point", 300),
         empty_call::<HealingObstaclesCall>("call: healing obstacles"),
         FrameSample::response("healing obstacles", Obstacles::from([(300, "no room".to_owned())])),

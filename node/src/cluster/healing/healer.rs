@@ -7,16 +7,17 @@ use std::time::Duration;
 use engine::{ShardId, codec};
 use futures_util::{StreamExt, stream};
 use raft::instance_id;
+use raft::members::Members;
 use raft::peer::Dispute;
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::messages::{Admission, Application, DataLoss, Verdict};
-use super::policy;
 use super::presence::{Presence, observe, restart_counts};
 use super::records::Cure;
 use super::steps::HealingStep;
+use super::{policy, room};
 use crate::base::config::Config;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
 use crate::cluster::log_doubt::LogPosition;
@@ -36,6 +37,9 @@ const CONCURRENT_SHARDS_MAX: usize = 16;
 const OBSTACLES_TIMEOUT: Duration = Duration::from_millis(500);
 /// An evacuated node must be back for this fraction of `cluster.auto_heal_after`.
 const RETURN_DIVISOR: u32 = 10;
+/// A node that ran short during a move gets no replica for this many times `cluster.auto_heal_after`. The estimate said
+/// that it had room, and would say so again.
+const REST_FACTOR: u32 = 6;
 
 // Asks a shard's leader for a committed entry of its term at which the given node is no member.
 call!(pub(crate) RetirementPointCall = 52: NodeId => Option<LogPosition>);
@@ -52,6 +56,8 @@ pub struct HealingState {
     pub obstacles: Obstacles,
     /// The steps that this process has recorded.
     pub step_counts: BTreeMap<HealingStep, u64>,
+    /// When this process last took back a move to each node.
+    ran_short_at: BTreeMap<NodeId, Instant>,
 }
 
 /// The leader's reaction to an application.
@@ -153,6 +159,9 @@ impl MembershipCoordinator {
             self.invite_to_rejoin(node).await;
         }
 
+        // After an error, the next check tries again.
+        drop(self.give_back_moves().await);
+
         let mut obstacles = Obstacles::new();
         let mut settled_nodes = BTreeSet::new();
 
@@ -185,6 +194,52 @@ impl MembershipCoordinator {
         obstacles
     }
 
+    /// Takes back the moves of an evacuation or a readmission whose new nodes have run short.
+    async fn give_back_moves(&self) -> Result<(), ChangeError> {
+        let is_due = |layout: &ClusterLayout| {
+            let is_cure = layout.active_change.as_ref().is_some_and(|change| {
+                // The abort of an evacuation can cross with the end of a move, just as taking the move back can.
+                change.is_evacuation_or_readmission()
+                    || (change.requested_change() == ClusterChange::Abort
+                        && !layout.healing.aborted_evacuations.is_empty())
+            });
+            // The moves then carry out a rejoin too, which cannot be taken back.
+            is_cure && layout.rejoining_nodes().is_empty()
+        };
+        let Some(layout) = self.cluster_view.layout().filter(|layout| is_due(layout)) else { return Ok(()) };
+
+        let nodes = self.peers.connected_nodes().into_iter().chain([self.config.node]).collect();
+        let capacities = self.fetch_capacities(nodes, &BTreeMap::new()).await;
+        let mut reduced = ClusterLayout::clone(&layout);
+        let shortages = room::give_back(&mut reduced, &self.known_shard_memberships(), &capacities);
+        if reduced == *layout {
+            return Ok(());
+        }
+
+        // The write may succeed without saying so, and the node must rest in that case too.
+        for (node, shortage) in shortages {
+            warn!(node, "taking back the replicas that were moving to a node: {shortage}");
+            self.lock_healing().ran_short_at.insert(node, Instant::now());
+        }
+        self.write_layout(layout.version, &mut reduced).await.map(drop)
+    }
+
+    /// Returns the nodes that ran short during a recent move, and for how much longer healing gives them nothing.
+    pub(crate) fn resting_nodes(&self) -> BTreeMap<NodeId, Duration> {
+        let rest = self
+            .config
+            .auto_heal_after
+            .unwrap_or(Config::DEFAULT_AUTO_HEAL_AFTER)
+            .saturating_mul(REST_FACTOR);
+
+        let healing = self.lock_healing();
+        healing
+            .ran_short_at
+            .iter()
+            .filter_map(|(&node, at)| Some((node, rest.checked_sub(at.elapsed())?)))
+            .collect()
+    }
+
     /// Returns what the absence or the return of `node` calls for.
     fn due_cure(&self, node: NodeId, presence: Presence) -> Option<Cure> {
         let auto_heal_after = self.config.auto_heal_after?;
@@ -203,7 +258,16 @@ impl MembershipCoordinator {
         // An operator who is removing or replacing the node needs no warning about it.
         let is_leaving = layout.is_leaving_or_removed(node)
             || self.peer_registry.replacements().unretired_lineage(node).len() > 1;
-        let is_needed = self.known_shard_memberships().iter().any(|members| members.contains(node))
+        // A node that died during its rejoin has left its shards, and there may have been no room to make up for it.
+        let has_left_gap = |members: &Members| {
+            layout.healing.evacuated_nodes.contains(&node)
+                && change.is_none()
+                && members.target_voters().len() < usize::from(layout.replica_count)
+        };
+        let is_needed = self
+            .known_shard_memberships()
+            .iter()
+            .any(|members| members.contains(node) || has_left_gap(members))
             || change.is_some_and(|change| change.has_target(node))
             || layout.rejoining_nodes().contains(&node);
         (is_needed && !is_leaving).then_some(Cure::Evacuate)

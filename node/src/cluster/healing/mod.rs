@@ -10,4 +10,6 @@ pub(crate) mod new_directory;
 pub(crate) mod policy;
 mod presence;
 pub(crate) mod records;
+pub(crate) mod room;
 pub(crate) mod steps;
+pub(crate) mod volume;

@@ -34,6 +34,10 @@ pub(crate) fn check_cure(
         return Err(refuse_during(change, cure, node));
     }
 
+    if cure == Cure::Evacuate && layout.healing.aborted_evacuations.contains(&node) {
+        return Err(ChangeRefusal::EvacuationAborted);
+    }
+
     let is_lost = |other: &NodeId| !report.is_reachable(*other) && is_needed(layout, *other, report);
     if let Some(other) = layout.nodes.keys().copied().filter(|&other| other != node).find(is_lost) {
         return Err(ChangeRefusal::SeveralLost { other });
@@ -56,11 +60,12 @@ fn refuse_during(active: &ActiveChange, cure: Cure, node: NodeId) -> ChangeRefus
     }
 }
 
-/// Returns whether `change` is a cure that would wait for the lost `node`, or one that restores no redundancy.
+/// Returns whether `change` is a cure of the lost `node` itself, one that would wait for that node, or one that restores
+/// no redundancy.
 fn yields_to_loss_of(node: NodeId, change: &ActiveChange) -> bool {
     match change.request {
         ClusterChange::Heal { cure: Cure::Readmit, .. } => true,
-        ClusterChange::Heal { cure: Cure::Rejoin, node: subject } if subject == node => true,
+        ClusterChange::Heal { node: subject, .. } if subject == node => true,
         ClusterChange::Heal { .. } => change.has_target(node),
         _ => false,
     }
@@ -150,6 +155,11 @@ pub(crate) fn plan_rejoin(
         ClusterChange::Heal { cure, .. } => cure == Cure::Readmit,
         _ => false,
     };
+    // The node's own evacuation may be waiting for room, which the node needs nowhere else once it is back.
+    layout
+        .active_change
+        .take_if(|change| change.request == ClusterChange::Heal { cure: Cure::Evacuate, node });
+
     match &mut layout.active_change {
         Some(change) if is_taken_over(change) => change.request = request.clone(),
         Some(_) => {}
@@ -161,7 +171,10 @@ pub(crate) fn plan_rejoin(
 /// Starts a change that ends with the voters that the shards have now.
 fn keep_placement(layout: &mut ClusterLayout, request: &ClusterChange, report: &ClusterReport) {
     let voters = Vec::from_iter(report.shard_memberships.iter().map(Members::target_voters));
-    if layout.preferred_leaders.is_empty() {
+    let has_its_leader = |(voters, leader): (&BTreeSet<NodeId>, &NodeId)| voters.contains(leader);
+    if layout.preferred_leaders.is_empty()
+        || !voters.iter().zip(&layout.preferred_leaders).all(has_its_leader)
+    {
         layout.preferred_leaders = placement::choose_leaders(&voters);
     }
 

@@ -25,6 +25,8 @@ extension! {
         1 => pub rejoins: BTreeMap<NodeId, RejoinRecord>,
         /// The members that the planner leaves out.
         2 => pub evacuated_nodes: BTreeSet<NodeId>,
+        /// The evacuated nodes whose remaining replicas stay, because of an abort. Needs rules version 7.
+        3 => pub aborted_evacuations: BTreeSet<NodeId>,
     }
 }
 

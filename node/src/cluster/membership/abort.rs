@@ -9,9 +9,13 @@ use raft::members::Members;
 use raft::types::NodeId;
 
 use crate::base::placement;
+use crate::cluster::healing::records::Cure;
+use crate::cluster::healing::room;
 use crate::cluster::membership::change_planner::{continue_replacement_remedy, spare_remedy};
 use crate::cluster::membership::change_refusal::ChangeRefusal;
-use crate::cluster::membership::layout::{ActiveChange, ClusterLayout, LayoutNode, PlannedMove};
+use crate::cluster::membership::layout::{
+    ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,
+};
 use crate::cluster::membership::node_reports::ClusterReport;
 
 /// Returns a layout in which the abort is in progress, or one without a change if there is nothing to abort.
@@ -28,8 +32,8 @@ pub(super) fn plan_abort(
         return Ok(layout);
     }
 
-    if let Some(node) = aborted.as_ref().and_then(ActiveChange::healed_node) {
-        return Err(ChangeRefusal::HealingNotAbortable { node });
+    if let Some(change) = aborted.as_ref().filter(|change| change.healed_node().is_some()) {
+        return abort_cure(current_layout, change, report);
     }
 
     let mut leaving_nodes = end_replacements(&mut layout, report);
@@ -81,6 +85,41 @@ pub(super) fn plan_abort(
         leaving_nodes,
         previous_replica_count: layout.replica_count,
     });
+    Ok(layout)
+}
+
+/// Ends an evacuation or a readmission. The shards that have moved stay on their new nodes, and the others on their old.
+fn abort_cure(
+    current_layout: &ClusterLayout,
+    change: &ActiveChange,
+    report: &ClusterReport,
+) -> Result<ClusterLayout, ChangeRefusal> {
+    let node = change.healed_node().expect("the change heals a node");
+    let rejoining = current_layout.rejoining_nodes().first().copied();
+    if rejoining.is_some() || !change.is_evacuation_or_readmission() {
+        return Err(ChangeRefusal::RejoinNotAbortable { node: rejoining.unwrap_or(node) });
+    }
+
+    let responding = report.responding_nodes();
+    if let Some(shard) = report.shard_memberships.iter().position(|members| !members.is_quorum(&responding)) {
+        return Err(ChangeRefusal::NoQuorumForAbort { shard });
+    }
+
+    let mut layout = current_layout.clone();
+    if matches!(change.request, ClusterChange::Heal { cure: Cure::Evacuate, .. }) {
+        layout.healing.aborted_evacuations.insert(node);
+    }
+
+    let mut moves = Vec::new();
+    for (shard, members) in (0..).zip(&report.shard_memberships) {
+        let original_voters = members.target_voters();
+        let target_voters = room::staying_voters(&layout, &original_voters);
+        room::keep_leader_among_voters(&mut layout, shard, &target_voters);
+        moves.push(PlannedMove { original_voters, target_voters });
+    }
+
+    layout.active_change =
+        Some(ActiveChange { request: ActiveChange::STORED_ABORT, moves, ..change.clone() });
     Ok(layout)
 }
 

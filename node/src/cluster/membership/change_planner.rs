@@ -8,8 +8,8 @@ use raft::types::NodeId;
 
 use crate::base::config::{Config, Role};
 use crate::base::placement;
-use crate::cluster::healing::policy;
 use crate::cluster::healing::records::Cure;
+use crate::cluster::healing::{policy, room};
 use crate::cluster::membership::abort;
 use crate::cluster::membership::change_refusal::ChangeRefusal;
 use crate::cluster::membership::layout::{
@@ -39,6 +39,10 @@ pub(crate) fn plan_change(
     let dropped = layout.active_change.take_if(|change| gives_way(change, request, cluster_report));
     let superseded = take_superseded_change(&mut layout, request, cluster_report)?;
     layout.healing.evacuated_nodes.retain(|&node| !cluster_report.is_reachable(node));
+    // An operator's change moves the remaining replicas of an evacuated node too.
+    let is_automatic = matches!(request, ClusterChange::Heal { .. });
+    layout.healing.aborted_evacuations.retain(|&node| is_automatic && !cluster_report.is_reachable(node));
+
     for (id, node) in &mut layout.nodes {
         if let Some(Ok(report)) = cluster_report.reports.get(id) {
             // Keep the stored address, which is known to work. Use the reported address only if none is
@@ -173,8 +177,7 @@ pub(crate) fn plan_change(
     }
 
     debug_assert!(
-        !matches!(request, ClusterChange::Heal { .. })
-            || layout.replica_count == current_layout.replica_count,
+        !is_automatic || layout.replica_count == current_layout.replica_count,
         "healing never lowers the number of replicas"
     );
     debug_assert!(
@@ -182,6 +185,10 @@ pub(crate) fn plan_change(
             && planned.target_voters.is_disjoint(&leaving_nodes)),
         "a change leaves each shard with all its voters, and none on a node that it retires: {moves:?}"
     );
+
+    if let ClusterChange::Heal { cure, .. } = *request {
+        room::fit_moves(&mut layout, &mut moves, cure, cluster_report)?;
+    }
 
     layout.active_change = Some(ActiveChange {
         request: stored_request,

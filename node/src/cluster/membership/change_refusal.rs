@@ -3,6 +3,7 @@
 use raft::replacement_history::ReplacementConflict;
 use raft::types::NodeId;
 
+use crate::cluster::membership::capacity::Shortage;
 use crate::cluster::membership::change_warnings::LOST_QUORUM_RUNBOOK;
 use crate::cluster::membership::node_reports::ReportError;
 
@@ -86,10 +87,9 @@ pub(crate) enum ChangeRefusal {
     ConflictingReplacement(ReplacementConflict),
 
     #[error(
-        "a rejoin, an evacuation or a readmission cannot be aborted: let it finish or, if node {node} is permanently lost, remove or replace \
-         that node"
+        "a rejoin cannot be aborted: let it finish or, if node {node} is permanently lost, remove or replace that node"
     )]
-    HealingNotAbortable { node: NodeId },
+    RejoinNotAbortable { node: NodeId },
 
     // The cluster must not heal itself now.
     #[error("another change must finish first: {change}")]
@@ -120,6 +120,13 @@ pub(crate) enum ChangeRefusal {
          zone"
     )]
     NoSpareInZone { shard: usize },
+    #[error("there is no room for shard {shard}: {shortage}")]
+    NoRoom { shard: u16, shortage: Shortage },
+    #[error(
+        "its evacuation was aborted; start it, move its replicas with `flashsale cluster rebalance`, or use `flashsale \
+         cluster replace`"
+    )]
+    EvacuationAborted,
     #[error(
         "shard {shard} has no quorum without node {node}: start its other nodes or, if they are permanently lost, \
          follow {runbook}",

@@ -23,7 +23,7 @@ use crate::cluster::membership::replace::NodeReplacement;
 use crate::cluster::membership::replica_change::ReplicaChangeStage;
 use crate::cluster::membership::state_machine_upgrade::fetch_supported_version;
 use crate::cluster::membership::status::STATUS_TIMEOUT;
-use crate::cluster::membership::{change_planner, change_warnings};
+use crate::cluster::membership::{capacity, change_planner, change_warnings};
 use crate::cluster::view::STATUS_WAIT_MAX;
 use crate::replica::shard::clock::ClockReading;
 
@@ -173,6 +173,7 @@ impl MembershipCoordinator {
 
             let mut plan = change_progress(&change, &report.shard_memberships, &MoveStages::new());
             plan.warnings = change_warnings::warnings(&layout, &report.unreachable_nodes());
+            plan.warnings.extend(capacity::warnings(&change.moves, &report.capacities));
             if *request == ClusterChange::Abort && !change.leaving_nodes.is_empty() {
                 let nodes = change_warnings::name_ids("node", &change.leaving_nodes);
                 plan.warnings.push(format!("{nodes} will be retired; a retired id can never be used again"));
@@ -258,16 +259,23 @@ impl MembershipCoordinator {
             }
         }
 
+        let is_aborting_cure =
+            current_layout.active_change.as_ref().is_some_and(ActiveChange::is_evacuation_or_readmission);
         match request {
+            ClusterChange::Abort if is_aborting_cure => {
+                let feature = Feature::HealingAborts;
+                self.check_can_heal(&cluster_report, feature, feature.version()).await?;
+            }
             ClusterChange::Abort if cluster_report.replacements.unfinished_replacement().is_some() => {
                 self.check_nodes_upgraded(&cluster_report, Feature::AddressChanges.version()).await?;
             }
             ClusterChange::Rejoin { .. } => {
-                self.check_can_heal(&cluster_report, Feature::SelfHealing.version()).await?
+                self.check_can_heal(&cluster_report, Feature::SelfHealing, Feature::SelfHealing.version())
+                    .await?
             }
             ClusterChange::Heal { .. } => {
                 let version = self.config.max_state_machine_version.max(Feature::SelfHealing.version());
-                self.check_can_heal(&cluster_report, version).await?;
+                self.check_can_heal(&cluster_report, Feature::SelfHealing, version).await?;
             }
             _ => {}
         }
@@ -282,7 +290,11 @@ impl MembershipCoordinator {
                     ClockReading::now().wall_ms,
                 )?
             }
-            _ => change_planner::plan_change(&current_layout, request, &cluster_report)?,
+            _ => {
+                cluster_report.capacities =
+                    self.fetch_capacities(cluster_report.responding_nodes(), &joining_nodes).await;
+                change_planner::plan_change(&current_layout, request, &cluster_report)?
+            }
         };
         let voters = Vec::from_iter(cluster_report.shard_memberships.iter().flat_map(Members::all_voters));
         match voters.iter().find(|&node| stored_layout.is_none() && !current_layout.nodes.contains_key(node))
@@ -294,10 +306,15 @@ impl MembershipCoordinator {
         }
     }
 
-    /// Checks that every shard's rules allow healing, and that every running node supports rules `version_min`. Those
+    /// Checks that every shard's rules have `feature`, and that every running node supports rules `version_min`. Those
     /// need not be active: a stopped gateway holds them back, and it must not keep the cluster from healing.
-    async fn check_can_heal(&self, report: &ClusterReport, version_min: u16) -> Result<(), ChangeError> {
-        let version = Feature::SelfHealing.version();
+    async fn check_can_heal(
+        &self,
+        report: &ClusterReport,
+        feature: Feature,
+        version_min: u16,
+    ) -> Result<(), ChangeError> {
+        let version = feature.version();
         if self.replicas.slots().iter().any(|slot| slot.stats.active_state_machine_version() < version) {
             return Err(ChangeError::Refused(format!(
                 "rules version {version} is not active yet: finish the upgrade or, if a node that it needs is lost, use \

@@ -14,6 +14,7 @@ use engine::command::CasRegister;
 use engine::operator::{Activity, RecordedCommand};
 use engine::{Command, CommandResult, Query, ShardId, ShardResponse, codec};
 use futures_util::{StreamExt, stream};
+use raft::disk::Disk;
 use raft::peer::{PeerPool, PeerRegistry};
 use raft::replacement_history::{ReplacementHistory, ReplacementUpdate};
 use raft::types::NodeId;
@@ -29,6 +30,7 @@ use crate::cluster::membership::change_requests::ChangeError;
 use crate::cluster::membership::layout::{ActiveChange, ClusterLayout, PlannedMove};
 use crate::cluster::membership::replace::record_replacements;
 use crate::cluster::membership::replica_change::ReplicaChangeStage;
+use crate::cluster::memory_shortage::MemoryRoom;
 use crate::cluster::view::ClusterView;
 use crate::replica::replicas::Replicas;
 use crate::replica::shard::request::ShardOp;
@@ -71,6 +73,8 @@ pub struct MembershipCoordinator {
     pub(crate) peers: PeerPool,
     pub(crate) peer_registry: PeerRegistry,
     pub(crate) archive: Archive,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) memory_room: MemoryRoom,
     /// Each shard's progress in the last change that this node drove, with the version of the layout that
     /// describes the change.
     pub(crate) replica_move_stages: Arc<Mutex<(u64, MoveStages)>>,
@@ -121,7 +125,7 @@ impl MembershipCoordinator {
 
     /// Stores `layout` if the register is still at `version`. Returns `true` if the write is known to have
     /// succeeded.
-    pub(super) async fn write_layout(
+    pub(crate) async fn write_layout(
         &self,
         version: u64,
         layout: &mut ClusterLayout,

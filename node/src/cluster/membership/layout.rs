@@ -99,6 +99,11 @@ pub struct PlannedMove {
 }
 
 impl PlannedMove {
+    /// Returns the nodes that the move gives a replica.
+    pub(crate) fn incoming_nodes(&self) -> BTreeSet<NodeId> {
+        &self.target_voters - &self.original_voters
+    }
+
     /// Returns whether the shard's Raft group consists of exactly the target voters.
     pub(crate) fn is_complete(&self, members: &Members) -> bool {
         !members.is_joint()
@@ -191,6 +196,7 @@ impl ClusterLayout {
         self.former_addresses.0.retain(|node, _| self.nodes.contains_key(node));
         self.healing.rejoins.retain(|node, _| self.nodes.contains_key(node));
         self.healing.evacuated_nodes.retain(|node| self.nodes.contains_key(node));
+        self.healing.aborted_evacuations.retain(|node| self.nodes.contains_key(node));
     }
 
     /// Replaces the `outgoing` nodes with `new_node_id`, both in the list of nodes and in the preferred
@@ -279,7 +285,7 @@ fn initially_empty_nodes(
 
 impl ActiveChange {
     /// The stored form of [`ClusterChange::Abort`]. No operator can request an addition of no nodes.
-    pub(super) const STORED_ABORT: ClusterChange =
+    pub(crate) const STORED_ABORT: ClusterChange =
         ClusterChange::Add { nodes: BTreeMap::new(), replica_count: None };
 
     pub fn requested_change(&self) -> ClusterChange {
@@ -297,6 +303,11 @@ impl ActiveChange {
             ClusterChange::Rejoin { node } | ClusterChange::Heal { node, .. } => Some(node),
             _ => None,
         }
+    }
+
+    /// Returns whether the cluster has chosen by itself where the replicas go.
+    pub(crate) fn is_evacuation_or_readmission(&self) -> bool {
+        matches!(self.request, ClusterChange::Heal { cure: Cure::Evacuate | Cure::Readmit, .. })
     }
 
     /// Returns the error message for an operator who requests another change or a node replacement while this

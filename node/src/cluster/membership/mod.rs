@@ -4,6 +4,7 @@
 mod abort;
 mod address_change;
 pub(crate) mod bootstrap;
+pub(crate) mod capacity;
 pub(crate) mod change_lock;
 pub(crate) mod change_planner;
 pub(crate) mod change_refusal;

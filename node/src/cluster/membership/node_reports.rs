@@ -1,9 +1,12 @@
 //! Collects each node's view of the cluster. These reports are used to validate and plan membership changes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use bincode::{Decode, Encode};
 use futures_util::future::join_all;
+use raft::blocking;
 use raft::members::Members;
 use raft::peer::{Error, PeerRefusal};
 use raft::replacement_history::ReplacementHistory;
@@ -12,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::base::config::NodeAttributes;
 use crate::base::peer_call::{ANY_SHARD, Call, call};
+use crate::cluster::membership::capacity::{Capacities, Capacity, ReplicaSize};
 use crate::cluster::membership::change_requests::ChangeError;
 use crate::cluster::membership::coordinator::MembershipCoordinator;
 use crate::cluster::membership::layout::LayoutNode;
@@ -19,6 +23,9 @@ use crate::cluster::membership::status::STATUS_TIMEOUT;
 
 // Fetches what is needed from the node to plan a cluster change.
 call!(pub(crate) NodeReportCall = 22: () => NodeReport);
+
+// Asks how much memory and disk space the node and each of its replicas use.
+call!(pub(crate) CapacityCall = 70: () => Capacity);
 
 /// What a node knows of itself and of its cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -63,6 +70,10 @@ pub(crate) struct ClusterReport {
     pub(crate) replacements: ReplacementHistory,
     /// The report of each queried node, or why there is none.
     pub(crate) reports: BTreeMap<NodeId, Result<NodeReport, ReportError>>,
+    /// Empty for a rejoin, which gives a node only what it had.
+    pub(crate) capacities: Capacities,
+    /// The nodes that ran short during a recent move, and for how much longer healing gives them nothing.
+    pub(crate) resting_nodes: BTreeMap<NodeId, Duration>,
 }
 
 impl ClusterReport {
@@ -149,7 +160,54 @@ impl MembershipCoordinator {
             shard_memberships: newest_memberships,
             replacements,
             reports: member_reports.into_iter().chain(joining_reports).collect(),
+            capacities: Capacities::new(),
+            resting_nodes: self.resting_nodes(),
         }
+    }
+
+    /// Handles [`CapacityCall`].
+    pub(crate) async fn local_capacity(&self) -> Capacity {
+        let (disk, dir) = (Arc::clone(&self.disk), self.config.data_dir.clone());
+        let free = blocking::run(move || disk.available_space(&dir)).await;
+
+        let archive_bytes =
+            BTreeMap::from_iter(self.archive.archive_stats().map(|(shard, it)| (shard, it.bytes)));
+        let replicas = self.replicas.open_replicas().into_iter().map(|replica| {
+            let journal_bytes = replica.event_journal.store.index().stats().bytes;
+            let file_bytes = journal_bytes + archive_bytes.get(&replica.shard).copied().unwrap_or(0);
+            (
+                replica.shard.0,
+                ReplicaSize { state_bytes: self.replicas.state_bytes(replica.shard), file_bytes },
+            )
+        });
+
+        let (memory_used_bytes, memory_limit_bytes) = self.memory_room.usage();
+        Capacity {
+            memory_used_bytes,
+            memory_limit_bytes,
+            is_short_of_memory: self.memory_room.is_short(),
+            disk_free_bytes: free.ok().and_then(Result::ok).flatten(),
+            segment_bytes: self.config.segment_bytes.into(),
+            replicas: replicas.collect(),
+        }
+    }
+
+    /// Returns the capacity of those `nodes` that report it. `joining_nodes` has the address of each that is no member.
+    pub(crate) async fn fetch_capacities(
+        &self,
+        nodes: BTreeSet<NodeId>,
+        joining_nodes: &BTreeMap<NodeId, String>,
+    ) -> Capacities {
+        let deadline = Instant::now() + STATUS_TIMEOUT;
+        let fetches = nodes.into_iter().map(|node| async move {
+            let capacity = match joining_nodes.get(&node) {
+                _ if node == self.config.node => Ok(self.local_capacity().await),
+                Some(address) => self.call_joining_node::<CapacityCall>(node, address, &(), deadline).await,
+                None => CapacityCall::send(&self.peers, node, ANY_SHARD, &(), deadline).await,
+            };
+            Some((node, capacity.ok()?))
+        });
+        join_all(fetches).await.into_iter().flatten().collect()
     }
 
     /// Fetches the report of a node that is not a member, without recording anything about it.

@@ -1,7 +1,10 @@
+mod room;
+
 use raft::peer::Error;
 use raft::replacement_history::ReplacementHistory;
 
 use super::*;
+use crate::cluster::membership::capacity::Capacity;
 use crate::cluster::membership::change_warnings;
 use crate::cluster::membership::replica_change::tests::members;
 
@@ -48,6 +51,8 @@ impl Cluster {
             reports: (1..=9)
                 .map(|id| (id, Ok(NodeReport { node: layout_node(id), ..empty_report.clone() })))
                 .collect(),
+            capacities: (1..=9).map(|id| (id, Capacity::default())).collect(),
+            resting_nodes: BTreeMap::new(),
         };
         Cluster { layout, cluster_report }
     }
