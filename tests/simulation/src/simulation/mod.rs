@@ -8,6 +8,7 @@ mod lasting_faults;
 mod nemesis;
 mod plan;
 mod replica_placement_checks;
+mod resource_limits;
 mod restore;
 mod scaling_plan;
 #[expect(clippy::module_inception, reason = "the module is named after its main type")]

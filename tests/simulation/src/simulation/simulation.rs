@@ -9,6 +9,7 @@ use raft::disk::SimDisk;
 
 use super::damaged_frame::DamagedFrame;
 use super::plan::RunPlan;
+use super::resource_limits::ResourceLimits;
 use super::restore;
 use super::scaling_plan::{RunFocus, ScalePlan};
 use crate::clients::{AccessSale, CartSale, ClientDriver, ClientEnv, LaneSale, SimCatalog};
@@ -31,6 +32,7 @@ use crate::watchdog::{self, Watchdog};
 const DUPLICATE_CHARGE_CHECK_INTERVAL_MS: u64 = 100;
 const ACCEPT_LOSS_INTERVAL_MS: u64 = 500;
 const ALERT_INTERVAL_MS: u64 = 500;
+const LIMITED_OUTAGE_PERCENT: u64 = 75;
 
 /// A machine with its pending faults and restart time.
 pub(crate) struct NodeSlot {
@@ -121,6 +123,7 @@ pub(crate) struct Simulation {
     retired_slots: Vec<NodeSlot>,
     /// Whether one of them failed while it was still a member.
     has_lost_node: bool,
+    resource_limits: Option<ResourceLimits>,
     pub(crate) layout: Rc<RefCell<ClusterLayout>>,
     pub(crate) machine_env: MachineEnv,
     pub(crate) clients: ClientDriver,
@@ -237,6 +240,7 @@ impl Simulation {
             slots,
             retired_slots: Vec::new(),
             has_lost_node: false,
+            resource_limits: None,
             layout,
             machine_env,
             clients,
@@ -298,6 +302,7 @@ impl Simulation {
         self.randomness_beacon.advance_time(self.clock.wall_ms(), &self.timeline);
         self.clients.step();
         self.update_machines();
+        self.resource_limits = self.resource_limits.take().and_then(|limits| limits.step(self));
         if self.has_lost_node && now.is_multiple_of(ACCEPT_LOSS_INTERVAL_MS) {
             self.accept_loss();
         }
@@ -405,7 +410,13 @@ impl Simulation {
                         self.slot(node).former_disk.take().expect("the node was wiped before");
                     self.swap_disk(node, disk, damage);
                 }
-                MachineRequest::Outage(node, millis) => self.take_down(node, millis),
+                MachineRequest::Outage(node, millis) => {
+                    self.take_down(node, millis);
+                    if self.resource_limits.is_none() && self.scale_rng.percent_chance(LIMITED_OUTAGE_PERCENT)
+                    {
+                        self.resource_limits = ResourceLimits::start(self, node, millis, &self.scale_rng);
+                    }
+                }
             }
         }
     }

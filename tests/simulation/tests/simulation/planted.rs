@@ -18,7 +18,10 @@ fn find_violations(node_count: u64, bug: &str, seeds_max: u64) -> Vec<String> {
     // Runs are slower if they change cluster membership or split a product's stock over shards (`lanes`). So
     // enable each of those features only for the bug that needs it.
     let focus = match bug {
-        "joint-counts-as-done" | "vote-before-catching-up" | "survey-of-newest-voters" => "membership",
+        "joint-counts-as-done"
+        | "vote-before-catching-up"
+        | "survey-of-newest-voters"
+        | "evacuate-without-room" => "membership",
         "lane-gains-ignored" => "lanes",
         _ => "basic",
     };
@@ -195,6 +198,12 @@ fn detects_rejoined_node_that_votes_before_catching_up() {
         40,
         &["log conflict", "durability", "exited unexpectedly: ", "membership (I19)"],
     );
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
+fn detects_evacuation_without_room() {
+    assert_detected(3, "evacuate-without-room", 100, &["room (I25)"]);
 }
 
 /// With this bug, a membership change counts as done while a shard is still in joint consensus. The shard can

@@ -5,12 +5,19 @@ use node::ClusterChange;
 use super::{ClusterOperator, MembershipRequest};
 use crate::cluster_layout::MachineRequest;
 
+/// The chance that a wiped node returns only around the time of its evacuation.
+const LATE_RETURN_PERCENT: u64 = 25;
+const ABORT_PERCENT: u64 = 30;
+
 impl ClusterOperator {
     /// Wipes a node, disturbs its rejoin, and waits until it has its replicas again.
     pub(super) async fn lose_directory(&self) {
         let Some(node) = self.choose_victim() else { return };
         let rejoin = MembershipRequest::Change(ClusterChange::Rejoin { node });
         self.wipe(node);
+        if self.client.rng.percent_chance(LATE_RETURN_PERCENT) {
+            self.keep_down_until_evacuated(node).await;
+        }
 
         for _ in 0..self.client.rng.below(4) {
             if self.auto_heal_after.is_none() {
@@ -29,16 +36,25 @@ impl ClusterOperator {
     }
 
     pub(super) async fn cause_long_outage(&self) {
+        let node = *self.client.rng.choose(&self.layout().storage_nodes());
+        self.keep_down_until_evacuated(node).await;
+
+        if self.client.rng.percent_chance(ABORT_PERCENT) {
+            self.send_until_done(MembershipRequest::Change(ClusterChange::Abort)).await;
+        }
+    }
+
+    /// Returns at about the time of the evacuation, so that the next step can cross with it.
+    async fn keep_down_until_evacuated(&self, node: u64) {
         let Some(auto_heal_after) = self.auto_heal_after.filter(|_| self.layout().is_fault_phase) else {
             return;
         };
-        let node = *self.client.rng.choose(&self.layout().storage_nodes());
-        let millis = u64::try_from(auto_heal_after.as_millis()).expect("a few seconds");
-        let millis = millis + self.client.rng.in_range(0..=3_000);
+        let due_ms = u64::try_from(auto_heal_after.as_millis()).expect("a few seconds");
+        let millis = due_ms + self.client.rng.in_range(0..=3_000);
 
         self.layout().machine_requests.push(MachineRequest::Outage(node, millis));
         self.client.env.timeline.increment("long outages");
-        self.client.sleep_random_ms(millis / 2, millis + 1_000).await;
+        self.client.sleep_random_ms(due_ms - 500, millis + 500).await;
     }
 
     /// Returns a node whose data the cluster can spare now.

@@ -60,7 +60,7 @@ pub(super) async fn run(client: SimClient, may_reduce_redundancy: bool, auto_hea
     let mut scenarios =
         vec![AddAndRemove, CancelAddition, ChangeReplicaCount, ReplaceNode, AddAndRemoveGateway];
     scenarios.extend([LoseDirectory; 3]);
-    scenarios.extend(auto_heal_after.map(|_| LongOutage));
+    scenarios.extend(auto_heal_after.into_iter().flat_map(|_| [LongOutage; 2]));
     client.rng.shuffle(&mut scenarios);
     for scenario in scenarios.into_iter().cycle() {
         if !operator.pause_and_check_may_continue().await {
