@@ -13,17 +13,17 @@ use cluster::{
 use serde_json::Value;
 
 /// Allows for `cluster.auto_heal_after`, and for moving the replicas on a loaded machine.
-const HEAL_TIMEOUT: Duration = Duration::from_secs(90);
+pub(super) const HEAL_TIMEOUT: Duration = Duration::from_secs(90);
 const CUSTOMERS_PER_ROUND: usize = 12;
 
-fn prepare_with_healing(settings: ClusterSettings) -> Cluster {
+pub(super) fn prepare_with_healing(settings: ClusterSettings) -> Cluster {
     let mut cluster = Cluster::prepare(settings);
     cluster.set_env("FLASHSALE__CLUSTER__AUTO_HEAL", "true");
     cluster.set_env("FLASHSALE__CLUSTER__AUTO_HEAL_AFTER", "10s");
     cluster
 }
 
-async fn start_with_load(mut cluster: Cluster) -> (Cluster, BuyerLoad) {
+pub(super) async fn start_with_load(mut cluster: Cluster) -> (Cluster, BuyerLoad) {
     cluster.start_all().await;
     let load = BuyerLoad::start(&cluster, Product::new("shoe", 100_000), LoadProfile::default()).await;
     load.wait_for_reserved_units(20).await;
@@ -35,7 +35,7 @@ async fn fetch(cluster: &Cluster, asked: u64, path: &str) -> Value {
 }
 
 /// Returns what the activity log says that the cluster did about `node`, oldest first.
-async fn steps_for(cluster: &Cluster, node: u64) -> Vec<String> {
+pub(super) async fn steps_for(cluster: &Cluster, node: u64) -> Vec<String> {
     let asked = cluster.api.client.members().into_iter().find(|&other| other != node).expect("another node");
     let page = fetch(cluster, asked, &format!("/v1/activity?object={node}")).await;
 
@@ -44,7 +44,7 @@ async fn steps_for(cluster: &Cluster, node: u64) -> Vec<String> {
 }
 
 /// Waits until the cluster has finished `count` cures for `node` in all.
-async fn await_cures(cluster: &Cluster, node: u64, count: usize) {
+pub(super) async fn await_cures(cluster: &Cluster, node: u64, count: usize) {
     wait_until(&format!("cure {count} of node {node} has finished"), HEAL_TIMEOUT, async || {
         steps_for(cluster, node).await.iter().filter(|step| *step == "finish_healing").count() >= count
     })
@@ -52,7 +52,7 @@ async fn await_cures(cluster: &Cluster, node: u64, count: usize) {
 }
 
 /// Waits until `cluster status` gives a reason with `text` for which `node` is not healed.
-async fn await_obstacle(cluster: &Cluster, asked: u64, node: u64, text: &str) {
+pub(super) async fn await_obstacle(cluster: &Cluster, asked: u64, node: u64, text: &str) {
     wait_until_some(&format!("node {node} is not healed, because {text}"), HEAL_TIMEOUT, async || {
         let status = cluster.run_cli(&[asked], "cluster status").await.stdout;
         let prefix = format!("warning: the cluster cannot heal node {node}: ");
@@ -61,7 +61,7 @@ async fn await_obstacle(cluster: &Cluster, asked: u64, node: u64, text: &str) {
     .await;
 }
 
-fn corrupt_log(data_dir: &Path) {
+pub(super) fn corrupt_log(data_dir: &Path) {
     let paths =
         fs::read_dir(data_dir.join("log")).expect("a log").map(|entry| entry.expect("an entry").path());
     let first = paths.filter(|path| path.extension().is_some_and(|it| it == "log")).min().expect("a segment");
