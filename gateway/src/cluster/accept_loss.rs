@@ -4,8 +4,11 @@ use api_model::AcceptedLoss;
 use axum::http::StatusCode;
 use axum::response::Response;
 
+use super::activity_details;
+use crate::backend_api::OPERATOR_SHARD;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, post};
+use crate::handler::operator_change;
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteTable};
 use crate::http::identity::Role;
@@ -31,5 +34,10 @@ async fn accept_loss(mut request: ApiRequest) -> Result<Response, Problem> {
     let context = request.authorize()?;
 
     let result = context.backend.cluster_admin.accept_loss().await;
+    activity_details::describe_accepted_loss(&result);
+    if result.shards.iter().any(|shard| shard.id == OPERATOR_SHARD.0 && shard.accepted) {
+        operator_change::wait_for_record_until(request.deadline);
+    }
+
     Ok(json_response(StatusCode::OK, &result))
 }

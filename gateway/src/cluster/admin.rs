@@ -15,6 +15,7 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use utoipa::openapi::Object;
 
+use super::activity_details;
 use super::change_body::ClusterChangeBody;
 use super::replacement_body::NodeReplacementBody;
 use crate::backend_api::{
@@ -23,6 +24,7 @@ use crate::backend_api::{
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::{HandlerContext, with_deadline};
 use crate::handler::openapi::{AuthRequirement, get, parameters, post, put};
+use crate::handler::operator_change;
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteSet, RouteTable};
 use crate::http::identity::Role;
@@ -235,7 +237,7 @@ async fn respond_with_status(
 async fn change_cluster(mut request: ApiRequest) -> Result<Response, Problem> {
     let (change, is_dry_run) = request.parse_body::<ClusterChangeBody>().await?.validate()?;
     if is_dry_run {
-        crate::handler::operator_change::skip_record();
+        operator_change::skip_record();
     }
     let context = request.authorize()?;
     let unavailable = |reason: String| Problem::new(ErrorCode::Unavailable, reason).with_retry_after(1);
@@ -245,11 +247,13 @@ async fn change_cluster(mut request: ApiRequest) -> Result<Response, Problem> {
     if !matches!(change, ClusterChange::SetAddress { .. }) {
         cluster_admin.check_ready().map_err(unavailable)?;
     }
-    let result = with_deadline(request.deadline, cluster_admin.change_cluster(change, is_dry_run)).await;
+    let result =
+        with_deadline(request.deadline, cluster_admin.change_cluster(change.clone(), is_dry_run)).await;
     let status = result.ok_or(SubmitError::OutcomeUnknown)?.map_err(|error| match error {
         ClusterChangeError::Refused(reason) => Problem::new(ErrorCode::Conflict, reason),
         ClusterChangeError::Unavailable(reason) => unavailable(reason),
     })?;
+    activity_details::describe_change(&change, status.done);
     Ok(json_response(StatusCode::OK, &status))
 }
 
@@ -275,6 +279,8 @@ async fn replace_node(
         )
         .with_retry_after(1),
     })?;
+    let progress = if status.done { "done" } else { "in progress" };
+    operator_change::describe(&format!("by node {new_node}, {progress}"));
     Ok(json_response(StatusCode::OK, &status))
 }
 

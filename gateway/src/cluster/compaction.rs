@@ -6,6 +6,7 @@ use api_model::{Compaction, NodeCompaction};
 use axum::http::StatusCode;
 use axum::response::Response;
 
+use super::activity_details;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, post};
 use crate::handler::responses::json_response;
@@ -36,5 +37,8 @@ async fn compact_logs(mut request: ApiRequest) -> Result<Response, Problem> {
     let results = context.backend.cluster_admin.compact_logs(Instant::now() + COMPACTION_TIMEOUT).await;
     let done = results.iter().all(|(_, result)| result.is_ok());
     let nodes = results.into_iter().map(|(id, result)| NodeCompaction { id, error: result.err() }).collect();
-    Ok(json_response(StatusCode::OK, &Compaction { done, nodes }))
+
+    let compaction = Compaction { done, nodes };
+    activity_details::describe_compaction(&compaction);
+    Ok(json_response(StatusCode::OK, &compaction))
 }

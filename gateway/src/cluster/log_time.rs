@@ -4,6 +4,7 @@ use api_model::LogTime;
 use axum::http::StatusCode;
 use axum::response::Response;
 
+use super::activity_details;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::handler::responses::json_response;
@@ -45,5 +46,6 @@ async fn advance(mut request: ApiRequest) -> Result<Response, Problem> {
     let context = request.authorize()?;
 
     let result = context.backend.cluster_admin.advance_log_time().await;
+    activity_details::describe_time_step(&result);
     Ok(json_response(StatusCode::OK, &result))
 }

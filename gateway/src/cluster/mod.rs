@@ -1,6 +1,7 @@
 //! Status and administration of the cluster, and the probes and pages of a node.
 
 pub(crate) mod accept_loss;
+mod activity_details;
 pub(crate) mod admin;
 pub(crate) mod assets;
 mod change_body;

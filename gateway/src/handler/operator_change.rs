@@ -2,7 +2,7 @@
 //!
 //! A change that is a command is recorded by that command, atomically. Any other is recorded after it succeeded.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
 use api_model::ApiEnum;
@@ -31,9 +31,10 @@ tokio::task_local! {
 }
 
 struct Change {
-    activity: Activity,
+    activity: RefCell<Activity>,
     needs_record: Cell<bool>,
-    detail: Cell<Option<&'static str>>,
+    /// Until when the record may wait for [`OPERATOR_SHARD`], if that is later than usual.
+    deadline: Cell<Option<Instant>>,
 }
 
 /// Operations that use `POST` but change nothing.
@@ -78,24 +79,33 @@ impl Action {
             amount: None,
         };
         let change = Change {
-            activity: activity.clone(),
+            activity: RefCell::new(activity),
             needs_record: Cell::new(!READING_OPERATIONS.contains(&self.id)),
-            detail: Cell::new(None),
+            deadline: Cell::new(None),
         };
 
         let handling = async {
             let response = handler(request, context.clone()).await;
-            (response, CHANGE.with(|change| (change.needs_record.get(), change.detail.get())))
+            (
+                response,
+                CHANGE.with(|it| (it.needs_record.get(), it.activity.borrow().clone(), it.deadline.get())),
+            )
         };
-        let (response, (needs_record, detail)) = CHANGE.scope(change, handling).await;
+        let (response, (needs_record, activity, deadline)) = CHANGE.scope(change, handling).await;
 
         if needs_record && response.status().is_success() {
-            let activity = Activity { detail: detail.and_then(text), ..activity };
             let command = Command::RecordActivity(Box::new(activity.clone()));
-            let deadline = Instant::now() + OPERATOR_SHARD_TIMEOUT;
+            let usual_deadline = Instant::now() + OPERATOR_SHARD_TIMEOUT;
+            let deadline = deadline.map_or(usual_deadline, |deadline| deadline.max(usual_deadline));
             if context.submit(OPERATOR_SHARD, command, None, deadline).await.is_err() {
-                let Activity { operator, action, object, .. } = &activity;
-                tracing::warn!(%operator, %action, object = object.as_deref(), "a change may be missing from the activity log");
+                let Activity { operator, action, object, detail, .. } = &activity;
+                tracing::warn!(
+                    %operator,
+                    %action,
+                    object = object.as_deref(),
+                    detail = detail.as_deref(),
+                    "a change may be missing from the activity log"
+                );
             }
         }
         response
@@ -131,8 +141,18 @@ pub(crate) fn skip_record() {
 }
 
 /// Sets the detail of a change whose route and command do not show it.
-pub(crate) fn describe(detail: &'static str) {
-    _ = CHANGE.try_with(|change| change.detail.set(Some(detail)));
+pub(crate) fn describe(detail: &str) {
+    _ = CHANGE.try_with(|change| change.activity.borrow_mut().detail = text(detail));
+}
+
+/// Makes `node` the object of a change whose path does not have it.
+pub(crate) fn name_node(node: u64) {
+    _ = CHANGE.try_with(|change| change.activity.borrow_mut().object = text(&node.to_string()));
+}
+
+/// Lets the record of a change that has just revived [`OPERATOR_SHARD`] wait for its election.
+pub(crate) fn wait_for_record_until(deadline: Instant) {
+    _ = CHANGE.try_with(|change| change.deadline.set(Some(deadline)));
 }
 
 /// Adds the activity to `command`, if an operator's change submits it.
@@ -145,14 +165,13 @@ pub(crate) fn record(command: Command) -> Command {
     if matches!(&command, Command::Storefront(it) if matches!(**it, StorefrontCommand::Upload { .. })) {
         return command;
     }
-    let Ok(mut activity) = CHANGE.try_with(|change| change.activity.clone()) else { return command };
+    let Ok(mut activity) = CHANGE.try_with(|change| change.activity.borrow().clone()) else { return command };
     skip_record();
     activity.object = match &command {
         Command::CreateToken(token) => Some(token.name.clone()),
         _ => command.order().and_then(|id| text(&id.to_string())).or(activity.object),
     };
-    activity.detail =
-        detail(&command).as_deref().or(CHANGE.with(|change| change.detail.get())).and_then(text);
+    activity.detail = detail(&command).as_deref().and_then(text).or(activity.detail);
     Command::Recorded(Box::new(RecordedCommand { activity, command }))
 }
 

@@ -109,6 +109,38 @@ async fn activity_has_each_change_once_and_nothing_about_a_buyer() {
 }
 
 #[tokio::test]
+async fn activity_says_what_each_action_on_the_cluster_did() {
+    let nodes = json!([{ "id": 4, "peer": "d:9080" }, { "id": 5, "peer": "e:9080" }]);
+    let change = |body: Value| ("change", Some(body));
+    let cases = [
+        (change(json!({ "type": "rejoin", "node": 3 })), "3", "let node 3 rejoin"),
+        (change(json!({ "type": "remove_node", "node": 3 })), "3", "remove node 3"),
+        (change(json!({ "type": "add_nodes", "nodes": nodes })), "null", "add nodes 4, 5"),
+        (change(json!({ "type": "rebalance", "replicas": 5 })), "null", "rebalance, with 5 replicas"),
+        (change(json!({ "type": "abort" })), "null", "abort"),
+        (
+            change(json!({ "type": "set_address", "nodes": [nodes[0]] })),
+            "4",
+            "set the address of node 4 to d:9080",
+        ),
+        (("nodes/2/replacement", Some(json!({ "new": 4, "peer": "d:9080" }))), "2", "by node 4, in progress"),
+        (("accept-loss", None), "3", "gave up any writes that only node 3 had, on shard 0"),
+        (("advance-time", None), "null", "moved 1 of the shards forward by up to 2m; no answer from shard 1"),
+        (("compactions", None), "null", "finished on every node"),
+    ];
+
+    for ((route, body), object, detail) in cases {
+        let fixture = gateway_without_buyer_auth();
+        let path = format!("/v1/cluster/{route}");
+        let request = body.map_or_else(|| fixture.post(&path), |body| fixture.put(&path).json(&body));
+        request.bearer_token(ADMIN_TOKEN).await.assert_status(200);
+
+        let log = read(&fixture, "/v1/activity").await;
+        assert_eq!([column(&log, "object"), column(&log, "detail")], [[object], [detail]]);
+    }
+}
+
+#[tokio::test]
 async fn report_keeps_its_funnel_after_the_reservations_are_purged() {
     let fixture = gateway_without_buyer_auth();
     fixture.create_product("gig.a", json!({ "stock": 2, "hold_seconds": 60 })).await;

@@ -162,6 +162,9 @@ async fn operator_accepts_the_loss_of_what_only_an_absent_voter_has() {
     assert!(accepted.stdout.contains("shard 0 goes on without node 1"), "{}", accepted.stdout);
     hold(&cluster, 3, "second-buyer").await;
     wait_until_settled(&cluster, &[2]).await;
+
+    let activity = cluster.run_cli(&[3], "activity --object 1").await;
+    assert!(activity.stdout.contains("gave up any writes that only node 1 had"), "{activity:?}");
 }
 
 #[tokio::test]
