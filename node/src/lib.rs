@@ -27,6 +27,7 @@ pub use cluster::healing::healer::{HealingState, Obstacles};
 pub use cluster::healing::messages::DataLoss;
 pub use cluster::healing::records::{Cure, HealingRecords, RejoinRecord};
 pub use cluster::healing::steps::HealingStep;
+pub use cluster::healing::volume::VolumeReport;
 pub use cluster::health::history::ClusterHistory;
 pub use cluster::log_doubt::{AbsentVoters, ClusterDoubts, ReplicaInDoubt};
 pub use cluster::log_time::{LogTimeAction, LogTimeReport};

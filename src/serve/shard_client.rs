@@ -89,6 +89,10 @@ impl ShardClient for NodeShardClient {
         self.node.orders.request_with_archive(shard, op, Some(date_us), deadline.into()).await
     }
 
+    async fn nodes_with_retired_files(&self) -> Vec<u64> {
+        Vec::from_iter(self.node.cluster_view.nodes_with_retired_files().await)
+    }
+
     async fn erase_buyer(
         &self,
         buyer: &BuyerId,

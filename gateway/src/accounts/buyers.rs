@@ -61,6 +61,9 @@ struct ErasureJson<'a> {
     buyer_id: &'a str,
     /// Always `true`.
     erased: bool,
+    /// The IDs of the nodes whose `retired` directory may still have the buyer's data. Omitted if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    nodes_with_retired_files: Vec<u64>,
 }
 
 impl ResponseObject for ErasureJson<'_> {}
@@ -94,7 +97,12 @@ async fn erase(buyer: &BuyerId, force: bool, request: ApiRequest) -> Result<Resp
         let result = with_deadline(request.deadline, erasure).await;
         result.unwrap_or(Err(SubmitError::OutcomeUnknown)).map_err(incomplete_erasure_problem)??;
     }
-    Ok(json_response(StatusCode::OK, &ErasureJson { buyer_id: buyer, erased: true }))
+
+    let nodes_with_retired_files = context.backend.shard_client.nodes_with_retired_files().await;
+    Ok(json_response(
+        StatusCode::OK,
+        &ErasureJson { buyer_id: buyer, erased: true, nodes_with_retired_files },
+    ))
 }
 
 impl HandlerContext {

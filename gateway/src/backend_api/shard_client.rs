@@ -99,6 +99,9 @@ pub trait ShardClient: Send + Sync + 'static {
         deadline: Instant,
     ) -> Result<Result<(), Refusal>, SubmitError>;
 
+    /// Returns the nodes that have or may have files from before a rejoin, which no erasure changes.
+    async fn nodes_with_retired_files(&self) -> Vec<u64>;
+
     /// Reads the revoked tokens and sessions linearizably. Returns `None` if [`OPERATOR_SHARD`] cannot answer.
     async fn revocations(&self, deadline: Instant) -> Option<Vec<Revocation>>;
 

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use api_model::diagnosis::list;
 use clap::Subcommand;
+use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
@@ -36,6 +38,12 @@ pub enum Command {
     },
 }
 
+#[derive(Deserialize)]
+struct Erasure {
+    #[serde(default)]
+    nodes_with_retired_files: Vec<u64>,
+}
+
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Erase { id, force, connection } => {
@@ -45,7 +53,12 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let body =
                 if force { json!({ "buyer_id": id, "force": true }) } else { json!({ "buyer_id": id }) };
             let request = ApiRequest::post("/v1/buyers/erase", Some(body));
-            connection.call_and_print(request, |IgnoredAny| format!("buyer {id} is erased")).await?;
+            let reply = connection.api_client()?.call(request).await?;
+            let json = reply.raw_body.clone();
+            let erasure: Erasure = reply.json()?;
+
+            output::print_line(if connection.json { json } else { format!("buyer {id} is erased") });
+            warn_of_retired_files(&erasure.nodes_with_retired_files);
             warn_of_remaining_orders(&id, &connection).await;
             Ok(())
         }
@@ -53,6 +66,15 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let request = ApiRequest::post("/v1/sign-in/revoke", None);
             connection.call_and_print(request, |IgnoredAny| "all buyers are signed out".to_owned()).await
         }
+    }
+}
+
+fn warn_of_retired_files(nodes: &[u64]) {
+    if !nodes.is_empty() {
+        output::print_note(format_args!(
+            "warning: files from before a rejoin may still have the buyer; delete `retired` in the data directory of {}",
+            list("node", nodes)
+        ));
     }
 }
 

@@ -79,6 +79,10 @@ impl ShardClient for FakeBackend {
         self.execute(submission.shard, submission.command, submission.scoped_key).await
     }
 
+    async fn nodes_with_retired_files(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
     async fn erase_buyer(
         &self,
         buyer: &BuyerId,

@@ -63,7 +63,7 @@ pub(super) fn store_admission(
     let dir = &config.data_dir;
     let _lock = data_dir::lock(disk, dir)?;
 
-    // A volume may have been mounted over the empty directory while the node waited.
+    // Files may have been copied into the empty directory while the node waited.
     let is_still_empty = application.loss == DataLoss::Empty
         && data_dir::read_instance_id(disk, dir) == application.instance_id;
     let retired_as =
@@ -84,13 +84,25 @@ fn unused_name(disk: &dyn Disk, dir: &Path) -> io::Result<String> {
     Ok((u64::from(last) + 1).to_string())
 }
 
+/// Returns whether the files of an earlier directory are still set aside.
+pub(super) fn has_retired_files(disk: &dyn Disk, dir: &Path) -> io::Result<bool> {
+    match disk.list_dirs(&dir.join(RETIRED_DIR)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        names => Ok(!names?.is_empty()),
+    }
+}
+
 /// Creates the new directory if an admission is stored.
 pub(crate) fn install_if_admitted(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), Error> {
     let dir = &config.data_dir;
     let _lock = data_dir::lock(&**disk, dir)?;
 
     match admission_file(dir).read(&**disk).map_err(data_dir::Error::from)? {
-        Some(stored) => install(disk, config, stored).map_err(Error::NewDirectory),
+        Some(stored) => {
+            // An admission names no node, and the volume may be that of another one.
+            data_dir::check_owner(&**disk, dir, &config.data_dir_owner())?;
+            install(disk, config, stored).map_err(Error::NewDirectory)
+        }
         None => Ok(()),
     }
 }
@@ -261,12 +273,25 @@ mod tests {
     }
 
     #[test]
-    fn volume_that_is_mounted_while_an_empty_node_waits_is_set_aside() {
+    fn files_that_appear_while_an_empty_node_waits_are_set_aside() {
         let disk = disk_with_old_files();
         admit(&disk, DataLoss::Empty);
 
         install_if_admitted(&disk.process_handle(), &config()).unwrap();
         assert_old_files_are_set_aside(&disk);
+    }
+
+    #[test]
+    fn admission_on_the_volume_of_another_node_is_left_alone() {
+        let disk = disk_with_old_files();
+        let dir = config().data_dir;
+        let owner = data_dir::DataDirOwner { node: 3, ..config().data_dir_owner() };
+        data_dir::write_identity(&disk, &dir, owner, 7).unwrap();
+        admit(&disk, DataLoss::Damaged);
+
+        let error = install_if_admitted(&disk.process_handle(), &config()).unwrap_err();
+        assert!(error.to_string().contains("belongs to node 3"), "{error}");
+        assert!(!has_retired_files(&disk, &dir).unwrap());
     }
 
     #[test]

@@ -76,6 +76,11 @@ pub(crate) fn mark_all_shards_existing(
 }
 
 impl ClusterView {
+    /// Returns the disk through which this node reaches its data directory.
+    pub fn disk(&self) -> Arc<dyn Disk> {
+        Arc::clone(&self.store.disk)
+    }
+
     /// Rewrites the file whenever the stored part of the view changes.
     pub(super) async fn persist_changes(&self) {
         let mut changes = self.watch_changes();
