@@ -25,6 +25,8 @@ pub struct NodeSection {
     /// Separate listener for operator routes and metrics. If `None`, they are served on `http`.
     pub admin: Option<ListenerConfig>,
     pub data_dir: PathBuf,
+    /// The file that `storage.require_mark` asks for.
+    pub mark_path: PathBuf,
 }
 
 /// Listen address and advertised address of a listener.
@@ -73,6 +75,9 @@ pub(super) fn read_nodes(settings: &RawSettings) -> Result<Vec<NodeSection>, Err
 fn read_node(settings: &RawSettings, id: u64, has_peers: bool) -> Result<NodeSection, Error> {
     let [http_key, peer_key, admin_key, data_dir_key] =
         ["http", "peer", "admin", "data"].map(|name| format!("node.{id}.{name}"));
+    let has_own_dir = settings.is_set(&data_dir_key);
+    let configured_dir = settings.resolve_path(if has_own_dir { &data_dir_key } else { "storage.data" })?;
+
     Ok(NodeSection {
         id,
         attributes: NodeAttributes {
@@ -82,10 +87,8 @@ fn read_node(settings: &RawSettings, id: u64, has_peers: bool) -> Result<NodeSec
         http: read_listener(settings, &http_key)?,
         peer: has_peers.then(|| read_listener(settings, &peer_key)).transpose()?,
         admin: settings.is_set(&admin_key).then(|| read_listener(settings, &admin_key)).transpose()?,
-        data_dir: match settings.is_set(&data_dir_key) {
-            true => settings.resolve_path(&data_dir_key)?,
-            false => settings.resolve_path("storage.data")?.join(format!("node-{id}")),
-        },
+        mark_path: configured_dir.join(format!("node-{id}.mark")),
+        data_dir: if has_own_dir { configured_dir } else { configured_dir.join(format!("node-{id}")) },
     })
 }
 

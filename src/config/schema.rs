@@ -213,6 +213,7 @@ pub(super) const SETTINGS: &[SettingSpec] = &[
     setting("node.*.admin.advertise", Text, Derived(SAME_AS_LISTEN), EXPECTED_ADVERTISED_ADDRESS),
     setting("node.*.data", Text, Derived("node-ID in `storage.data`"), "a directory"),
     setting("storage.data", Text, Required, "a directory, relative to the configuration file"),
+    setting("storage.require_mark", Boolean, Fixed("false"), "true or false"),
     setting("storage.segment_bytes", ByteSize, Fixed("67108864"), "a multiple of 4096 bytes from 1048576 to 1073741824"),
     setting("storage.cache_bytes", ByteSize, Fixed("67108864"), "a number of bytes from 1048576 to 68719476736"),
     setting("storage.snapshot_log_bytes", ByteSize, Fixed("67108864"), "a number of bytes from 1048576 to 68719476736"),

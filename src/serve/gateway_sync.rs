@@ -1,14 +1,15 @@
 //! Periodic exchanges between the gateway and the shards: revocations in, and counts of refusals out.
 
+use std::io;
 use std::path::Path;
 use std::time::Duration;
-use std::{fs, io};
 
 use engine::operator::Revocation;
 use engine::{Query, ShardResponse, codec};
 use gateway::ApiTokens;
 use gateway::backend_api::OPERATOR_SHARD;
 use node::Node;
+use raft::disk::Disk;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -27,7 +28,7 @@ pub(super) fn follow_revocations(
     data_dir: &Path,
 ) -> impl Future<Output = ()> {
     let path = data_dir.join(REVOCATIONS_FILE);
-    let mut saved = load(&path).unwrap_or_else(|error| {
+    let mut saved = load(&*node.cluster_view.disk(), &path).unwrap_or_else(|error| {
         warn!(path = %path.display(), %error, "cannot read the saved revocations; they apply once shard 0 has a quorum");
         Vec::new()
     });
@@ -41,9 +42,10 @@ pub(super) fn follow_revocations(
                 tokens.revoke(&revocations);
                 // A lagging replica has only known ones, and must not shorten the file.
                 if revocations != saved && revocations.iter().any(|it| !saved.contains(it)) {
+                    let disk = node.cluster_view.disk();
                     let target = path.clone();
                     let bytes = codec::encode(&revocations);
-                    if let Ok(Err(error)) = spawn_blocking(move || save(&target, &bytes)).await {
+                    if let Ok(Err(error)) = spawn_blocking(move || save(&*disk, &target, &bytes)).await {
                         warn!(path = %path.display(), %error, "cannot save the revocations; remove revoked tokens from the configuration");
                     }
                     saved = revocations;
@@ -54,19 +56,23 @@ pub(super) fn follow_revocations(
     }
 }
 
-fn load(path: &Path) -> io::Result<Vec<Revocation>> {
-    match fs::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        bytes => codec::decode(&bytes?).map_err(io::Error::other),
-    }
+fn load(disk: &dyn Disk, path: &Path) -> io::Result<Vec<Revocation>> {
+    let file = match disk.open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        file => file?,
+    };
+
+    let mut bytes = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
+    file.read_at(0, &mut bytes)?;
+    codec::decode(&bytes).map_err(io::Error::other)
 }
 
-fn save(path: &Path, bytes: &[u8]) -> io::Result<()> {
+fn save(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("new");
-    path.parent().map(fs::create_dir_all).transpose()?;
-    fs::write(&temporary, bytes)?;
-    fs::File::open(&temporary)?.sync_all()?;
-    fs::rename(temporary, path)
+    let file = disk.create(&temporary)?;
+    file.write_at(0, bytes)?;
+    file.sync()?;
+    disk.rename(&temporary, path)
 }
 
 /// Runs until `shutdown`, and then submits the last counts.

@@ -131,24 +131,23 @@ async fn serve_and_rejoin(config: &Config, id: u64, http_runtimes: Vec<Handle>) 
             }
         }
 
-        // One start and the application that follows it use the same directory, whatever is mounted meanwhile.
-        let disk = data_dir::pin(&settings.data_dir)
-            .map_err(|cause| Error::NodeStart { node: id, cause: cause.into() })?;
-        match serve(config, id, Arc::clone(&disk), http_runtimes.clone(), shutdown_signal.as_mut()).await {
+        let mut pinned = None;
+        match serve(config, id, &mut pinned, http_runtimes.clone(), shutdown_signal.as_mut()).await {
             Ok(Stop::Signal) => return Ok(()),
             Ok(Stop::VolumeAppeared) => {}
             Err(error) => tokio::select! {
-                admitted = rejoin::apply(config, id, disk, error) => admitted?,
+                admitted = rejoin::apply(config, id, pinned, error) => admitted?,
                 () = &mut shutdown_signal => return Ok(()),
             },
         }
     }
 }
 
+/// Leaves the data directory in `pinned`, so that an application to rejoin uses the same one, whatever is mounted meanwhile.
 async fn serve(
     config: &Config,
     id: u64,
-    disk: Arc<dyn Disk>,
+    pinned: &mut Option<Arc<dyn Disk>>,
     http_runtimes: Vec<Handle>,
     mut shutdown_signal: Pin<&mut impl Future<Output = ()>>,
 ) -> Result<Stop, Error> {
@@ -182,8 +181,10 @@ async fn serve(
         .as_ref()
         .map_or_else(|| Arc::new(AdmitAllPayments) as SharedPaymentAdmission, ProviderHandle::admission);
 
+    let disk = data_dir::pin(&node_settings.data_dir)
+        .map_err(|cause| Error::NodeStart { node: id, cause: cause.into() })?;
     let env = NodeEnvironment {
-        disk,
+        disk: Arc::clone(pinned.insert(disk)),
         tls: certificates.as_ref().and_then(NodeCertificates::peer_tls),
         randomness_beacon: randomness_beacon_relay::build_beacon(config),
         ..NodeEnvironment::real()

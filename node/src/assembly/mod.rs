@@ -121,9 +121,13 @@ impl Node {
     pub async fn wait_for_eviction(&self) -> Eviction {
         let peer::Eviction { reason, may_rejoin } = self.peer_registry.wait_for_eviction().await;
 
-        let is_empty = self.replicas.slots().iter().all(ReplicaSlot::has_never_had_data);
-        let loss = if is_empty { DataLoss::Empty } else { DataLoss::Rejected };
+        let loss = if self.has_never_had_data() { DataLoss::Empty } else { DataLoss::Rejected };
         Eviction { reason, loss: may_rejoin.then_some(loss) }
+    }
+
+    /// Returns whether no shard has ever counted on this node's data directory.
+    pub fn has_never_had_data(&self) -> bool {
+        self.replicas.slots().iter().all(ReplicaSlot::has_never_had_data)
     }
 
     /// Returns whether this node and its connected peers form a quorum of at least one shard. If not, the

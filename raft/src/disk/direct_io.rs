@@ -9,6 +9,8 @@ use std::{fs, io};
 
 use rustix::io::{pwrite, retry_on_intr};
 
+use super::real::is_same_file;
+
 /// Required alignment of file offsets, buffer addresses and lengths. Devices need 512 or 4096.
 const BLOCK_BYTES: usize = 4096;
 /// Maximum size of one direct write.
@@ -28,6 +30,10 @@ impl DirectFile {
     /// system does not support direct I/O.
     pub(super) fn open(path: &Path) -> Option<DirectFile> {
         platform::current().open_for_direct_io(path).map(DirectFile)
+    }
+
+    pub(super) fn is_same_as(&self, file: &fs::File) -> bool {
+        matches!((self.0.metadata(), file.metadata()), (Ok(own), Ok(other)) if is_same_file(&own, &other))
     }
 
     /// Writes as many leading whole blocks of `bytes` as possible and returns the number of bytes written.

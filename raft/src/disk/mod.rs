@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 pub(crate) use direct_io::WRITE_BYTES_MAX;
 pub use read_only::ReadOnlyDisk;
-pub use real::RealDisk;
+pub use real::{PinnedDisk, RealDisk};
 pub use sim::SimDisk;
 
 /// Source buffer for [`File::zero_fill`].
@@ -68,6 +68,11 @@ pub trait Disk: Send + Sync + 'static {
     fn available_space(&self, dir: &Path) -> io::Result<Option<u64>> {
         let _unused = dir;
         Ok(None)
+    }
+
+    /// Returns whether this disk is [pinned](PinnedDisk) to a directory to which its path no longer leads.
+    fn is_displaced(&self) -> bool {
+        false
     }
 
     /// Locks the file at `path` exclusively until the guard is dropped or the process exits.

@@ -1,9 +1,15 @@
 //! [`Disk`] implementation backed by the operating system.
 
-use std::os::unix::fs::{DirBuilderExt, FileExt};
-use std::path::Path;
+use std::ffi::OsStr;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
+
+use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags};
+use rustix::io::{Errno, retry_on_intr};
 
 use super::direct_io::DirectFile;
 use super::{Disk, File, FileLockGuard};
@@ -13,59 +19,122 @@ use super::{Disk, File, FileLockGuard};
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealDisk;
 
-impl Disk for RealDisk {
+/// A [`RealDisk`] that stays with one directory, even if a volume is mounted over its path later. Otherwise a node would
+/// go on writing in the middle of another directory's files.
+#[derive(Debug)]
+pub struct PinnedDisk {
+    path: PathBuf,
+    directory: fs::File,
+}
+
+impl PinnedDisk {
+    /// Creates the directory at `path` if needed, and pins it.
+    ///
+    /// # Errors
+    /// Fails if the directory cannot be created or opened.
+    pub fn open(path: &Path) -> io::Result<PinnedDisk> {
+        RealDisk.create_dir(path)?;
+        Ok(PinnedDisk { path: path.to_owned(), directory: open_dir(&RealDisk, path)? })
+    }
+}
+
+/// How a disk of the operating system looks up a path.
+pub trait Lookup: Send + Sync + 'static {
+    /// Returns a directory, and the path relative to it.
+    fn resolve<'a>(&'a self, path: &'a Path) -> (BorrowedFd<'a>, &'a Path) {
+        (CWD, path)
+    }
+
+    fn has_left_its_path(&self) -> bool {
+        false
+    }
+}
+
+impl Lookup for RealDisk {}
+
+impl Lookup for PinnedDisk {
+    fn resolve<'a>(&'a self, path: &'a Path) -> (BorrowedFd<'a>, &'a Path) {
+        match path.strip_prefix(&self.path) {
+            Ok(rest) if rest.as_os_str().is_empty() => (self.directory.as_fd(), Path::new(".")),
+            Ok(rest) => (self.directory.as_fd(), rest),
+            Err(_) => (CWD, path),
+        }
+    }
+
+    fn has_left_its_path(&self) -> bool {
+        match (self.directory.metadata(), fs::metadata(&self.path)) {
+            (Ok(pinned), Ok(current)) => !is_same_file(&pinned, &current),
+            // The root of a volume that was just mounted may still belong to another user.
+            (_, Err(error)) => {
+                matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::PermissionDenied)
+            }
+            (Err(_), Ok(_)) => false,
+        }
+    }
+}
+
+impl<L: Lookup> Disk for L {
     fn create_dir(&self, dir: &Path) -> io::Result<()> {
-        if dir.is_dir() {
+        if file_type(self, dir, AtFlags::empty()).is_ok_and(FileType::is_dir) {
             return Ok(());
         }
+
         let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
         let parent = parent.unwrap_or_else(|| Path::new("."));
         self.create_dir(parent)?;
-        match fs::DirBuilder::new().mode(0o700).create(dir) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
-            _ => self.sync_dir(parent),
+
+        let (base, path) = self.resolve(dir);
+        match rustix::fs::mkdirat(base, path, Mode::RWXU) {
+            Ok(()) | Err(Errno::EXIST) => self.sync_dir(parent),
+            Err(error) => Err(error.into()),
         }
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn File>> {
-        let file = fs::File::options().read(true).write(true).create(true).truncate(true).open(path)?;
+        let file = open_file(self, path, OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC)?;
         Ok(Arc::new(RealFile::new(file, path)))
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn File>> {
-        let file = fs::File::options().read(true).write(true).open(path)?;
-        Ok(Arc::new(RealFile::new(file, path)))
+        Ok(Arc::new(RealFile::new(open_file(self, path, OFlags::RDWR)?, path)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        let (from_base, from) = self.resolve(from);
+        let (to_base, to) = self.resolve(to);
+        Ok(rustix::fs::renameat(from_base, from, to_base, to)?)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
+        let (base, path) = self.resolve(path);
+        Ok(rustix::fs::unlinkat(base, path, AtFlags::empty())?)
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        list_entries(dir, fs::FileType::is_file)
+        list_entries(self, dir, FileType::RegularFile)
     }
 
     fn list_dirs(&self, dir: &Path) -> io::Result<Vec<String>> {
-        list_entries(dir, fs::FileType::is_dir)
+        list_entries(self, dir, FileType::Directory)
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         #[cfg(feature = "injected-bugs")]
         delay_sync();
-        fs::File::open(dir)?.sync_all()
+        open_dir(self, dir)?.sync_all()
     }
 
     fn available_space(&self, dir: &Path) -> io::Result<Option<u64>> {
-        let stats = rustix::fs::statvfs(dir)?;
+        let stats = rustix::fs::fstatvfs(open_dir(self, dir)?)?;
         Ok(Some(stats.f_bavail.saturating_mul(stats.f_frsize)))
     }
 
+    fn is_displaced(&self) -> bool {
+        self.has_left_its_path()
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Box<dyn FileLockGuard>> {
-        let file = fs::File::options().read(true).write(true).create(true).truncate(false).open(path)?;
+        let file = open_file(self, path, OFlags::RDWR | OFlags::CREATE)?;
         match file.try_lock() {
             Ok(()) => Ok(Box::new(RealLock { _file: file })),
             Err(fs::TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
@@ -74,12 +143,37 @@ impl Disk for RealDisk {
     }
 }
 
-fn list_entries(dir: &Path, is_listed: fn(&fs::FileType) -> bool) -> io::Result<Vec<String>> {
+fn open_file(disk: &dyn Lookup, path: &Path, flags: OFlags) -> io::Result<fs::File> {
+    let (base, path) = disk.resolve(path);
+    let open = || rustix::fs::openat(base, path, flags | OFlags::CLOEXEC, Mode::from_raw_mode(0o666));
+    Ok(retry_on_intr(open)?.into())
+}
+
+fn open_dir(disk: &dyn Lookup, path: &Path) -> io::Result<fs::File> {
+    open_file(disk, path, OFlags::RDONLY | OFlags::DIRECTORY)
+}
+
+fn file_type(disk: &dyn Lookup, path: &Path, flags: AtFlags) -> io::Result<FileType> {
+    let (base, path) = disk.resolve(path);
+    Ok(FileType::from_raw_mode(rustix::fs::statat(base, path, flags)?.st_mode))
+}
+
+pub(super) fn is_same_file(one: &fs::Metadata, other: &fs::Metadata) -> bool {
+    (one.dev(), one.ino()) == (other.dev(), other.ino())
+}
+
+fn list_entries(disk: &dyn Lookup, dir: &Path, listed_type: FileType) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(dir)? {
+    for entry in Dir::new(open_dir(disk, dir)?)? {
         let entry = entry?;
-        if is_listed(&entry.file_type()?) {
-            names.push(entry.file_name().into_string().map_err(|_| io::ErrorKind::InvalidData)?);
+        let name = OsStr::from_bytes(entry.file_name().to_bytes());
+        let entry_type = match entry.file_type() {
+            FileType::Unknown => file_type(disk, &dir.join(name), AtFlags::SYMLINK_NOFOLLOW)?,
+            known => known,
+        };
+
+        if entry_type == listed_type && name != "." && name != ".." {
+            names.push(name.to_str().ok_or(io::ErrorKind::InvalidData)?.to_owned());
         }
     }
 
@@ -95,7 +189,9 @@ struct RealFile {
 impl RealFile {
     /// Wraps `file`, which must have been opened from `path`.
     fn new(file: fs::File, path: &Path) -> RealFile {
-        RealFile { file, direct_io_file: DirectFile::open(path) }
+        // Once a pinned directory is displaced, the path leads to another file.
+        let direct_io_file = DirectFile::open(path).filter(|direct| direct.is_same_as(&file));
+        RealFile { file, direct_io_file }
     }
 }
 

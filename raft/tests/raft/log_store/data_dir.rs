@@ -110,3 +110,36 @@ fn open_fails_if_log_was_deleted() {
     assert!(matches!(error, Error::MissingLog { .. }), "{error}");
     assert!(error.to_string().contains("/node/log has no segments"), "{error}");
 }
+
+#[test]
+fn pinned_disk_leaves_a_directory_that_appears_at_its_path_alone() {
+    let root = tempfile::tempdir().unwrap();
+    let path = root.path().join("node");
+    let hidden = root.path().join("hidden");
+    let disk = raft::data_dir::pin(&path).unwrap();
+    disk.create(&path.join("removed")).unwrap();
+    assert!(!disk.is_displaced());
+
+    std::fs::rename(&path, &hidden).unwrap();
+    assert!(disk.is_displaced());
+    std::fs::create_dir(&path).unwrap();
+    for name in ["removed", "written"] {
+        std::fs::write(path.join(name), "the volume's").unwrap();
+    }
+    assert!(disk.is_displaced());
+
+    // A whole block is written with direct I/O, through a second descriptor.
+    disk.create(&path.join("written")).unwrap().write_at(0, &[7; 4096]).unwrap();
+    disk.create_dir(&path.join("retired/1")).unwrap();
+    disk.rename(&path.join("written"), &path.join("retired/1/moved")).unwrap();
+    disk.remove(&path.join("removed")).unwrap();
+    disk.lock(&path.join("lock")).unwrap();
+
+    assert_eq!(disk.list(&path).unwrap(), ["lock"]);
+    assert_eq!(disk.list_dirs(&path).unwrap(), ["retired"]);
+    assert_eq!(std::fs::read(hidden.join("retired/1/moved")).unwrap(), [7; 4096]);
+    assert_eq!(std::fs::read_dir(&path).unwrap().count(), 2);
+    for name in ["removed", "written"] {
+        assert_eq!(std::fs::read(path.join(name)).unwrap(), b"the volume's");
+    }
+}

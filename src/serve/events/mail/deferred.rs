@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::{BuyerId, DurationMillis, Event, EventPayload, Metadata, ShardId, UnixMillis};
-use raft::disk::RealDisk;
+use raft::disk::Disk;
 use raft::disk::atomic_file::AtomicFile;
 use tokio::sync::Mutex;
 use tracing::warn;
@@ -50,6 +50,7 @@ impl Entry {
 }
 
 struct Files {
+    disk: Arc<dyn Disk>,
     positions: AtomicFile,
     events: AtomicFile,
 }
@@ -61,21 +62,22 @@ pub(super) struct Deferred {
 
 impl Deferred {
     /// All entries are due at once, because the restart may have corrected `mail.url`.
-    pub(super) fn load(data_dir: &Path, recipient: Recipient) -> Deferred {
+    pub(super) fn load(disk: Arc<dyn Disk>, data_dir: &Path, recipient: Recipient) -> Deferred {
         let name = match recipient {
             Recipient::Buyer => "deferred-mail",
             Recipient::Seller => "deferred-seller-mail",
         };
         let files = Files {
+            disk,
             positions: AtomicFile { magic: *b"FSDEFER1", path: data_dir.join(name) },
             events: AtomicFile { magic: *b"FSDEFEV1", path: data_dir.join(format!("{name}-events")) },
         };
 
         let report = |error: &_| warn!(%error, "the deferred mail is lost");
         let positions: Option<Vec<_>> =
-            files.positions.read(&RealDisk).inspect_err(report).unwrap_or_default();
+            files.positions.read(&*files.disk).inspect_err(report).unwrap_or_default();
         let events: Option<BTreeMap<(ShardId, u64), Event>> =
-            files.events.read(&RealDisk).inspect_err(report).unwrap_or_default();
+            files.events.read(&*files.disk).inspect_err(report).unwrap_or_default();
         let mut events = events.unwrap_or_default();
 
         let entry = |(shard, sequence, added_at)| {
@@ -145,8 +147,8 @@ impl Deferred {
         let write = move || {
             let result = files
                 .events
-                .write(&RealDisk, &events)
-                .and_then(|()| files.positions.write(&RealDisk, &positions));
+                .write(&*files.disk, &events)
+                .and_then(|()| files.positions.write(&*files.disk, &positions));
             result.inspect_err(|error| warn!(%error, "cannot save the deferred mail"))
         };
         matches!(tokio::task::spawn_blocking(write).await, Ok(Ok(())))
@@ -174,6 +176,7 @@ fn without_contact_details(mut event: Event) -> Event {
 #[cfg(test)]
 mod tests {
     use engine::OmittedIfDefault;
+    use raft::disk::RealDisk;
 
     use super::*;
 
@@ -187,11 +190,12 @@ mod tests {
         let event =
             Event { sequence: 7, occurred_at: UnixMillis(9), restore_id: OmittedIfDefault(0), payload };
         assert!(
-            Deferred::load(directory.path(), Recipient::Buyer)
+            Deferred::load(Arc::new(RealDisk), directory.path(), Recipient::Buyer)
                 .add(ShardId(2), &event, RETRY_DELAY_MIN, false)
                 .await
         );
-        let entries = Deferred::load(directory.path(), Recipient::Buyer).entries.into_inner();
+        let entries =
+            Deferred::load(Arc::new(RealDisk), directory.path(), Recipient::Buyer).entries.into_inner();
         let entries = entries.into_iter().map(|entry| (entry.shard, entry.sequence, entry.event));
         assert_eq!(Vec::from_iter(entries), [(ShardId(1), 300, None), (ShardId(2), 7, Some(event))]);
         let rows: Option<Vec<(ShardId, u64, UnixMillis)>> =

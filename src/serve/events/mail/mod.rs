@@ -33,7 +33,11 @@ pub(super) fn start(config: &Config, tasks: &mut EventDeliveryTasks, registry: &
             node: Arc::downgrade(&tasks.node),
             composer: Arc::clone(&composer),
             mailer: Arc::clone(&mailer),
-            deferred: deferred::Deferred::load(&tasks.node.config.data_dir, recipient),
+            deferred: deferred::Deferred::load(
+                tasks.node.cluster_view.disk(),
+                &tasks.node.config.data_dir,
+                recipient,
+            ),
             told_buyers: Default::default(),
         })
     });
