@@ -75,6 +75,8 @@ fn outage_comes_first_and_says_that_the_node_may_be_cut_off() {
     assert_eq!(codes(&status(&[1, 2])), ["node_unreachable"]);
     assert_eq!(codes(&status(&[1])), ["no_quorum", "cut_off", "node_unreachable", "node_unreachable"]);
 
+    assert_eq!(codes(&status_with_roles(&["voter", "voter", "voter", "learner"], &[1, 4]))[1], "cut_off");
+
     let mut electing = status(&[1, 2, 3]);
     electing["shards"][0]["leader"] = Value::Null;
     assert_eq!(codes(&electing), ["no_leader"]);

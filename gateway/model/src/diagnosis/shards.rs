@@ -145,9 +145,9 @@ fn cut_off(cluster: &ClusterStatus) -> Option<ClusterProblem> {
     let id = cluster.answered_by;
     let silent_count = cluster.nodes.iter().filter(|node| !node.reachable && !node.waiting_to_rejoin).count();
 
-    (!cluster.shards.iter().all(has_quorum) && silent_count * 2 > cluster.nodes.len()).then(|| {
+    (!cluster.shards.iter().all(has_quorum) && silent_count * 2 >= cluster.nodes.len()).then(|| {
         let cause = format!(
-            "node {id} cannot reach most nodes; if they run, node {id} is cut off and they may still sell"
+            "node {id} reaches at most half of the nodes; if the others run, node {id} is cut off and they may still sell"
         );
         ClusterProblem::warning(Code::CutOff, cause, "ask one of them for its status").on_nodes([id])
     })
