@@ -17,6 +17,7 @@ use crate::base::config::Role;
 use crate::cluster::healing::healer::{HealingObstaclesCall, Obstacles, RetirementPointCall};
 use crate::cluster::healing::messages::{Admission, Application, DataLoss, Verdict};
 use crate::cluster::healing::records::{Cure, HealingRecords, RejoinRecord};
+use crate::cluster::healing::volume::{VolumeReport, VolumeReportCall};
 use crate::cluster::log_doubt::answers::{LogReportCall, SurveyCall};
 use crate::cluster::log_doubt::survey::{Answer, LogReport};
 use crate::cluster::log_doubt::{AbsentVoters, CommitBlankCall, DoubtsCall, LogPosition, ReplicaInDoubt};
@@ -146,6 +147,11 @@ fn healing_samples(point: LogPosition) -> Vec<FrameSample> {
         empty_call::<HealingObstaclesCall>("call: healing obstacles"),
         FrameSample::response("healing obstacles", Obstacles::from([(300, "no room".to_owned())])),
         call::<DirectoryRejectedCall>("call: directory rejected", 300),
+        empty_call::<VolumeReportCall>("call: volume report"),
+        FrameSample::response(
+            "volume report",
+            Some(VolumeReport { has_retired_files: true, is_displaced: false }),
+        ),
     ]
 }
 
