@@ -67,6 +67,8 @@ pub enum Error {
     Damaged { id: String, reason: String },
     #[error("after its upload, {0}; check the storage's free space and health")]
     UploadLost(String),
+    #[error("the backup was skipped, because {0}")]
+    NoRoom(String),
     #[error(transparent)]
     RestoreFiles(#[from] node::backup::restore::Error),
     #[error(transparent)]

@@ -54,6 +54,8 @@ pub trait Writer: Source {
     /// Returns the log time of shard 0.
     fn log_time(&self) -> Result<UnixMillis, Error>;
     fn cluster_name_and_nodes(&self) -> Result<(String, Vec<ManifestNode>), Error>;
+    /// Fails if `bytes` more in the store would take disk space that the node needs.
+    fn check_room(&self, bytes: u64) -> Result<(), Error>;
 }
 
 pub struct Series<'a> {
@@ -107,6 +109,19 @@ impl<'a> Series<'a> {
     /// Checks that `parts` has every part of a backup at its full size.
     pub fn check_complete(&self, manifest: &Manifest, parts: &Listing) -> Result<(), String> {
         manifest.entries().try_for_each(|entry| self.check_entry(&entry, parts))
+    }
+
+    /// Returns the newest backup that has all of its parts.
+    pub fn newest_complete(&self) -> Result<Option<BackupId>, Error> {
+        let ids = self.ids()?;
+        let parts = self.parts()?;
+
+        for id in ids.into_iter().rev() {
+            if self.manifest(&id)?.is_ok_and(|manifest| self.check_complete(&manifest, &parts).is_ok()) {
+                return Ok(Some(id));
+            }
+        }
+        Ok(None)
     }
 
     fn check_entry(&self, entry: &ManifestEntry, parts: &Listing) -> Result<(), String> {
@@ -188,11 +203,13 @@ impl<'a> Series<'a> {
         if problem.is_none() && previous.iter().map(|shard| &shard.log_index).eq(&log_indexes) {
             return Ok(None);
         }
+        // A backup that cannot fit should cost the cluster no snapshot either.
+        writer.check_room(0)?;
 
         let log_time = Some(writer.log_time()?);
         let time = humantime::format_rfc3339_millis(crate::wall_time()).to_string().replace(['-', ':'], "");
         let id = format!("{:08}-{time}", newest_id.map_or(1, |id| id.number.saturating_add(1)));
-        let upload = Upload { series: self, id: &id, previous, parts };
+        let upload = Upload { series: self, writer, id: &id, previous, parts };
         let shards = download::run(
             writer,
             work_dir,
@@ -220,6 +237,7 @@ impl<'a> Series<'a> {
 /// A scheduled backup in progress.
 pub(crate) struct Upload<'a> {
     series: &'a Series<'a>,
+    writer: &'a dyn Writer,
     id: &'a str,
     pub(crate) previous: Vec<ManifestShard>,
     /// The parts that the series had at the start.
@@ -237,7 +255,12 @@ impl Upload<'_> {
         content: &mut dyn Read,
     ) -> Result<ManifestEntry, Error> {
         entry.stored_by = Some(self.id.to_owned());
+        let mut remaining_bytes = entry.bytes;
         for (name, bytes) in parts_of(&entry) {
+            // The node writes too, so the room can shrink during an upload.
+            self.writer.check_room(remaining_bytes)?;
+            remaining_bytes -= bytes;
+
             let mut part = vec![0; usize::try_from(bytes).expect("a part is small")];
             content.read_exact(&mut part).map_err(Error::io("read", &entry.file))?;
             self.series.store.put(&self.series.part_key(&name), part)?;

@@ -22,6 +22,7 @@ use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::room::Room;
 use crate::cluster_status;
 
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -35,15 +36,16 @@ pub(super) struct NodeSource {
     node: Weak<Node>,
     node_runtime: Handle,
     term: u64,
+    room: Room,
     shutdown: CancellationToken,
     cut: RefCell<BTreeMap<ShardId, CutSnapshotId>>,
 }
 
 impl NodeSource {
-    pub(super) fn new(node: &Arc<Node>, term: u64, shutdown: &CancellationToken) -> NodeSource {
+    pub(super) fn new(node: &Arc<Node>, term: u64, room: Room, shutdown: &CancellationToken) -> NodeSource {
         let node = Arc::downgrade(node);
         let node_runtime = Handle::current();
-        NodeSource { node, node_runtime, term, shutdown: shutdown.clone(), cut: RefCell::default() }
+        NodeSource { node, node_runtime, term, room, shutdown: shutdown.clone(), cut: RefCell::default() }
     }
 
     /// Runs `work` on the node's thread and waits for it. Fails once the node has lost its leadership.
@@ -115,6 +117,7 @@ impl Source for NodeSource {
         if cut.is_none() && self.node.upgrade().is_some_and(|node| node.replicas.serves_shard(id)) {
             let file = self.call(move |node| node.backups.take_throttled_snapshot(id, deadline).boxed())?;
             let file = file.map_err(|error| failed(&error))?;
+            self.room.check_copy(file.file_size())?;
             for offset in (0..file.file_size()).step_by(COPY_CHUNK_BYTES) {
                 write(file.read_raw_at(offset, COPY_CHUNK_BYTES).map_err(|error| failed(&error))?)?;
             }
@@ -123,7 +126,10 @@ impl Source for NodeSource {
                 Some(cut) => node.backups.download_cut_snapshot(id, cut, deadline).boxed(),
                 None => node.backups.download_snapshot(id, deadline).boxed(),
             })?;
-            let mut content = download.map_err(|error| failed(&error))?.content;
+            let download = download.map_err(|error| failed(&error))?;
+            self.room.check_copy(download.size_bytes)?;
+
+            let mut content = download.content;
             while let (Some(chunk), rest) = self.call(move |_| StreamExt::into_future(content).boxed())? {
                 write(chunk.map_err(|error| failed(&error))?)?;
                 content = rest;
@@ -178,6 +184,10 @@ impl Writer for NodeSource {
             self.call(|node| async { cluster_status::collect(node, &BTreeMap::new()).await }.boxed())?;
         let nodes = status.nodes.into_iter().map(|node| ManifestNode { id: node.id, http: node.http });
         Ok((status.name, nodes.collect()))
+    }
+
+    fn check_room(&self, bytes: u64) -> Result<(), Error> {
+        self.room.check_upload(bytes)
     }
 }
 

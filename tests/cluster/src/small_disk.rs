@@ -85,9 +85,14 @@ impl SmallDisk {
         std::fs::remove_file(self.filler_path()).expect("file exists");
     }
 
-    fn filler_path(&self) -> PathBuf {
+    /// Returns the path at which the test reaches the file `name` on this disk.
+    pub fn path(&self, name: &str) -> PathBuf {
         let root = PathBuf::from(format!("/proc/{}/root", self.namespace_holder.id()));
-        root.join(self.directory.strip_prefix("/").expect("an absolute path")).join("filler")
+        root.join(self.directory.strip_prefix("/").expect("an absolute path")).join(name)
+    }
+
+    fn filler_path(&self) -> PathBuf {
+        self.path("filler")
     }
 }
 

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use backups::retention::{Retention, expired};
 use backups::series::BackupId;
-use cluster::{ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, wait_until, wait_until_some};
+use cluster::{
+    ApiRequest, Cluster, ClusterSettings, NODE_IDS, Product, SmallDisk, wait_until, wait_until_some,
+};
 use serde_json::{Value, json};
 
 use super::backup_events_and_archive::read_event_feed;
@@ -242,6 +244,58 @@ async fn a_damaged_backup_is_reported_and_never_displaces_a_good_one() {
     cluster.node(1).wait_for_log("replaces a damaged one").await;
     cluster.kill(&[1]);
     cluster.run_cli(&[], "backup verify --from backups").await.assert_success();
+}
+
+#[tokio::test]
+async fn backups_on_the_data_disk_leave_the_node_its_space_and_are_not_deleted_early() {
+    if SmallDisk::should_skip_test() {
+        return;
+    }
+    let settings =
+        ClusterSettings { storage_node_count: 1, segment_bytes: 1 << 20, ..ClusterSettings::light_load() };
+    let mut cluster = Cluster::prepare(settings);
+    configure(&cluster, "cluster.toml", "url = 'nodes/backups'");
+    let disk = SmallDisk::mount(&cluster.file_path("nodes"), "48m");
+    std::fs::create_dir(disk.path("backups")).expect("directory is created");
+    std::fs::write(disk.path("other"), vec![0; 12 << 20]).expect("file is written");
+    cluster.node(1).set_wrapper_command(disk.wrapper_command());
+    cluster.start_all().await;
+    let mut sale = BackdatedSale { cluster };
+    place_large_holds(&sale, 80).await;
+
+    // Each purchase makes the next backup copy the large snapshot again.
+    let manifests = || {
+        let files = files_under(&disk.path("backups")).into_iter();
+        BTreeSet::from_iter(
+            files.filter(|path| path.extension().is_some_and(|extension| extension == "json")),
+        )
+    };
+    let mut taken = manifests();
+    let failure_count = async || sale.cluster.api.metric_sum(1, "flashsale_backup_failures_total", "").await;
+    for number in 0.. {
+        let buyer = format!("buyer-{number}");
+        sale.buy("bulky", &buyer, &buyer).await;
+        let has_tried = async || manifests() != taken || failure_count().await > Some(0);
+        wait_until("a backup is taken or fails", TIMEOUT, &has_tried).await;
+
+        assert!(manifests().is_superset(&taken), "a backup was deleted");
+        taken = manifests();
+        if failure_count().await > Some(0) {
+            break;
+        }
+    }
+    assert!(taken.len() > 2, "{taken:?}");
+
+    wait_for_metric(&sale.cluster, "flashsale_backup_failures_total", 3).await;
+    sale.cluster.node(1).wait_for_log("shares the node's disk").await;
+    let space = rustix::fs::statvfs(disk.path("")).expect("the disk is mounted");
+    assert!(space.f_bavail * space.f_frsize >= 8 << 20, "{} blocks are free", space.f_bavail);
+    assert!(manifests().is_superset(&taken), "a backup was deleted");
+    sale.buy("bulky", "late", "late").await;
+
+    std::fs::remove_file(disk.path("other")).expect("file is removed");
+    wait_until("backups resume", TIMEOUT, async || manifests().len() > taken.len()).await;
+    sale.cluster.node(1).wait_for_log("scheduled backups work again").await;
 }
 
 #[test]
