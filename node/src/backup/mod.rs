@@ -6,6 +6,8 @@ pub(crate) mod exports;
 pub(crate) mod journal_page;
 mod log_compaction;
 pub mod restore;
+pub(crate) mod restore_origin;
+mod restore_target;
 pub mod salvage;
 
 use std::sync::Arc;

@@ -22,6 +22,8 @@ use tokio_util::sync::CancellationToken;
 
 pub use crate::backup::BackupReadError;
 pub use crate::backup::journal_page::JournalPage;
+pub use crate::backup::restore_origin::RestoreOrigin;
+pub use crate::backup::restore_target::Target;
 use crate::base::config::Config;
 use crate::cluster::view::store::mark_all_shards_existing;
 use crate::replica::shard::state_machine;
@@ -152,35 +154,33 @@ fn describe_snapshot(path: &Path, shard: ShardId, is_outline: bool) -> Result<Ve
     })
 }
 
-/// Creates the data directory of the node in `config`. It contains the shards that a new cluster
+/// Checks that `config` can found a cluster.
+///
+/// # Errors
+/// Fails if it has too few storage nodes.
+pub fn check_config(config: &Config) -> Result<(), Error> {
+    config.can_bootstrap().then_some(()).ok_or(Error::TooFewNodes { replica_count: config.replica_count })
+}
+
+/// Fills `target`, the data directory of the node in `config`. It gets the shards that a new cluster
 /// would assign to that node. Returns the products whose lanes had to be [reset](LaneReset). Blocks the thread.
 ///
 /// # Errors
-/// Fails if the directory is not empty, a snapshot is invalid, `config` has too few storage nodes, or I/O
-/// fails.
+/// Fails if a snapshot is invalid, or I/O fails.
 pub fn restore(
     config: &Config,
+    target: &Target,
     backup: &BackupFiles,
+    origin: &RestoreOrigin,
     options: RestoreOptions,
 ) -> Result<Vec<ProductId>, Error> {
-    let target_dir = config.data_dir.as_path();
-    if !config.can_bootstrap() {
-        return Err(Error::TooFewNodes { replica_count: config.replica_count });
-    }
-    let entries = std::fs::read_dir(target_dir).into_iter().flatten().flatten();
-    let mut names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    if names.any(|name| name != "lost+found" && !name.starts_with(STAGING_PREFIX)) {
-        return Err(Error::NotEmpty { path: target_dir.to_owned() });
-    }
+    let target_dir = target.dir();
+    target.clear()?;
 
     let lane_resets = plan_lane_resets(backup)?;
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     // The target may be a mount point or a link, so it cannot be replaced as a whole.
     let staging_dir = target_dir.join(STAGING_PREFIX);
-    if staging_dir.exists() {
-        std::fs::remove_dir_all(&staging_dir).map_err(io_error("remove", &staging_dir))?;
-    }
-
     let data_dir = DataDir::open(&disk, &staging_dir, &config.data_dir_owner())?;
     let store = SnapshotStore::open(Arc::clone(&disk), &data_dir.snapshot_dir())?;
     let _throttle_bypass = store.throttle_bypass().engage();
@@ -224,6 +224,7 @@ pub fn restore(
     }
 
     drop(store);
+    origin.write(&*disk, &data_dir).map_err(io_error("write to", &staging_dir))?;
     data_dir.move_into(target_dir)?;
     std::fs::remove_dir(&staging_dir).map_err(io_error("remove", &staging_dir))?;
     Ok(lane_resets.into_iter().map(|reset| reset.shared_state.product).collect())
@@ -240,7 +241,7 @@ pub fn latest_log_time(backup: &BackupFiles) -> Result<UnixMillis, Error> {
     })
 }
 
-fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
+pub(super) fn io_error(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Error {
     let path = path.to_owned();
     move |source| Error::Io { operation, path, source }
 }

@@ -1,13 +1,14 @@
 //! `flashsale restore`: creates a new cluster's data directories from a backup.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use config::backup::Location;
 use config::{Config, NodeSection, node_config};
 use engine::{DurationMillis, UnixMillis};
-use node::backup::restore::{self, RestoreOptions};
+use node::backup::restore::{self, RestoreOptions, RestoreOrigin, Target};
 use node::replica::shard::clock::WALL_CLOCK_GAP_MAX;
+use raft::disk::RealDisk;
 use serde_json::json;
 
 use super::stored::{self, VerifiedBackup};
@@ -26,7 +27,7 @@ const TAKEN_AT_AGE_MAX: DurationMillis = DurationMillis::from_secs(7 * 86_400);
 /// machine with `--node`, then start the nodes as usual. Each node's directory gets only the shards assigned
 /// to that node. Writes acknowledged after the backup are lost, and overdue holds expire when sales resume.
 /// In-flight payments resume with the same idempotency keys at the payment provider, so the old cluster must
-/// never run alongside the new one.
+/// never run alongside the new one. If the command is interrupted, run it again.
 #[derive(Debug, clap::Args)]
 pub struct Args {
     /// A backup's directory, or the directory or s3://BUCKET/PREFIX of scheduled backups.
@@ -60,6 +61,93 @@ pub struct Args {
     json: bool,
 }
 
+/// A restore that has passed its checks.
+struct Plan {
+    backup: VerifiedBackup,
+    origin: RestoreOrigin,
+    options: RestoreOptions,
+    log_time: UnixMillis,
+    /// One for each node. `None` if an interrupted run of the same restore has finished that node.
+    targets: Vec<Option<Target>>,
+}
+
+type Claim = Result<Target, restore::Error>;
+
+impl Plan {
+    /// Releases the directories if the restore is refused.
+    fn new(args: &Args, config: &Config, nodes: &[&NodeSection], claims: Vec<Claim>) -> Result<Plan, Error> {
+        let checked = Plan::without_targets(args, config, nodes, &claims);
+        let is_repeated = claims.iter().flatten().any(Target::was_unfinished);
+
+        let mut targets = Vec::new();
+        let mut first_error = None;
+        for (node, claim) in nodes.iter().zip(claims) {
+            let is_finished = |plan: &Plan| {
+                let origin = RestoreOrigin::read(&RealDisk, &node.data_dir);
+                origin.is_some_and(|origin| origin.checksum == plan.origin.checksum)
+            };
+            match claim {
+                Ok(target) => targets.push(Some(target)),
+                Err(restore::Error::NotEmpty { .. })
+                    if is_repeated && checked.as_ref().is_ok_and(is_finished) =>
+                {
+                    targets.push(None);
+                }
+                Err(error) => first_error = first_error.or(Some(error)),
+            }
+        }
+
+        // An occupied directory often follows from the wrong configuration, so that error comes first.
+        match checked.and_then(|plan| first_error.map_or(Ok(plan), |error| Err(error.into()))) {
+            Ok(plan) => Ok(Plan { targets, ..plan }),
+            Err(error) => {
+                targets.into_iter().flatten().rev().for_each(Target::release);
+                Err(error)
+            }
+        }
+    }
+
+    fn without_targets(
+        args: &Args,
+        config: &Config,
+        nodes: &[&NodeSection],
+        claims: &[Claim],
+    ) -> Result<Plan, Error> {
+        let location = Location::from_args(Some(&args.from), Some(&args.config)).map_err(Error::Usage)?;
+        // Download to the data directory's volume, because the system's temporary directory may be small or read-only.
+        let temp_dir = claims.iter().flatten().next().map(Target::dir);
+        let temp_dir = temp_dir.or_else(|| nodes[0].data_dir.ancestors().find(|dir| dir.is_dir()));
+        let backup = stored::open(&location, args.backup.as_deref(), temp_dir.unwrap_or(Path::new(".")))?;
+        let manifest = &backup.manifest;
+
+        if config.cluster.name == manifest.cluster {
+            return Err(Error::SameClusterName { path: args.config.clone(), name: manifest.cluster.clone() });
+        }
+        if usize::from(config.cluster.shards) != manifest.shards.len() {
+            let configured = config.cluster.shards;
+            let in_backup = manifest.shards.len();
+            return Err(Error::ShardCountMismatch { path: args.config.clone(), configured, in_backup });
+        }
+        if config.payment.is_some() {
+            ensure_old_cluster_stopped(manifest)?;
+        }
+
+        let log_time = restore::latest_log_time(&backup.files)?;
+        let log_time_max = args.reset_log_time.then(|| true_backup_time(args, manifest)).transpose()?;
+        restore::check_config(&node_config::build_node_config(config, nodes[0]))?;
+
+        let is_paused = args.paused || (manifest.origin.is_some() && !args.no_paused);
+        let origin = origin(manifest, log_time_max);
+        Ok(Plan {
+            backup,
+            origin,
+            options: RestoreOptions { is_paused, log_time_max },
+            log_time,
+            targets: Vec::new(),
+        })
+    }
+}
+
 pub fn run(args: &Args) -> Result<(), Error> {
     let config = Config::load(&args.config).map_err(Box::new)?;
     let nodes: Vec<&NodeSection> = match args.node {
@@ -67,38 +155,29 @@ pub fn run(args: &Args) -> Result<(), Error> {
         None => config.nodes.iter().collect(),
     };
 
-    let location = Location::from_args(Some(&args.from), Some(&args.config)).map_err(Error::Usage)?;
-    // Download to the data directory's volume, because the system's temporary directory may be small or read-only.
-    let temp_dir = nodes[0].data_dir.ancestors().find(|dir| dir.is_dir()).unwrap_or(Path::new("."));
-    let VerifiedBackup { id, manifest, files: shard_files, _download } =
-        stored::open(&location, args.backup.as_deref(), temp_dir)?;
-
-    let is_paused = args.paused || (manifest.origin.is_some() && !args.no_paused);
-    if config.cluster.name == manifest.cluster {
-        return Err(Error::SameClusterName { path: args.config.clone(), name: manifest.cluster });
-    }
-    if usize::from(config.cluster.shards) != manifest.shards.len() {
-        let configured = config.cluster.shards;
-        let in_backup = manifest.shards.len();
-        return Err(Error::ShardCountMismatch { path: args.config.clone(), configured, in_backup });
-    }
-    if config.payment.is_some() {
-        ensure_old_cluster_stopped(&manifest)?;
-    }
-
-    let log_time = restore::latest_log_time(&shard_files)?;
-    let log_time_max = args.reset_log_time.then(|| true_backup_time(args, &manifest)).transpose()?;
-    let options = RestoreOptions { is_paused, log_time_max };
+    // The marks come first, because reading the backup can take minutes.
+    let targets = Vec::from_iter(nodes.iter().map(|node| Target::claim(&node.data_dir)));
+    let Plan { backup, origin, options, log_time, targets } = Plan::new(args, &config, &nodes, targets)?;
+    let VerifiedBackup { id, manifest, files, _download: download } = backup;
+    let RestoreOptions { is_paused, log_time_max } = options;
     let set_back_ms = log_time_max.map(|time| log_time.since(time).0);
 
     let mut reset_products = Vec::new();
-    for node in &nodes {
-        let node_config = node_config::build_node_config(&config, node);
-        let products = restore::restore(&node_config, &shard_files, options)?;
-        reset_products = products.iter().map(ToString::to_string).collect();
+    for (node, target) in nodes.iter().zip(&targets) {
+        if let Some(target) = target {
+            let node_config = node_config::build_node_config(&config, node);
+            let products = restore::restore(&node_config, target, &files, &origin, options)?;
+            reset_products = products.iter().map(ToString::to_string).collect();
+        }
         if !args.json {
             output::print_line(format!("node {}: {}", node.id, node.data_dir.display()));
         }
+    }
+
+    drop(download);
+    for target in targets.into_iter().flatten() {
+        warn_of_owner(&target);
+        target.finish()?;
     }
 
     let ahead = log_time.since(wall_clock());
@@ -148,6 +227,39 @@ pub fn run(args: &Args) -> Result<(), Error> {
         }
     }
     Ok(())
+}
+
+/// Leaves out the pause, which each shard's first leader decides for all nodes.
+fn origin(manifest: &Manifest, log_time_max: Option<UnixMillis>) -> RestoreOrigin {
+    let snapshots = manifest.shards.iter().flat_map(|shard| [shard.log_index, shard.crc32c.into()]);
+    let numbers = snapshots.chain(log_time_max.map(|time| time.0));
+    let checksum = restore::crc32c(&Vec::from_iter(numbers.flat_map(u64::to_le_bytes)));
+
+    let reset = log_time_max.map(|time| {
+        let time = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(time.0));
+        format!(" with log time set back to {time}")
+    });
+    let description = format!(
+        "the backup of {} taken at {}{}",
+        manifest.cluster,
+        manifest.taken_at,
+        reset.unwrap_or_default()
+    );
+    let log_indexes = manifest.shards.iter().map(|shard| shard.log_index).collect();
+    RestoreOrigin { description, checksum, log_indexes }
+}
+
+/// Only warns, because the node may run as root too.
+fn warn_of_owner(target: &Target) {
+    let owner =
+        target.intended_owner().filter(|&(_, user, _)| user != 0 && rustix::process::geteuid().is_root());
+    if let Some((dir, user, group)) = owner {
+        let dir = dir.display();
+        output::print_note(format_args!(
+            "warning: the restored files belong to root, but their place belongs to user {user}; if the node runs as \
+             that user, it cannot open them until you run `chown -R {user}:{group} {dir}`"
+        ));
+    }
 }
 
 /// Returns the time at which the backup was taken. It cannot be `now`, because every node must get the same state.

@@ -79,6 +79,7 @@ async fn serve_appends<H: PeerRequestHandler>(
             continue;
         };
 
+        handler.on_replication_start(shard, incoming.append.prev_log_id);
         let stream_id = incoming.stream_id;
         let (raft_input, appends) = mpsc::channel(QUEUED_APPENDS_MAX);
         let results = raft.stream_append(receiver_stream(appends));

@@ -44,6 +44,9 @@ pub trait PeerRequestHandler: Send + Sync + 'static {
     /// Reports a heartbeat or an append for `shard`. Must be cheap: it runs in the connection's read loop.
     fn on_leader_message(&self, _shard: u16) {}
 
+    /// Reports the entry after which a leader starts a replication stream, before openraft sees the stream.
+    fn on_replication_start(&self, _shard: u16, _after: Option<LogId>) {}
+
     /// Returns whether `node` is known to belong to this cluster. Must be cheap: it runs in the connection's
     /// read loop.
     ///
