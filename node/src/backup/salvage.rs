@@ -14,6 +14,7 @@ use engine::{Feature, MAX_STATE_MACHINE_VERSION, Shard, ShardId, UnixMillis};
 use openraft::EntryPayload;
 use raft::data_dir::{self, StoppedDataDir};
 use raft::disk::{ReadOnlyDisk, RealDisk};
+use raft::instance_id;
 use raft::log::{self, StoppedLog};
 use raft::peer::PeerRegistry;
 use raft::snapshot::{self, SnapshotFile, SnapshotStore, SnapshotWriter};
@@ -106,11 +107,21 @@ impl Source {
             return Err(self.differs_from(other, "the names or shard counts differ"));
         }
         let (Some(own), Some(peer)) = (&self.node, &other.node) else { return Ok(()) };
+        let peer_id = peer.instance_id.as_u128();
+        // A rejoin changes a node's instance id, and either directory may be the older one.
+        let is_related =
+            |id| id == peer_id || instance_id::succeeds(id, peer_id) || instance_id::succeeds(peer_id, id);
+
         let is_recognized = if own.owner.node == peer.owner.node {
-            Some(own.instance_id == peer.instance_id)
+            Some(is_related(own.instance_id.as_u128()))
         } else {
             let registry = PeerRegistry::open(Arc::new(ReadOnlyDisk), &self.dir, own.instance_id).ok();
-            registry.and_then(|registry| registry.recognizes(peer.owner.node, peer.instance_id))
+            registry.and_then(|registry| match registry.instance_id(peer.owner.node) {
+                Some(id) => Some(is_related(id)),
+                // The node is unknown, or has run with two directories, which only a rejoin settles.
+                None if instance_id::generation(peer_id) > 0 => None,
+                None => registry.recognizes(peer.owner.node, peer.instance_id),
+            })
         };
         match is_recognized {
             Some(false) => Err(self.differs_from(other, "one was wiped, founded or restored separately")),

@@ -83,6 +83,36 @@ async fn refuses_running_and_foreign_nodes_and_reads_a_damaged_log_up_to_the_dam
 }
 
 #[tokio::test]
+async fn directories_from_before_and_after_a_rejoin_belong_to_one_cluster() {
+    let mut sale = BackdatedSale { cluster: Cluster::start(settings(3)).await };
+    sale.put_product("shoe", json!({})).await;
+    sale.buy("shoe", "ann", "ann").await;
+    wait_until_caught_up(&sale.cluster).await;
+    sale.cluster.kill(&[2, 3]);
+    let mut copy = sale.cluster.command("/bin/cp", &[]);
+    assert!(copy.args(["-a", "nodes/node-3", "old-3"]).status().expect("cp runs").success());
+    fs::rename(sale.cluster.data_dir(2), sale.cluster.file_path("old-2")).expect("renamed");
+    sale.cluster.start_and_wait(&[3]).await;
+
+    let rejoin = sale.cluster.spawn_cli(&[1, 3], "cluster rejoin 2");
+    sale.cluster.node(2).set_env("FLASHSALE__CLUSTER__AUTO_HEAL", "true");
+    sale.cluster.start_node(2);
+    rejoin.wait().await.assert_success();
+    sale.buy("shoe", "bob", "bob").await;
+    wait_until_caught_up(&sale.cluster).await;
+    sale.cluster.kill(&NODE_IDS);
+
+    // The node's own earlier directory, a peer that knows only that one, and a peer that knows only the later one.
+    for (out, dirs) in
+        [("own", "old-2 nodes/node-2"), ("earlier", "old-3 nodes/node-2"), ("later", "old-2 nodes/node-1")]
+    {
+        salvage(&sale.cluster, dirs, out).await.assert_success();
+        restore(&mut sale.cluster, out).await;
+        assert_eq!(sale.all_orders(1).await.len(), 2, "{dirs}");
+    }
+}
+
+#[tokio::test]
 #[ignore = "run by .ci/slow-tests"]
 async fn uncommitted_tail_is_kept_unless_a_later_term_replaced_it() {
     let mut sale = BackdatedSale { cluster: Cluster::start(settings(3)).await };
