@@ -40,14 +40,13 @@ struct Job {
 }
 
 pub(super) struct ChildImportPlanner {
-    /// The node's memory limit, which the child shares.
-    memory_limit: Option<u64>,
+    /// The node's memory limit, which the child shares, unless it must be detected.
+    configured_limit: Option<u64>,
 }
 
 impl ChildImportPlanner {
     pub(super) fn new(configured_limit: u64) -> ChildImportPlanner {
-        let configured_limit = Some(configured_limit).filter(|&bytes| bytes > 0);
-        ChildImportPlanner { memory_limit: configured_limit.or_else(|| platform::current().memory_limit()) }
+        ChildImportPlanner { configured_limit: Some(configured_limit).filter(|&bytes| bytes > 0) }
     }
 }
 
@@ -61,7 +60,8 @@ impl ImportPlanner for ChildImportPlanner {
         products: ProductPages<'_>,
     ) -> Result<Bytes, ImportError> {
         let used_bytes = platform::current().memory_used()?;
-        let free_bytes = self.memory_limit.unwrap_or(u64::MAX).saturating_sub(used_bytes);
+        let memory_limit = self.configured_limit.or_else(|| platform::current().memory_limit());
+        let free_bytes = memory_limit.unwrap_or(u64::MAX).saturating_sub(used_bytes);
         // The other half is for the response and the sale.
         let memory_bytes_max = (free_bytes / 2).clamp(MEMORY_BYTES_MIN, MEMORY_BYTES_MAX);
         let job = Job { parent_id: process::id(), memory_bytes_max, file_bytes: file.len(), options, target };

@@ -11,6 +11,8 @@ use tracing::{error, info, warn};
 use crate::memory_reserve::{self, MemoryReserve};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A cgroup's limit can change while the node runs.
+const POLLS_PER_LIMIT_READING: u64 = 10;
 /// Number of recent readings whose highest counts as the usage. mimalloc returns freed memory to the OS once a second,
 /// and the requests that follow take it again, so a low reading does not mean that there is room.
 const READING_COUNT: usize = 20;
@@ -27,7 +29,7 @@ const _: () = assert!(ADMISSION_PERCENT + 100 / memory_reserve::LIMIT_DIVISOR < 
 
 pub(super) struct MemoryMonitor {
     /// `None` if unknown, in which case there is never a shortage.
-    limit_bytes: Option<u64>,
+    limit_bytes: Option<Gauge>,
     used_bytes: Gauge,
     reserve_bytes: Gauge,
     shortage_gauge: Gauge,
@@ -40,9 +42,11 @@ impl MemoryMonitor {
             registry.register(name, help, gauge.clone());
             gauge
         };
-        if let Some(bytes) = limit_bytes {
-            register("flashsale_memory_limit_bytes", "Memory that this process may use").set(to_i64(bytes));
-        }
+        let limit_bytes = limit_bytes.map(|bytes| {
+            let gauge = register("flashsale_memory_limit_bytes", "Memory that this process may use");
+            gauge.set(to_i64(bytes));
+            gauge
+        });
         let used_bytes = register(
             "flashsale_memory_used_bytes",
             "Resident memory that no file backs, without the reserve",
@@ -56,24 +60,42 @@ impl MemoryMonitor {
         MemoryMonitor { limit_bytes, used_bytes, reserve_bytes, shortage_gauge }
     }
 
-    /// Polls the memory usage until cancelled. A reserve needs a known limit.
-    pub(super) async fn run(self, node: &Node, keeps_reserve: bool) {
+    /// Polls the memory usage until cancelled, and the limit too unless it is configured. A reserve needs a known limit.
+    pub(super) async fn run(self, node: &Node, keeps_reserve: bool, is_limit_configured: bool) {
         let reserve = async {
-            if keeps_reserve && let Some(limit_bytes) = self.limit_bytes {
-                MemoryReserve::new(limit_bytes, self.reserve_bytes.clone()).run(node).await;
+            if keeps_reserve && let Some(limit) = &self.limit_bytes {
+                MemoryReserve::new(self.reserve_bytes.clone()).run(node, || limit.get().unsigned_abs()).await;
             }
         };
-        tokio::join!(self.poll_usage(node), reserve);
+        tokio::join!(self.poll_usage(node, is_limit_configured), reserve);
     }
 
-    async fn poll_usage(&self, node: &Node) {
+    fn limit_bytes(&self) -> Option<u64> {
+        self.limit_bytes.as_ref().map(|gauge| gauge.get().unsigned_abs())
+    }
+
+    fn read_limit(&self) {
+        let (Some(gauge), Some(limit_bytes)) = (&self.limit_bytes, platform::current().memory_limit()) else {
+            return;
+        };
+        if gauge.set(to_i64(limit_bytes)) != to_i64(limit_bytes) {
+            info!(limit_bytes, "the memory limit has changed");
+        }
+    }
+
+    async fn poll_usage(&self, node: &Node, is_limit_configured: bool) {
         let mut usage = Usage::default();
         let mut has_warned = false;
-        loop {
+        for poll_number in 1_u64.. {
+            if !is_limit_configured && poll_number.is_multiple_of(POLLS_PER_LIMIT_READING) {
+                self.read_limit();
+            }
+
             match platform::current().memory_used() {
                 Ok(resident_bytes) => {
                     let used_bytes = resident_bytes.saturating_sub(self.reserve_bytes.get().unsigned_abs());
                     node.memory_room.set(self.update(&mut usage, used_bytes));
+                    node.memory_room.set_usage(usage.highest(), self.limit_bytes());
                 }
                 // Warn only once, and keep polling. The failure can be temporary, such as a lack of file
                 // descriptors.
@@ -92,8 +114,8 @@ impl MemoryMonitor {
         usage.readings.rotate_left(1);
         usage.readings[READING_COUNT - 1] = reading;
 
-        let used_bytes = usage.readings.into_iter().fold(0, u64::max);
-        let limit_bytes = self.limit_bytes.unwrap_or(u64::MAX);
+        let used_bytes = usage.highest();
+        let limit_bytes = self.limit_bytes().unwrap_or(u64::MAX);
         let had_shortage = usage.has_shortage;
         let has_shortage =
             used_bytes >= limit_bytes / 100 * if had_shortage { RECOVERY_PERCENT } else { SHORTAGE_PERCENT };
@@ -104,9 +126,9 @@ impl MemoryMonitor {
             (false, true) => error!(
                 used_bytes,
                 limit_bytes,
-                "this node is short of memory, so it stores no new holds; give it more memory and restart \
-                 it, or archive finished products and lower `history.archive_after`; with `storage.prefault_bytes`, \
-                 usage falls only at a restart"
+                "this node is short of memory, so it stores no new holds; give it more memory (a change of \
+                 `limits.memory_bytes` needs a restart), or archive finished products and lower `history.archive_after`; \
+                 with `storage.prefault_bytes`, usage falls only at a restart"
             ),
             (true, false) => info!(used_bytes, limit_bytes, "this node has enough memory again"),
             _ => {}
@@ -121,6 +143,12 @@ struct Usage {
     /// In bytes, oldest first.
     readings: [u64; READING_COUNT],
     has_shortage: bool,
+}
+
+impl Usage {
+    fn highest(&self) -> u64 {
+        self.readings.into_iter().fold(0, u64::max)
+    }
 }
 
 fn to_i64(bytes: u64) -> i64 {

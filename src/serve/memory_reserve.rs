@@ -39,7 +39,6 @@ const PRODUCTS_PER_PERIOD: usize = 1_000;
 type Step = Vec<Vec<u8>>;
 
 pub(super) struct MemoryReserve {
-    limit_bytes: u64,
     /// Freed in the order of allocation, so that the free space is contiguous.
     steps: VecDeque<Step>,
     /// The sale's growth for which no step has been freed yet.
@@ -48,13 +47,13 @@ pub(super) struct MemoryReserve {
 }
 
 impl MemoryReserve {
-    pub(super) fn new(limit_bytes: u64, size_gauge: Gauge) -> MemoryReserve {
-        let limit_bytes = limit_bytes.min(address_space_limit());
-        MemoryReserve { limit_bytes, steps: VecDeque::new(), owed_bytes: 0, size_gauge }
+    pub(super) fn new(size_gauge: Gauge) -> MemoryReserve {
+        MemoryReserve { steps: VecDeque::new(), owed_bytes: 0, size_gauge }
     }
 
     /// Maintains the reserve until cancelled.
-    pub(super) async fn run(mut self, node: &Node) {
+    pub(super) async fn run(mut self, node: &Node, limit_bytes: impl Fn() -> u64) {
+        let address_space_bytes = address_space_limit();
         let mut scan = StockScan::default();
         let mut last_burst_at = None::<Instant>;
         let mut is_burst = false;
@@ -63,7 +62,8 @@ impl MemoryReserve {
             scan.advance(node, last_burst_at.is_some_and(|at| at.elapsed() < EXPECTATION_WINDOW));
             let resident_bytes = platform::current().memory_used().unwrap_or(u64::MAX);
             let used_bytes = resident_bytes.saturating_sub((self.steps.len() * STEP_BYTES) as u64);
-            let step_count = wanted_step_count(scan.units, used_bytes, self.limit_bytes);
+            let step_count =
+                wanted_step_count(scan.units, used_bytes, limit_bytes().min(address_space_bytes));
 
             self.steps.truncate(step_count);
             self.publish_size();
@@ -234,7 +234,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn burst_uses_the_reserve_and_a_lull_refills_it() {
         let gauge = Gauge::default();
-        let mut reserve = MemoryReserve::new(u64::MAX, gauge.clone());
+        let mut reserve = MemoryReserve::new(gauge.clone());
         let sequence = watch::Sender::new(1_000_000);
         let sequences = [sequence.subscribe()];
         let burst = async {

@@ -88,6 +88,38 @@ async fn others_sell_without_a_node_that_is_short_of_memory_until_the_quorum_nee
 }
 
 #[tokio::test]
+#[cfg(target_os = "linux")]
+async fn running_node_follows_its_cgroup_limit() {
+    if cluster::SmallDisk::should_skip_test() {
+        return;
+    }
+    // Only the node sees this stand-in for the cgroup file system.
+    let cgroups = cluster::SmallDisk::mount("/sys/fs/cgroup".as_ref(), "1m");
+    std::fs::create_dir(cgroups.path("memory")).expect("directory is created");
+    let set_limit = |bytes: u64| {
+        for name in ["memory.max", "memory/memory.limit_in_bytes"] {
+            std::fs::write(cgroups.path("new"), bytes.to_string()).expect("file is written");
+            std::fs::rename(cgroups.path("new"), cgroups.path(name)).expect("file is renamed");
+        }
+    };
+    set_limit(1 << 20);
+
+    let mut cluster =
+        Cluster::prepare(ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() });
+    cluster.node(1).set_wrapper_command(cgroups.wrapper_command());
+    cluster.start_all().await;
+    cluster.api.put_product(&Product::new("shoe", 100_000)).await;
+    wait_for_reserve_status(&cluster, 1, 503).await;
+
+    set_limit(1 << 30);
+    wait_for_reserve_status(&cluster, 1, 201).await;
+    assert_eq!(cluster.api.metric_sum(1, "flashsale_memory_limit_bytes", "").await, Some(1 << 30));
+
+    set_limit(1 << 20);
+    wait_for_reserve_status(&cluster, 1, 503).await;
+}
+
+#[tokio::test]
 async fn node_that_is_short_of_memory_leads_if_it_must_and_then_hands_over() {
     let mut cluster = Cluster::prepare(ClusterSettings { shard_count: 1, ..ClusterSettings::light_load() });
     cluster.node(1).set_env(MEMORY_LIMIT_ENV, "1MiB");

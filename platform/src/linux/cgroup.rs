@@ -1,26 +1,42 @@
 //! Reads the memory limits of cgroups, versions 1 and 2.
 
-use std::fs;
 use std::path::Path;
+use std::{fs, io};
+
+use rustix::io::Errno;
 
 /// Returns the lowest memory limit of the listed cgroups and their ancestors. `cgroups` has the format of
 /// `/proc/self/cgroup`, and `root` is where the cgroup file system is mounted.
-pub(super) fn memory_limit(cgroups: &str, root: &Path) -> Option<u64> {
-    let limit_for_line = |line: &str| {
-        let (controllers, cgroup_path) = line.split_once(':')?.1.split_once(":/")?;
+pub(super) fn memory_limit(cgroups: &str, root: &Path) -> io::Result<Option<u64>> {
+    let mut limits = Vec::new();
+    for (controllers, cgroup_path) in
+        cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(":/"))
+    {
         let limit_file_names: &[&str] = match controllers {
             "" => &["memory.max", "memory.high"],
             "memory" => &["memory.limit_in_bytes"],
-            _ => return None,
+            _ => continue,
         };
-        let directories = Path::new(cgroup_path).ancestors().map(|group| root.join(controllers).join(group));
-        let files =
-            directories.flat_map(|directory| limit_file_names.iter().map(move |name| directory.join(name)));
-        // The limit file of an unlimited cgroup contains "max", which does not parse and is therefore
-        // skipped.
-        files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok()).min()
-    };
-    cgroups.lines().filter_map(limit_for_line).min()
+
+        for group in Path::new(cgroup_path).ancestors() {
+            for name in limit_file_names {
+                // The limit file of an unlimited cgroup contains "max", which does not parse and is therefore
+                // skipped.
+                limits
+                    .extend(read(&root.join(controllers).join(group).join(name))?.trim().parse::<u64>().ok());
+            }
+        }
+    }
+    Ok(limits.into_iter().min())
+}
+
+/// Reads a file that is missing or hidden on some systems, and then counts as empty. Fails for lack of descriptors or
+/// memory, so that a node under load does not take its limit for lifted.
+pub(super) fn read(path: &Path) -> io::Result<String> {
+    fs::read_to_string(path).or_else(|error| match Errno::from_io_error(&error) {
+        Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM) => Err(error),
+        _ => Ok(String::new()),
+    })
 }
 
 #[cfg(test)]
@@ -34,7 +50,7 @@ mod tests {
             fs::create_dir_all(file.parent().expect("the file has a parent")).expect("created");
             fs::write(file, text).expect("written");
         }
-        memory_limit(cgroups, root.path())
+        memory_limit(cgroups, root.path()).expect("readable")
     }
 
     #[test]

@@ -58,8 +58,8 @@ impl Platform for Linux {
     fn memory_limit(&self) -> Option<u64> {
         let system = rustix::system::sysinfo();
         let physical = system.totalram.saturating_mul(system.mem_unit.into());
-        let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-        let limit = cgroup::memory_limit(&cgroups, Path::new("/sys/fs/cgroup"));
+        let cgroups = cgroup::read(Path::new("/proc/self/cgroup")).ok()?;
+        let limit = cgroup::memory_limit(&cgroups, Path::new("/sys/fs/cgroup")).ok()?;
         Some(limit.map_or(physical, |limit| limit.min(physical)))
     }
 
