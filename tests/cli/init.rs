@@ -43,6 +43,7 @@ fn caddy_runs_as_a_service_passes_addresses_on_and_closes_idle_connections_first
     let config = dir.path().join("cluster.toml");
     let report = run_flashsale(&["config", "check", "--config", path_str(&config)], &env).stdout;
     assert!(report.lines().any(|line| line.contains("declines") && line.contains("10/h")), "{report}");
+    assert!(fs::read_to_string(&config).expect("a file").contains("\nshards = 3\n"));
     let line = report.lines().find(|line| line.contains("idle_timeout")).expect(&report);
     let idle_timeout =
         line.split([' ', '"']).find_map(|word| humantime::parse_duration(word).ok()).expect(line);

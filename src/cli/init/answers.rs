@@ -65,6 +65,9 @@ pub struct Args {
     /// A directory or s3://BUCKET/PREFIX for backups [default: backups in --data].
     #[arg(long, value_name = "URL")]
     backup: Option<String>,
+    /// The number of shards, which can never change. 3 are enough for three nodes, and 12 for six.
+    #[arg(long, value_name = "COUNT", default_value_t = 3)]
+    shards: u16,
     /// The local port to which Caddy passes buyers' requests.
     #[arg(long, value_name = "PORT", default_value_t = 8080)]
     http_port: u16,
@@ -91,6 +94,7 @@ pub(super) struct Answers {
     pub(super) stripe: Option<Stripe>,
     pub(super) data: PathBuf,
     pub(super) backup: String,
+    pub(super) shards: u16,
     pub(super) http_port: u16,
     pub(super) admin_port: u16,
 }
@@ -181,7 +185,7 @@ impl Answers {
         )?;
 
         let from = if from.contains('<') { from } else { format!("{name} <{from}>") };
-        let Args { http_port, admin_port, .. } = args;
+        let Args { shards, http_port, admin_port, .. } = args;
         Ok(Answers {
             url,
             name,
@@ -196,6 +200,7 @@ impl Answers {
             stripe,
             data,
             backup,
+            shards,
             http_port,
             admin_port,
         })

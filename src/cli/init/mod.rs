@@ -125,6 +125,7 @@ fn render_config(answers: &Answers, secret: &dyn Fn(&str) -> String) -> String {
 
     format!(
         include_str!("cluster.toml.in"),
+        shards = answers.shards,
         data = quote(&answers.data.to_string_lossy()),
         backup = quote(backup),
         service_token = secret("FLASHSALE_SERVICE_TOKEN"),

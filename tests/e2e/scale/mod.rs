@@ -3,6 +3,7 @@
 mod add_and_remove_nodes;
 mod cached_reads;
 mod follower_refusals;
+mod from_one_node;
 mod lanes;
 mod lanes_backup;
 mod remote_shard_reads;
