@@ -60,8 +60,15 @@ pub(super) async fn run(client: SimClient, may_reduce_redundancy: bool, auto_hea
     let mut scenarios =
         vec![AddAndRemove, CancelAddition, ChangeReplicaCount, ReplaceNode, AddAndRemoveGateway];
     scenarios.extend([LoseDirectory; 3]);
-    scenarios.extend(auto_heal_after.into_iter().flat_map(|_| [LongOutage; 2]));
+    scenarios.extend(auto_heal_after.map(|_| LongOutage));
     client.rng.shuffle(&mut scenarios);
+
+    // A run has time for only a few scenarios, and few runs have both healing and a spare node.
+    let has_spare = |layout: &ClusterLayout| layout.storage_nodes().len() > usize::from(layout.replica_count);
+    if auto_heal_after.is_some() && has_spare(&operator.layout()) && client.rng.percent_chance(70) {
+        scenarios.insert(0, LongOutage);
+    }
+
     for scenario in scenarios.into_iter().cycle() {
         if !operator.pause_and_check_may_continue().await {
             break;
