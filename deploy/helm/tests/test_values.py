@@ -85,6 +85,7 @@ class ValuesTest(unittest.TestCase):
             "config.limits.per_ip=false": 'write "off" in quotes',
             "config.node[0].id=1": "set count, ids and zones",
             "config.storage.data=/data": "configure storage.volume",
+            "config.storage.require_mark=true": "starts only with its own volume",
             "config.tls.directory=tls": "set secrets.tls",
             "image.repository=registry:5000/flashsale:1": "set image.tag",
             "storage.count=2": "3 replicas need as many storage nodes",

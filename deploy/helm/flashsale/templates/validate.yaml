@@ -18,6 +18,9 @@
 {{- if hasKey (default dict $config.storage) "data" }}
   {{- fail "config.storage.data must be the pod's volume; remove it, and configure storage.volume instead" }}
 {{- end }}
+{{- if (default dict $config.storage).require_mark }}
+  {{- fail "config.storage.require_mark would keep new pods waiting; remove it, because a pod starts only with its own volume" }}
+{{- end }}
 {{- if hasKey (default dict $config.tls) "directory" }}
   {{- fail "config.tls.directory must be the mounted Secret; remove it, and set secrets.tls instead" }}
 {{- end }}
