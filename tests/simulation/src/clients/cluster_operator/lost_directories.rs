@@ -15,8 +15,9 @@ impl ClusterOperator {
         let Some(node) = self.choose_victim() else { return };
         let rejoin = MembershipRequest::Change(ClusterChange::Rejoin { node });
         self.wipe(node);
-        if self.client.rng.percent_chance(LATE_RETURN_PERCENT) {
-            self.keep_down_until_evacuated(node).await;
+        if self.client.rng.percent_chance(LATE_RETURN_PERCENT) && self.keep_down_until_evacuated(node).await {
+            self.layout().machine_requests.push(MachineRequest::Outage(node, 1));
+            self.client.env.timeline.increment("empty nodes returned during their evacuation");
         }
 
         for _ in 0..self.client.rng.below(4) {
@@ -37,24 +38,42 @@ impl ClusterOperator {
 
     pub(super) async fn cause_long_outage(&self) {
         let node = *self.client.rng.choose(&self.layout().storage_nodes());
-        self.keep_down_until_evacuated(node).await;
+        if !self.keep_down_until_evacuated(node).await {
+            return;
+        }
 
         if self.client.rng.percent_chance(ABORT_PERCENT) {
+            self.client.sleep_random_ms(0, 500).await;
             self.send_until_done(MembershipRequest::Change(ClusterChange::Abort)).await;
+            self.client.env.timeline.increment("aborts during an evacuation");
+        } else {
+            self.client.sleep_random_ms(0, 3_000).await;
         }
     }
 
-    /// Returns at about the time of the evacuation, so that the next step can cross with it.
-    async fn keep_down_until_evacuated(&self, node: u64) {
+    /// Returns `true` as soon as the node's evacuation has begun, or `false` when the node is back without one.
+    async fn keep_down_until_evacuated(&self, node: u64) -> bool {
         let Some(auto_heal_after) = self.auto_heal_after.filter(|_| self.layout().is_fault_phase) else {
-            return;
+            return false;
         };
-        let due_ms = u64::try_from(auto_heal_after.as_millis()).expect("a few seconds");
-        let millis = due_ms + self.client.rng.in_range(0..=3_000);
+        let millis = u64::try_from(auto_heal_after.as_millis()).expect("a few seconds");
+        let millis = millis + self.client.rng.in_range(0..=8_000);
 
+        let clock = &self.client.env.clock;
+        let back_at_ms = clock.now_ms() + millis;
         self.layout().machine_requests.push(MachineRequest::Outage(node, millis));
         self.client.env.timeline.increment("long outages");
-        self.client.sleep_random_ms(due_ms - 500, millis + 500).await;
+
+        while clock.now_ms() < back_at_ms && self.layout().is_fault_phase {
+            self.client.sleep_random_ms(50, 150).await;
+            let is_evacuated = self.client.call_random_node(move |asked, _| async move {
+                Some(asked.cluster_view.layout()?.healing.evacuated_nodes.contains(&node))
+            });
+            if is_evacuated.await == Some(true) {
+                return self.layout().is_fault_phase;
+            }
+        }
+        false
     }
 
     /// Returns a node whose data the cluster can spare now.
