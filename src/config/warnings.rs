@@ -55,10 +55,25 @@ pub(super) fn collect_warnings(config: &Config, nodes: &[&NodeSection]) -> Vec<S
         .chain(config.event_sinks.iter().filter_map(plain_password_warning))
         .chain(config.template_warnings())
         .chain(replica_warning(config))
+        .chain(mark_warning(config, nodes))
         .chain(single_node_warnings(config))
         // Last, where the reader's eye is.
         .chain(config.exposes_open_buyers().then(|| OPEN_BUYERS_WARNING.to_owned()))
         .collect()
+}
+
+/// Looks only for the mark of a single node, because the others' volumes are on other machines.
+fn mark_warning(config: &Config, nodes: &[&NodeSection]) -> Option<String> {
+    let [node] = nodes else { return None };
+
+    (config.storage.require_mark && node.mark_path.try_exists().is_ok_and(|exists| !exists)).then(|| {
+        format!(
+            "node {} will wait for its volume, because `storage.require_mark` is on and {} does not exist; see \
+             docs/operate/healing.md#mark-the-volumes",
+            node.id,
+            node.mark_path.display()
+        )
+    })
 }
 
 fn replica_warning(config: &Config) -> Option<String> {

@@ -176,7 +176,9 @@ async fn node_starts_only_on_a_volume_with_its_mark() {
     fs::create_dir(&wrong_disk).expect("the directory is created");
     fs::write(wrong_disk.join("node-1.mark"), "").expect("another node's mark is written");
     fs::write(cluster.data_dir(2).with_extension("mark"), "").expect("the mark is written");
-    cluster.set_env("FLASHSALE__STORAGE__REQUIRE_MARK", "true");
+    let config = fs::read_to_string(cluster.config_path()).expect("a file");
+    fs::write(cluster.config_path(), config.replace("[storage]\n", "[storage]\nrequire_mark = true\n"))
+        .expect("the file is written");
 
     cluster.kill(&[2]);
     cluster.node(2).set_env("FLASHSALE__STORAGE__DATA", wrong_disk.display());
@@ -191,6 +193,8 @@ async fn node_starts_only_on_a_volume_with_its_mark() {
     // The disk is replaced.
     cluster.wipe(&[2]);
     fs::remove_file(cluster.data_dir(2).with_extension("mark")).expect("the mark is removed");
+    let check = cluster.run_cli(&[], "config check --config cluster.toml --node 2 --json").await;
+    assert!(check.json()["warnings"].to_string().contains("node 2 will wait for its volume"), "{check:?}");
     expect_log(&mut cluster, 2, "waits for its volume", |cluster| cluster.start_node(2)).await;
     fs::write(cluster.data_dir(2).with_extension("mark"), "").expect("the mark is written");
     await_cures(&cluster, 2, 1).await;
