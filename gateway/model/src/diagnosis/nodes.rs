@@ -83,7 +83,7 @@ fn absence(node: &NodeStatus, cluster: &ClusterStatus, can_heal: bool) -> Cluste
 
     // A start would erase the node's copy of any write that the others gave up.
     let remedy = match can_heal && node.role != NodeRole::Gateway {
-        true => "start it, unless `cluster accept-loss` went on without it",
+        true => "start it, or replace it if it is lost or `cluster accept-loss` went on without it",
         false => "start it",
     };
     ClusterProblem::warning(Code::NodeUnreachable, unreachable, remedy)
@@ -94,11 +94,11 @@ fn healing(node: &NodeStatus, cluster: &ClusterStatus) -> Option<ClusterProblem>
     let id = node.id;
     if let Some(reason) = &node.cannot_heal {
         let cause = format!("the cluster cannot heal node {id}: {reason}");
-        return Some(ClusterProblem::warning(
-            Code::CannotHeal,
-            cause,
-            "remove that obstacle, and healing goes on",
-        ));
+        let remedy = match node.reachable || node.waiting_to_rejoin {
+            true => "healing goes on once that has changed".to_owned(),
+            false => format!("node {id} is down, so start it first if you can"),
+        };
+        return Some(ClusterProblem::warning(Code::CannotHeal, cause, remedy));
     }
     if !node.evacuated || node.waiting_to_rejoin {
         return None;
