@@ -25,6 +25,18 @@ impl Shard {
         self.orders.len()
     }
 
+    /// Returns the number of the records whose memory grows with a sale's crowd.
+    pub fn record_count(&self) -> u64 {
+        let counts = [
+            self.reservations.len(),
+            self.orders.len(),
+            self.buyers.len(),
+            self.access.entry_count(),
+            self.codes.len(),
+        ];
+        counts.into_iter().sum::<usize>() as u64 + u64::from(self.idempotency.len())
+    }
+
     /// Returns whether the order with this reservation and payment intent is in memory. The payment
     /// provider's events identify an order by these two ids.
     pub fn has_order_with_payment(&self, reservation: ReservationId, intent: &IntentId) -> bool {

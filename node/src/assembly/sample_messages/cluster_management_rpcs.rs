@@ -128,7 +128,7 @@ fn healing_samples(point: LogPosition) -> Vec<FrameSample> {
         is_short_of_memory: true,
         disk_free_bytes: Some(500),
         segment_bytes: 600,
-        replicas: [(2, ReplicaSize { state_bytes: 700, file_bytes: 800 })].into(),
+        replicas: [(2, ReplicaSize { state_bytes: 700, record_count: 9, file_bytes: 800 })].into(),
     };
 
     vec![

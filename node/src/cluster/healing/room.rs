@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::members::Members;
 use raft::types::NodeId;
 
-use super::records::Cure;
 use crate::cluster::membership::capacity::{Budget, Capacities, Margin, Shortage};
 use crate::cluster::membership::change_refusal::ChangeRefusal;
 use crate::cluster::membership::layout::{ClusterLayout, PlannedMove};
@@ -14,11 +13,10 @@ use crate::cluster::membership::node_reports::ClusterReport;
 /// Changes `moves` so that every replica fits on its new node. A shard that fits nowhere stays where it is.
 ///
 /// # Errors
-/// Fails if the shortage leaves nothing of the cure.
+/// Fails if not everything fits, and what does fit restores no replica.
 pub(crate) fn fit_moves(
     layout: &mut ClusterLayout,
     moves: &mut [PlannedMove],
-    cure: Cure,
     report: &ClusterReport,
 ) -> Result<(), ChangeRefusal> {
     if ignores_room() {
@@ -56,14 +54,14 @@ pub(crate) fn fit_moves(
         keep_leader_among_voters(layout, shard, &planned.target_voters);
     }
 
-    // An evacuation that only shuffled healthy shards would be planned again and again.
-    let is_part_of_cure = |planned: &PlannedMove| {
-        let lacks_replica =
-            (&planned.original_voters & &storage_nodes).len() < usize::from(layout.replica_count);
-        !planned.incoming_nodes().is_empty() && (lacks_replica || cure == Cure::Readmit)
+    // A part of the change is worth making only if it restores a replica. One that only shuffled healthy shards would be
+    // planned again and again, and a readmission that ended early would never be resumed.
+    let restores_replica = |planned: &PlannedMove| {
+        let running_count = (&planned.original_voters & &storage_nodes).len();
+        running_count < usize::from(layout.replica_count) && !planned.incoming_nodes().is_empty()
     };
     match first_shortage {
-        Some(refusal) if !moves.iter().any(is_part_of_cure) => Err(refusal),
+        Some(refusal) if !moves.iter().any(restores_replica) => Err(refusal),
         _ => Ok(()),
     }
 }

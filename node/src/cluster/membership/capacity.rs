@@ -29,23 +29,33 @@ pub(crate) struct Capacity {
 pub(crate) struct ReplicaSize {
     /// The last snapshot, and the log since.
     pub(crate) state_bytes: u64,
+    /// See [`engine::Shard::record_count`].
+    pub(crate) record_count: u64,
     /// The journal and the archive.
     pub(crate) file_bytes: u64,
 }
 
 impl Capacity {
-    fn state_bytes(&self) -> u64 {
-        self.replicas.values().fold(0, |sum, replica| sum.saturating_add(replica.state_bytes))
+    fn sum(&self, measure: fn(&ReplicaSize) -> u64) -> u64 {
+        self.replicas.values().map(measure).fold(0, u64::saturating_add)
+    }
+
+    /// Returns the part of the node's memory that `replica` takes, if memory is proportional to `measure`.
+    fn memory_share(&self, replica: &ReplicaSize, measure: fn(&ReplicaSize) -> u64) -> u64 {
+        let share = u128::from(self.memory_used_bytes) * u128::from(measure(replica))
+            / u128::from(self.sum(measure).max(1));
+        u64::try_from(share).expect("a share is at most the whole")
     }
 
     /// Returns what this node's replica of `shard` would take on another node.
     fn demand_of(&self, shard: u16) -> Option<Demand> {
-        let ReplicaSize { state_bytes, file_bytes } = *self.replicas.get(&shard)?;
+        let replica = self.replicas.get(&shard)?;
+        let ReplicaSize { state_bytes, file_bytes, .. } = *replica;
 
-        // The allocator does not know which shard its memory belongs to, so divide it by the sizes of the states.
-        let share = u128::from(self.memory_used_bytes) * u128::from(state_bytes)
-            / u128::from(self.state_bytes().max(1));
-        let share = u64::try_from(share).expect("a share is at most the whole");
+        // The allocator does not know which shard its memory belongs to. Bytes understate a shard next to one with a long
+        // log, and records understate one with photos, so take the larger share.
+        let by_bytes = self.memory_share(replica, |it| it.state_bytes);
+        let share = by_bytes.max(self.memory_share(replica, |it| it.record_count));
 
         Some(Demand {
             memory_bytes: share.min(state_bytes.saturating_mul(MEMORY_PER_STATE_BYTE_MAX)),
@@ -158,7 +168,8 @@ impl Budget<'_> {
 
         // The node's present replicas need room for their next snapshots too.
         let for_log = capacity.segment_bytes.saturating_mul(self.margin.free_segments_min);
-        let needed_bytes = added.disk_bytes.saturating_add(for_log).saturating_add(capacity.state_bytes());
+        let needed_bytes =
+            added.disk_bytes.saturating_add(for_log).saturating_add(capacity.sum(|it| it.state_bytes));
         match capacity.disk_free_bytes.filter(|&free| free < needed_bytes) {
             Some(free_bytes) => Err(Shortage::Disk { node, needed_bytes, free_bytes }),
             None => Ok(()),

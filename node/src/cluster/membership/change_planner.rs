@@ -186,8 +186,8 @@ pub(crate) fn plan_change(
         "a change leaves each shard with all its voters, and none on a node that it retires: {moves:?}"
     );
 
-    if let ClusterChange::Heal { cure, .. } = *request {
-        room::fit_moves(&mut layout, &mut moves, cure, cluster_report)?;
+    if is_automatic {
+        room::fit_moves(&mut layout, &mut moves, cluster_report)?;
     }
 
     layout.active_change = Some(ActiveChange {

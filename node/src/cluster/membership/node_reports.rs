@@ -177,7 +177,11 @@ impl MembershipCoordinator {
             let file_bytes = journal_bytes + archive_bytes.get(&replica.shard).copied().unwrap_or(0);
             (
                 replica.shard.0,
-                ReplicaSize { state_bytes: self.replicas.state_bytes(replica.shard), file_bytes },
+                ReplicaSize {
+                    state_bytes: self.replicas.state_bytes(replica.shard),
+                    record_count: replica.stats.record_count(),
+                    file_bytes,
+                },
             )
         });
 

@@ -430,6 +430,7 @@ impl InventoryActor {
             None
         };
         let engine = self.core.engine_mut();
+        self.deps.stats.set_record_count(engine.record_count());
         let summary = ShardSummary {
             applied_index,
             extension: SummaryExtension { last_loss_id: engine.recovery().last_loss_id() },

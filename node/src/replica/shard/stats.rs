@@ -49,6 +49,7 @@ pub struct ShardStats {
     follower_refusal_count: AtomicU64,
     applied_index: AtomicU64,
     state_bytes: AtomicU64,
+    record_count: AtomicU64,
     event_sequence: watch::Sender<u64>,
     unproposed_command_count: AtomicU64,
     last_compared_log_index: AtomicU64,
@@ -76,6 +77,7 @@ impl Default for ShardStats {
             follower_refusal_count: AtomicU64::default(),
             applied_index: AtomicU64::default(),
             state_bytes: AtomicU64::default(),
+            record_count: AtomicU64::default(),
             event_sequence: watch::Sender::new(0),
             unproposed_command_count: AtomicU64::default(),
             last_compared_log_index: AtomicU64::default(),
@@ -143,6 +145,15 @@ impl ShardStats {
 
     pub(crate) fn set_state_bytes(&self, bytes: u64) {
         self.state_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// See [`engine::Shard::record_count`].
+    pub(crate) fn record_count(&self) -> u64 {
+        self.record_count.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_record_count(&self, count: u64) {
+        self.record_count.store(count, Ordering::Relaxed);
     }
 
     pub(crate) fn set_event_sequence(&self, sequence: u64) {

@@ -23,7 +23,7 @@ impl Cluster {
 
     fn measure(&mut self, replicas_max: u64) {
         let report = &mut self.cluster_report;
-        let size = ReplicaSize { state_bytes: 20 * MIB, file_bytes: 0 };
+        let size = ReplicaSize { state_bytes: 20 * MIB, record_count: 1_000, file_bytes: 0 };
 
         let measure_node = |node| {
             let shards = (0..).zip(&report.shard_memberships).filter(|(_, members)| members.contains(node));
@@ -90,6 +90,19 @@ fn evacuation_moves_only_what_fits_and_the_rest_when_there_is_room() {
 }
 
 #[test]
+fn shard_with_a_long_log_does_not_hide_the_memory_of_the_others() {
+    let mut cluster = Cluster::with_dead_node(4, 4);
+    let staying = cluster.cluster_report.shard_memberships.iter().position(|members| !members.contains(DEAD));
+    let staying = u16::try_from(staying.expect("two shards lack the node")).expect("a small number");
+
+    for capacity in cluster.cluster_report.capacities.values_mut() {
+        capacity.memory_limit_bytes = Some(600 * MIB);
+        capacity.replicas.get_mut(&staying).expect("the running nodes have it").state_bytes = 500 * MIB;
+    }
+    cluster.assert_refuses(&EVACUATE, "needs to stay below 480 MiB");
+}
+
+#[test]
 fn evacuation_leaves_disk_space_for_the_log_and_the_snapshots() {
     let with_free_space = |mebibytes: u64| {
         let mut cluster = Cluster::with_dead_node(4, 6);
@@ -125,18 +138,18 @@ fn replicas_go_to_the_nodes_that_have_room() {
 }
 
 #[test]
-fn readmission_gives_a_node_only_what_fits() {
+fn readmission_waits_until_the_whole_share_fits() {
     let mut cluster = Cluster::with_dead_node(4, 6);
     cluster.start_change(&EVACUATE);
     cluster.complete_change();
     cluster.start_node(DEAD);
 
-    cluster.measure(0);
+    cluster.measure(2);
     cluster.assert_refuses(&heal(Cure::Readmit, DEAD), "no room for shard");
 
-    cluster.measure(2);
+    cluster.measure(6);
     cluster.start_change(&heal(Cure::Readmit, DEAD));
-    assert_eq!(cluster.planned_counts()[1], 2);
+    assert_eq!(cluster.planned_counts()[1], 4);
     assert!(cluster.moves().iter().all(|planned| planned.target_voters.len() == 3));
 }
 
