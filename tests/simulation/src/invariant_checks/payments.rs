@@ -21,7 +21,9 @@ impl PaymentCheck {
     pub(crate) fn on_events(&mut self, events: &[Event]) {
         for event in events {
             let order = match &event.payload {
-                EventPayload::Order(order) | EventPayload::OrderCorrection(order) => order,
+                EventPayload::Order(order)
+                | EventPayload::OrderCorrection(order)
+                | EventPayload::SaleCancellation(order) => order,
                 EventPayload::Dispute(dispute) => &dispute.order,
                 EventPayload::Return(unit_return) => &unit_return.order,
                 EventPayload::Refund(refund) => {
