@@ -173,8 +173,14 @@ fn start_buyers(upstreams: Vec<SocketAddr>, granted: &Arc<AtomicU64>) -> Backgro
     BackgroundTask::spawn(|stop| async move {
         for node in client.members().into_iter().cycle().take_while(|_| !stop.is_set()) {
             let request = ReservationRequest::new("shoe", uuid::Uuid::new_v4().to_string(), "key");
-            let result =
-                client.send_with_retry(node, &request.to_api_request().with_service_token(), TIMEOUT).await;
+            let request = request.to_api_request().with_service_token();
+            let mut result = client.send_with_retry(node, &request, TIMEOUT).await;
+
+            // The harness retries much faster than a real client, which can use up the buyer's attempts during a restart.
+            while result.response.as_ref().is_some_and(|response| response.status == 429) {
+                let_time_pass(Duration::from_secs(1)).await;
+                result = client.send_with_retry(node, &request, TIMEOUT).await;
+            }
             assert!(result.response.as_ref().is_some_and(|response| response.is_success()), "{result:?}");
 
             granted.fetch_add(1, Relaxed);
