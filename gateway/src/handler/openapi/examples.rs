@@ -151,7 +151,7 @@ fn response_examples() -> Vec<(&'static str, Value)> {
     let refund = json!({
         "id": REFUND_ID, "order_id": ORDER_ID, "amount": 500, "currency": "usd",
         "restock": false, "status": "pending", "failure_reason": null, "source": "api", "lines": [],
-        "created_at": "2026-12-04T10:12:44.766Z",
+        "outcome_unknown": false, "created_at": "2026-12-04T10:12:44.766Z",
     });
     let unit_return = json!({
         "id": "01a2b246-f67c-7001-bc50-929cfa9fada1", "order_id": ORDER_ID, "product_id": PRODUCT_ID, "quantity": 1,
