@@ -1,13 +1,14 @@
 //! Verifies CAPTCHA tokens through a `siteverify` API, such as Turnstile's or hCaptcha's.
 
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use gateway::backend_api::{CaptchaVerdictFuture, CaptchaVerifier};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 use reqwest::{Client, Proxy, RequestBuilder};
 use serde::Deserialize;
+use telemetry::log_limiter::LogLimiter;
 use tracing::warn;
 use uuid::Uuid;
 
@@ -53,22 +54,6 @@ struct SiteVerifyResponse {
     score: Option<f64>,
 }
 
-/// Allows at most one log line per [`LOG_INTERVAL`]. Stores the time of the last line.
-#[derive(Debug, Default)]
-struct LogLimiter(Mutex<Option<Instant>>);
-
-impl LogLimiter {
-    /// Returns whether a line may be logged now.
-    fn try_acquire(&self) -> bool {
-        let mut logged_at = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_due = logged_at.is_none_or(|logged_at| logged_at.elapsed() >= LOG_INTERVAL);
-        if is_due {
-            *logged_at = Some(Instant::now());
-        }
-        is_due
-    }
-}
-
 impl CaptchaClient {
     pub(super) fn new_verifier(
         config: &CaptchaConfig,
@@ -77,8 +62,8 @@ impl CaptchaClient {
         Ok(Arc::new(CaptchaClient {
             config: config.clone(),
             http_client: outbound_http::external_client([&config.url], proxy)?,
-            fault_log_limiter: LogLimiter::default(),
-            mismatch_log_limiter: LogLimiter::default(),
+            fault_log_limiter: LogLimiter::new(LOG_INTERVAL),
+            mismatch_log_limiter: LogLimiter::new(LOG_INTERVAL),
         }))
     }
 
@@ -123,7 +108,7 @@ impl CaptchaClient {
             && (hostnames.is_empty()
                 || hostnames.iter().any(|allowed| allowed.eq_ignore_ascii_case(hostname)));
         // Log the mismatch, because a wrong action or hostname in the configuration rejects every buyer.
-        if !is_match && self.mismatch_log_limiter.try_acquire() {
+        if !is_match && self.mismatch_log_limiter.try_acquire().is_some() {
             warn!(
                 action = ?response.action,
                 ?hostname,
@@ -143,7 +128,7 @@ impl CaptchaVerifier for CaptchaClient {
         Box::pin(async move {
             let result = self.verify_token(token, idempotency_key).await;
             if let Err(error) = &result
-                && self.fault_log_limiter.try_acquire()
+                && self.fault_log_limiter.try_acquire().is_some()
             {
                 let host = self.config.url.host();
                 warn!(%error, host, "CAPTCHA verification failed; check `limits.verifier` and the service's status");
@@ -156,6 +141,7 @@ impl CaptchaVerifier for CaptchaClient {
 #[cfg(test)]
 mod tests {
     use std::collections::HashMap;
+    use std::sync::Mutex;
 
     use axum::routing::post;
     use axum::{Json, Router};

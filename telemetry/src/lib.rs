@@ -1,5 +1,6 @@
-//! Histograms, sampled traces, the queue of log lines and the wall clock, shared by all crates that do I/O.
+//! Histograms, sampled traces, the queue and rate limit of log lines and the wall clock, shared by all crates that do I/O.
 
+pub mod log_limiter;
 pub mod log_queue;
 pub mod metrics;
 pub mod traces;

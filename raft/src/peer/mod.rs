@@ -19,7 +19,6 @@ mod disputes;
 mod error;
 mod incoming;
 mod instance_registry;
-mod log_limiter;
 mod name_cache;
 mod options;
 mod outgoing;

@@ -9,11 +9,11 @@ use openraft::Raft;
 use openraft::raft::{AppendEntriesRequest, VoteResponse};
 use openraft::storage::RaftStateMachine;
 use primitives::codec;
+use telemetry::log_limiter::LogLimiter;
 use tokio::time::timeout;
 
 use super::handler::{IncomingCall, PeerRequestHandler};
 use super::responder::{CallResponder, Responder};
-use crate::peer::log_limiter::LogLimiter;
 use crate::peer::{PeerRefusal, PeerRegistry, wire};
 use crate::types::RaftTypes;
 

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use telemetry::log_limiter::LogLimiter;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinHandle;
@@ -15,7 +16,6 @@ use tokio_util::task::TaskTracker;
 use super::PeerRequestHandler;
 use super::pending_handshakes::{HandshakePermit, PendingHandshakes};
 use super::session::{CloseReason, serve_connection};
-use crate::peer::log_limiter::LogLimiter;
 use crate::peer::stream::{EstablishedConnection, FrameReader, HelloError, accept_hello};
 use crate::peer::traffic_counters::increment;
 use crate::peer::{Listener, Options, SplitStream, TrafficCounters};

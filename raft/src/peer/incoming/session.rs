@@ -6,6 +6,7 @@ use std::iter;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use telemetry::log_limiter::LogLimiter;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{MissedTickBehavior, interval};
@@ -20,7 +21,6 @@ use super::receive_snapshot::{
 use super::requests::{RaftRequest, handle_call, handle_raft_request, handle_voter_instances};
 use super::responder::{CallResponder, Responder, ResponseSink};
 use crate::peer::instance_registry::RegisterError;
-use crate::peer::log_limiter::LogLimiter;
 use crate::peer::stream::{
     Backlog, EstablishedConnection, Frame, FrameBody, FrameHeader, FrameKind, FrameReader, InflightBudget,
     OutgoingFrame, Priority, ReadError, ReadProgress, UnregisteredPeer, body_bytes_max, new_send_queue,

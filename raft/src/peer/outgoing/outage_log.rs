@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use telemetry::log_limiter::LogLimiter;
 use tokio::time::Instant;
 
-use crate::peer::log_limiter::LogLimiter;
 use crate::types::NodeId;
 
 /// Minimum interval between messages about a new failure reason, so that alternating reasons cannot flood the

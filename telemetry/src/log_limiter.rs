@@ -1,13 +1,11 @@
 //! Rate limit for log messages that remote hosts can trigger.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-
-use crate::blocking::lock;
 
 /// Allows one message per interval and counts the suppressed ones.
 #[derive(Debug)]
-pub(crate) struct LogLimiter {
+pub struct LogLimiter {
     interval: Duration,
     state: Mutex<State>,
 }
@@ -19,14 +17,14 @@ struct State {
 }
 
 impl LogLimiter {
-    pub(crate) fn new(interval: Duration) -> Self {
+    pub fn new(interval: Duration) -> Self {
         Self { interval, state: Mutex::default() }
     }
 
     /// Returns `None` if the caller must not log now. Otherwise returns the number of messages that were
     /// suppressed since the last logged one.
-    pub(crate) fn try_acquire(&self) -> Option<u64> {
-        let mut state = lock(&self.state);
+    pub fn try_acquire(&self) -> Option<u64> {
+        let mut state = self.lock();
         let now = Instant::now();
         let is_due = state.logged_at.is_none_or(|logged_at| now.duration_since(logged_at) >= self.interval);
         if !is_due {
@@ -38,8 +36,12 @@ impl LogLimiter {
     }
 
     /// Allows the next message regardless of the interval.
-    pub(crate) fn reset(&self) {
-        *lock(&self.state) = State::default();
+    pub fn reset(&self) {
+        *self.lock() = State::default();
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
