@@ -205,13 +205,18 @@ impl Connection {
     ///
     /// The connection shuts down gracefully in three cases: its first request does not arrive within the
     /// header read timeout, no request arrives during a whole idle timeout period, or it is evicted to make
-    /// room for a new client. It closes immediately if the client stops reading responses.
+    /// room for a new client.
     async fn serve_http2(&self, stream: Box<dyn http2::Stream>) {
         let config = self.app.connection_config();
         let is_trusted = self.app.context().limiter.is_trusted_proxy(self.peer);
         let streams_max = if is_trusted { http2::TRUSTED_STREAMS_MAX } else { http2::STREAMS_MAX };
 
-        let connection_state = Http2ConnectionState::new(Arc::clone(&self.activity), Arc::clone(&self.dates));
+        let connection_state = Http2ConnectionState::new(
+            Arc::clone(&self.activity),
+            Arc::clone(&self.dates),
+            config.stalled_response_timeout,
+            self.app.metrics().slow_clients("answer"),
+        );
         let start = |request: Request<RecvStream>, date_us, responder| {
             self.has_received_request.store(true, Ordering::Relaxed);
             if self.should_close_after(request.uri()) {
@@ -235,12 +240,12 @@ impl Connection {
             }
         });
         let should_close = select(when_woken(closing), connection_state.wait_for_eviction()).map(drop);
-        let stall = pin!(connection_state.unread_responses.wait_for_stall(config.stalled_response_timeout));
+        let stall = pin!(connection_state.wait_for_stalled_shutdown());
 
         tokio::select! {
             biased;
             () = when_woken(stall) => {
-                self.app.metrics().record_slow_client("answer");
+                self.app.metrics().slow_clients("answer").inc();
                 tracing::debug!("client did not read its responses in time");
             }
             result = self.drive(connection.as_mut(), should_close, |_| connection_state.go_away()) => {
@@ -301,7 +306,7 @@ impl Connection {
     fn record_request_timeout(&self) {
         let phase =
             if self.has_received_request.load(Ordering::Relaxed) { "next_request" } else { "first_request" };
-        self.app.metrics().record_slow_client(phase);
+        self.app.metrics().slow_clients(phase).inc();
     }
 
     /// Drives the connection until it closes. Starts a graceful shutdown on `stop` or when `should_close`
@@ -331,7 +336,9 @@ impl Connection {
     fn record_error(&self, error: &dyn Error, timeout: Option<TimeoutPhase>) {
         match timeout {
             Some(TimeoutPhase::Request) => self.record_request_timeout(),
-            Some(TimeoutPhase::Response) => self.app.metrics().record_slow_client("answer"),
+            Some(TimeoutPhase::Response) => {
+                self.app.metrics().slow_clients("answer").inc();
+            }
             None => {}
         }
         tracing::debug!(%error, "connection closed with an error");

@@ -195,9 +195,9 @@ impl Metrics {
         self.handshakes_failed.get_or_create(&ReasonLabels { reason }).inc();
     }
 
-    /// Counts a connection closed because the client timed out in `stage`.
-    pub(crate) fn record_slow_client(&self, stage: &'static str) {
-        self.connections_slow.get_or_create(&SlowClientLabels { with: stage }).inc();
+    /// Returns the counter of connections and HTTP/2 streams that were closed because the client timed out in `stage`.
+    pub(crate) fn slow_clients(&self, stage: &'static str) -> Counter {
+        self.connections_slow.get_or_create_owned(&SlowClientLabels { with: stage })
     }
 
     pub(crate) fn record_webhook(&self, outcome: &'static str) {

@@ -17,14 +17,15 @@ use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use jiff::fmt::rfc2822::DateTimePrinter;
+use tokio::time::timeout;
 
+use super::SEND_BUFFER_BYTES;
 use super::state::Http2ConnectionState;
-use super::unread_responses::Chunk;
 use crate::http::header::number_value;
 use crate::http::server::split_body::SplitBody;
 
 /// A client must read a response of up to this size completely within the timeout for stalled responses. A larger
-/// response may take any time, as long as the client keeps reading it.
+/// response, or one of unknown length, may take any time, as long as the client keeps reading it.
 const SMALL_RESPONSE_BYTES_MAX: u64 = 1 << 20;
 /// All headers of this one response enter the HPACK table, so that later responses need not spell their names. Only
 /// a busy connection gets that far, and spends the memory.
@@ -79,7 +80,7 @@ impl HttpBody for Http2Body {
 }
 
 pub(crate) struct Responder {
-    stream: SendResponse<Chunk>,
+    stream: SendResponse<Bytes>,
     /// The router removes the body of a response to `HEAD`, but some responses come from before it.
     is_head: bool,
     connection: Arc<Http2ConnectionState>,
@@ -87,7 +88,7 @@ pub(crate) struct Responder {
 
 impl Responder {
     pub(super) fn new(
-        stream: SendResponse<Chunk>,
+        stream: SendResponse<Bytes>,
         method: &Method,
         connection: Arc<Http2ConnectionState>,
     ) -> Responder {
@@ -138,41 +139,60 @@ impl Responder {
 }
 
 async fn send_body(
-    mut stream: SendStream<Chunk>,
+    mut stream: SendStream<Bytes>,
     mut body: Body,
     length: Option<u64>,
     connection: &Http2ConnectionState,
 ) -> Result<(), h2::Error> {
-    if length > Some(SMALL_RESPONSE_BYTES_MAX) {
+    if length.is_none_or(|length| length > SMALL_RESPONSE_BYTES_MAX) {
         body = Body::new(SplitBody::new(body));
     }
 
     loop {
         let bytes = poll_fn(|context| poll_body(&mut stream, &mut body, context)).await?;
         let is_last = bytes.is_none() || body.is_end_stream();
-        let bytes = bytes.unwrap_or_default();
+        let mut bytes = bytes.unwrap_or_default();
 
-        // A body of unknown length, such as an event stream, may stay open indefinitely.
-        let chunk = match length {
-            Some(_) => connection.unread_responses.track(bytes),
-            None => Chunk::untracked(bytes),
-        };
+        // h2 would keep data for which the client has no window until the connection closes, and after the last data
+        // nothing here could reset the stream. So h2 gets only what it can send.
+        if reserve(&mut stream, &bytes) < bytes.len() {
+            let sending = timeout(connection.stall_timeout, send_until_rest_fits(&mut stream, &mut bytes));
+            let Ok(result) = Box::pin(sending).await else {
+                connection.stalled_count.inc();
+                stream.send_reset(Reason::CANCEL);
+                return Err(Reason::CANCEL.into());
+            };
+            result?;
+        }
+
+        stream.send_data(bytes, is_last)?;
         if is_last {
-            return stream.send_data(chunk, true);
+            return Ok(());
         }
+    }
+}
 
-        // h2 buffers whatever it is given, so this wait bounds the memory. Capacity that was reserved before the chunk
-        // existed would be withheld from the other streams.
-        stream.reserve_capacity(1);
-        while stream.capacity() == 0 {
-            poll_fn(|context| stream.poll_capacity(context)).await.ok_or(Reason::CANCEL)??;
+/// Returns how much of `bytes` can be sent now. Capacity that is reserved but not used would be withheld from the other
+/// streams.
+fn reserve(stream: &mut SendStream<Bytes>, bytes: &Bytes) -> usize {
+    stream.reserve_capacity(bytes.len().min(SEND_BUFFER_BYTES));
+    stream.capacity()
+}
+
+async fn send_until_rest_fits(stream: &mut SendStream<Bytes>, bytes: &mut Bytes) -> Result<(), h2::Error> {
+    loop {
+        match reserve(stream, bytes) {
+            0 => {
+                poll_fn(|context| stream.poll_capacity(context)).await.ok_or(Reason::CANCEL)??;
+            }
+            capacity if capacity < bytes.len() => stream.send_data(bytes.split_to(capacity), false)?,
+            _ => return Ok(()),
         }
-        stream.send_data(chunk, false)?;
     }
 }
 
 fn poll_body(
-    stream: &mut SendStream<Chunk>,
+    stream: &mut SendStream<Bytes>,
     body: &mut Body,
     context: &mut Context<'_>,
 ) -> Poll<Result<Option<Bytes>, h2::Error>> {

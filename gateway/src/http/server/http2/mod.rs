@@ -6,7 +6,6 @@
 mod exchange;
 mod socket;
 mod state;
-mod unread_responses;
 
 use std::future::poll_fn;
 use std::io::ErrorKind;
@@ -16,6 +15,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use axum::http::Request;
+use bytes::Bytes;
 pub(crate) use exchange::{Http2Body, Responder};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -27,7 +27,6 @@ use socket::{ReadPause, Socket};
 pub(crate) use state::Http2ConnectionState;
 use tokio::task::coop::unconstrained;
 use tokio::time::timeout;
-use unread_responses::Chunk;
 
 use super::ConnectionConfig;
 use crate::http::self_wake_filter::{MutingWaker, when_woken};
@@ -129,7 +128,7 @@ async fn wait_for_silence(mut pings: PingPong, state: &Http2ConnectionState, int
 }
 
 struct Driver {
-    h2: Box<Connection<Socket, Chunk>>,
+    h2: Box<Connection<Socket, Bytes>>,
     h2_waker: MutingWaker,
     requests: FuturesUnordered<RequestFuture>,
     requests_waker: MutingWaker,

@@ -8,10 +8,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use axum::response::Response;
+use prometheus_client::metrics::counter::Counter;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use super::unread_responses::UnreadResponses;
 use crate::http::server::arrival::RequestDates;
 use crate::http::server::eviction::ConnectionActivity;
 use crate::http::server::is_sse_response;
@@ -29,13 +29,17 @@ pub(crate) struct Http2ConnectionState {
     is_going_away: AtomicBool,
     /// Each open server-sent event stream holds a reference.
     sse_stream_refs: Arc<()>,
-    pub(crate) unread_responses: UnreadResponses,
+    /// A stream is reset if its client does not read the response for this long.
+    pub(super) stall_timeout: Duration,
+    pub(super) stalled_count: Counter,
 }
 
 impl Http2ConnectionState {
     pub(crate) fn new(
         activity: Arc<ConnectionActivity>,
         dates: Arc<RequestDates>,
+        stall_timeout: Duration,
+        stalled_count: Counter,
     ) -> Arc<Http2ConnectionState> {
         activity.set_idle(Instant::now());
         Arc::new(Http2ConnectionState {
@@ -46,7 +50,8 @@ impl Http2ConnectionState {
             close_signal: Notify::new(),
             is_going_away: AtomicBool::new(false),
             sse_stream_refs: Arc::default(),
-            unread_responses: UnreadResponses::default(),
+            stall_timeout,
+            stalled_count,
         })
     }
 
@@ -88,6 +93,21 @@ impl Http2ConnectionState {
 
     pub(super) fn is_going_away(&self) -> bool {
         self.is_going_away.load(Relaxed)
+    }
+
+    /// Waits until a connection that is going away has had no request in progress for at least `stall_timeout`. A client
+    /// can shrink its window after h2 has taken a response's last data, which then keeps the connection open.
+    pub(crate) async fn wait_for_stalled_shutdown(self: &Arc<Self>) {
+        let mut was_finished = false;
+        loop {
+            sleep(self.stall_timeout).await;
+
+            let is_finished = self.is_going_away() && Arc::strong_count(self) == 1;
+            if was_finished && is_finished {
+                return;
+            }
+            was_finished = is_finished;
+        }
     }
 
     /// Asks the connection's task for a graceful shutdown.
