@@ -267,7 +267,7 @@ impl Connection {
         let app = self.app.clone();
         let peer = self.peer;
         let (head, body) = request.into_parts();
-        let body = Http2Body::new(body, &head.headers);
+        let body = Http2Body::new(body, &head.headers, &mut responder);
         let is_short = has_fast_route(&head);
 
         // Allocating first saves a copy of the whole future.

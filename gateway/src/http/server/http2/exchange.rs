@@ -8,8 +8,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 
 use axum::body::Body;
-use axum::http::header::{CONTENT_LENGTH, DATE};
-use axum::http::{HeaderMap, HeaderValue, Method};
+use axum::http::header::{CONTENT_LENGTH, DATE, EXPECT};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -17,6 +17,7 @@ use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use jiff::fmt::rfc2822::DateTimePrinter;
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::SEND_BUFFER_BYTES;
@@ -36,12 +37,19 @@ pub(crate) struct Http2Body {
     /// `None` after the end.
     stream: Option<RecvStream>,
     unread_bytes: Option<u64>,
+    /// Tells the [`Responder`] to send `100 Continue`. As over HTTP/1.1, that happens when the body is first read.
+    first_read: Option<oneshot::Sender<()>>,
 }
 
 impl Http2Body {
-    pub(crate) fn new(stream: RecvStream, headers: &HeaderMap) -> Http2Body {
+    pub(crate) fn new(stream: RecvStream, headers: &HeaderMap, responder: &mut Responder) -> Http2Body {
         let unread_bytes = headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-        Http2Body { stream: Some(stream), unread_bytes }
+        let mut body = Http2Body { stream: Some(stream), unread_bytes, first_read: None };
+
+        if headers.get(EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue")) {
+            (body.first_read, responder.first_read) = Some(oneshot::channel()).unzip();
+        }
+        body
     }
 }
 
@@ -53,6 +61,11 @@ impl HttpBody for Http2Body {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, h2::Error>>> {
+        if let Some(first_read) = self.first_read.take() {
+            // The response may have been sent already.
+            let _sent = first_read.send(());
+        }
+
         let Some(stream) = &mut self.stream else { return Poll::Ready(None) };
         let Some(data) = ready!(stream.poll_data(context)?) else {
             self.stream = None;
@@ -83,6 +96,8 @@ pub(crate) struct Responder {
     stream: SendResponse<Bytes>,
     /// The router removes the body of a response to `HEAD`, but some responses come from before it.
     is_head: bool,
+    /// `Some` while the client waits for `100 Continue`.
+    first_read: Option<oneshot::Receiver<()>>,
     connection: Arc<Http2ConnectionState>,
 }
 
@@ -92,7 +107,7 @@ impl Responder {
         method: &Method,
         connection: Arc<Http2ConnectionState>,
     ) -> Responder {
-        Responder { stream, is_head: method == Method::HEAD, connection }
+        Responder { stream, is_head: method == Method::HEAD, first_read: None, connection }
     }
 
     /// Returns `None` if the stream is reset or its connection closes before `work` is done.
@@ -102,8 +117,24 @@ impl Responder {
     ) -> impl Future<Output = Option<F::Output>> {
         poll_fn(move |context| match work.poll_unpin(context) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
-            Poll::Pending => self.stream.poll_reset(context).map(|_| None),
+            Poll::Pending => {
+                self.continue_if_body_is_read(context);
+                self.stream.poll_reset(context).map(|_| None)
+            }
         })
+    }
+
+    fn continue_if_body_is_read(&mut self, context: &mut Context<'_>) {
+        let Some(first_read) = &mut self.first_read else { return };
+        let Poll::Ready(read) = first_read.poll_unpin(context) else { return };
+        self.first_read = None;
+
+        if read.is_ok() {
+            let mut response = Response::new(());
+            *response.status_mut() = StatusCode::CONTINUE;
+            // It fails only if the stream was reset, which the caller checks next.
+            let _sent = self.stream.send_informational(response);
+        }
     }
 
     /// Queues the head of `response` at once. The future sends its body.
