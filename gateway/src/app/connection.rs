@@ -7,8 +7,8 @@ use std::io;
 use std::net::IpAddr;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::pin::{Pin, pin};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use axum::http::header::CONNECTION;
@@ -22,6 +22,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use prometheus_client::metrics::gauge::Gauge;
+use telemetry::log_limiter::LogLimiter;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::sync::CancellationToken;
 
@@ -49,6 +50,8 @@ use crate::storefront::photos::IMAGES_PATH;
 /// At shutdown, the time that an unused connection gets to send its first request. Clients open connections
 /// in advance, and such connections would otherwise delay shutdown until the drain deadline.
 const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
+/// Anyone can have a connection closed, so such lines must not fill the log.
+const STRANGER_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 const CONNECTION_CLOSE: HeaderValue = HeaderValue::from_static("close");
 
@@ -209,7 +212,6 @@ impl Connection {
     async fn serve_http2(&self, stream: Box<dyn http2::Stream>) {
         let config = self.app.connection_config();
         let is_trusted = self.app.context().limiter.is_trusted_proxy(self.peer);
-        let streams_max = if is_trusted { http2::TRUSTED_STREAMS_MAX } else { http2::STREAMS_MAX };
 
         let connection_state = Http2ConnectionState::new(
             Arc::clone(&self.activity),
@@ -224,7 +226,7 @@ impl Connection {
             }
             self.start_http2_request(request, date_us, responder)
         };
-        let mut connection = Box::pin(http2::serve(stream, config, streams_max, &connection_state, start));
+        let mut connection = Box::pin(http2::serve(stream, config, is_trusted, &connection_state, start));
 
         let idle_timeout = async {
             tokio::time::sleep(config.header_read_timeout.min(config.idle_timeout)).await;
@@ -242,17 +244,31 @@ impl Connection {
         let should_close = select(when_woken(closing), connection_state.wait_for_eviction()).map(drop);
         let stall = pin!(connection_state.wait_for_stalled_shutdown());
 
-        tokio::select! {
+        let result = tokio::select! {
             biased;
-            () = when_woken(stall) => {
-                self.app.metrics().slow_clients("answer").inc();
-                tracing::debug!("client did not read its responses in time");
-            }
-            result = self.drive(connection.as_mut(), should_close, |_| connection_state.go_away()) => {
-                if let Err(error) = result {
-                    self.record_error(&error, error.is_timeout().then_some(TimeoutPhase::Response));
-                }
-            }
+            () = when_woken(stall) => Err(http2::Error::StalledShutdown),
+            result = self.drive(connection.as_mut(), should_close, |_| connection_state.go_away()) => result,
+        };
+
+        if let Err(error) = result {
+            self.record_http2_error(&error, is_trusted);
+        }
+    }
+
+    fn record_http2_error(&self, error: &http2::Error, is_trusted: bool) {
+        static STRANGER_LOG: LazyLock<LogLimiter> = LazyLock::new(|| LogLimiter::new(STRANGER_LOG_INTERVAL));
+
+        self.record_error(error, error.is_timeout().then_some(TimeoutPhase::Response));
+        let violation = error.violation();
+        if let Some(reason) = violation {
+            self.app.metrics().record_aborted_connection(reason);
+        }
+
+        // Browsers time out all the time, as when a phone goes to sleep.
+        if is_trusted && (violation.is_some() || error.is_timeout()) {
+            tracing::warn!(peer = %self.peer, %error, "closed a proxy's HTTP/2 connection with all its requests; see docs/operate/edge.md#http2");
+        } else if let Some(suppressed) = violation.and_then(|_| STRANGER_LOG.try_acquire()) {
+            tracing::warn!(peer = %self.peer, %error, suppressed, "closed an HTTP/2 connection; if it is from your proxy, add that to `limits.trusted_proxies`");
         }
     }
 

@@ -43,6 +43,7 @@ pub(crate) struct Metrics {
     pub(crate) connections_refused: Counter,
     pub(crate) connections_evicted: Counter,
     connections_slow: Family<SlowClientLabels, Counter>,
+    connections_aborted: Family<ReasonLabels, Counter>,
     refused_by_limit: Family<LimitLabels, Counter>,
     pub(crate) streams: StreamMetrics,
     handshakes_failed: Family<ReasonLabels, Counter>,
@@ -151,6 +152,11 @@ impl Metrics {
                 "connections_slow",
                 "Connections closed because the client was too slow, by stage",
             ),
+            connections_aborted: register_new(
+                http,
+                "connections_aborted",
+                "HTTP/2 connections closed because of what the client sent, by reason",
+            ),
             refused_by_limit: register_new(
                 http,
                 "limited",
@@ -173,6 +179,9 @@ impl Metrics {
         for stage in ["answer", "first_request", "next_request"] {
             metrics.connections_slow.get_or_create_owned(&SlowClientLabels { with: stage });
         }
+        for reason in ["flood", "protocol_error"] {
+            metrics.connections_aborted.get_or_create_owned(&ReasonLabels { reason });
+        }
         for reason in ["closed", "failed", "plain", "slow"] {
             metrics.handshakes_failed.get_or_create_owned(&ReasonLabels { reason });
         }
@@ -193,6 +202,10 @@ impl Metrics {
 
     pub(crate) fn record_handshake_failure(&self, reason: &'static str) {
         self.handshakes_failed.get_or_create(&ReasonLabels { reason }).inc();
+    }
+
+    pub(crate) fn record_aborted_connection(&self, reason: &'static str) {
+        self.connections_aborted.get_or_create(&ReasonLabels { reason }).inc();
     }
 
     /// Returns the counter of connections and HTTP/2 streams that were closed because the client timed out in `stage`.

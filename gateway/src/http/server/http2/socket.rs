@@ -3,7 +3,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 
@@ -14,18 +14,23 @@ pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// Makes a [`Socket`] seem empty, because h2 tries to read and flush it again for each request that it hands out.
+/// How much h2 may still read before the [`Socket`] seems empty. One read can exceed it.
 ///
-/// It must be set only after h2 has been polled in the same turn. That poll has left a waker with the real socket.
-#[derive(Clone, Default)]
-pub(super) struct ReadPause(Arc<AtomicBool>);
+/// A socket that only seems empty wakes nobody. So each turn must end with a poll of h2 that had allowance left, which
+/// has left a waker with the real socket.
+#[derive(Clone)]
+pub(super) struct ReadAllowance(Arc<AtomicUsize>);
 
-impl ReadPause {
-    pub(super) fn set(&self, is_paused: bool) {
-        self.0.store(is_paused, Relaxed);
+impl ReadAllowance {
+    pub(super) fn unlimited() -> ReadAllowance {
+        ReadAllowance(Arc::new(usize::MAX.into()))
     }
 
-    fn is_set(&self) -> bool {
+    pub(super) fn set(&self, bytes: usize) {
+        self.0.store(bytes, Relaxed);
+    }
+
+    pub(super) fn get(&self) -> usize {
         self.0.load(Relaxed)
     }
 }
@@ -34,13 +39,13 @@ impl ReadPause {
 /// the responses to many holds share a system call and a TLS record.
 pub(super) struct Socket {
     stream: Box<dyn Stream>,
-    read_pause: ReadPause,
+    read_allowance: ReadAllowance,
     is_flushed: bool,
 }
 
 impl Socket {
-    pub(super) fn new(stream: Box<dyn Stream>, read_pause: ReadPause) -> Socket {
-        Socket { stream, read_pause, is_flushed: false }
+    pub(super) fn new(stream: Box<dyn Stream>, read_allowance: ReadAllowance) -> Socket {
+        Socket { stream, read_allowance, is_flushed: false }
     }
 }
 
@@ -50,13 +55,18 @@ impl AsyncRead for Socket {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.read_pause.is_set() {
+        let allowance = self.read_allowance.get();
+        if allowance == 0 {
             return Poll::Pending;
         }
 
         // TLS may have to answer what it reads.
         self.is_flushed = false;
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        let room = buffer.remaining();
+        ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
+
+        self.read_allowance.set(allowance.saturating_sub(room - buffer.remaining()));
+        Poll::Ready(Ok(()))
     }
 }
 
