@@ -7,6 +7,8 @@
 //! visitors, so it gets none of the limits that a single visitor can reach.
 
 mod exchange;
+mod header_block;
+mod proxy_input;
 mod socket;
 mod state;
 
@@ -25,6 +27,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use h2::server::{Builder, Connection, SendResponse};
 use h2::{Ping, PingPong, Reason, RecvStream};
+use proxy_input::ProxyInput;
 pub(crate) use socket::Stream;
 use socket::{ReadAllowance, Socket};
 pub(crate) use state::Http2ConnectionState;
@@ -111,6 +114,7 @@ pub(crate) async fn serve(
     state: &Arc<Http2ConnectionState>,
     mut start: impl FnMut(Request<RecvStream>, u64, Responder) -> Option<RequestFuture>,
 ) -> Result<(), Error> {
+    let stream = if is_trusted { Box::new(ProxyInput::new(stream)) } else { stream };
     let read_allowance = ReadAllowance::unlimited();
     let task = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
     // Boxed, because a future keeps room for whatever it has ever held.
