@@ -43,11 +43,22 @@ pub fn shutdown_signal() -> Result<impl Future<Output = ()>, Error> {
 ///
 /// Must not be called from within a tokio runtime.
 pub fn ignore_sigxfsz() -> Result<(), Error> {
+    ignore(Signal::XFSZ)
+}
+
+/// Ignores SIGHUP, which log rotation sends to make a server reopen its files.
+///
+/// Must not be called from within a tokio runtime.
+pub fn ignore_sighup() -> Result<(), Error> {
+    ignore(Signal::HUP)
+}
+
+fn ignore(ignored: Signal) -> Result<(), Error> {
     // Register a listener and drop it at once. tokio never restores a signal's default action, so the signal
     // stays ignored.
     let runtime = Builder::new_current_thread().enable_io().build()?;
     let _context = runtime.enter();
-    Ok(signal(SignalKind::from_raw(Signal::XFSZ.as_raw())).map(drop)?)
+    Ok(signal(SignalKind::from_raw(ignored.as_raw())).map(drop)?)
 }
 
 /// Spawns a thread that sends SIGTERM to this process when its parent exits.

@@ -55,6 +55,18 @@ async fn node_fails_readiness_before_closing_and_logs_stop_last() {
 }
 
 #[tokio::test]
+async fn hangup_signal_is_ignored() {
+    let mut cluster =
+        Cluster::start(ClusterSettings { storage_node_count: 1, ..ClusterSettings::default() }).await;
+
+    cluster.node(1).signal(Signal::HUP);
+    assert!(cluster.api.is_ready(1).await);
+
+    // A pending SIGHUP is delivered first, and would end the process with that signal.
+    assert_eq!(cluster.stop(1).await.code(), Some(0));
+}
+
+#[tokio::test]
 async fn peers_log_no_warning_about_a_clean_stop() {
     let mut cluster = Cluster::start(ClusterSettings::with_exclusive_machine_use()).await;
     let mut probe = AvailabilityProbe::start(&cluster).await;
