@@ -287,6 +287,10 @@ impl ClusterAdmin for NodeClusterAdmin {
         self.was_ready.store(true, Ordering::Release);
         Ok(())
     }
+
+    fn check_voting(&self) -> Result<(), String> {
+        self.node.readiness.missing_vote_reason().map_or(Ok(()), Err)
+    }
 }
 
 fn to_export_error(shard: u16, error: &BackupReadError) -> SnapshotExportError {

@@ -109,6 +109,9 @@ pub trait ClusterAdmin: Send + Sync + 'static {
     /// Checks that this node can route reservation requests and is not shutting down. The error says why the
     /// node is not ready.
     fn check_ready(&self) -> Result<(), String>;
+
+    /// Checks that no shard waits for this node to vote, after it has rejoined or replaced another node.
+    fn check_voting(&self) -> Result<(), String>;
 }
 
 /// A shard's snapshot file, as a stream.

@@ -1,11 +1,12 @@
 //! The routes for health probes and for the HTML pages that document the API's error codes.
 
-use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, RawQuery};
 use axum::response::{IntoResponse, Response};
+use utoipa::openapi::{Object, Type};
 
 use crate::handler::context::HandlerContext;
-use crate::handler::openapi::get;
+use crate::handler::openapi::{get, parameters};
 use crate::handler::route_table::{RouteCategory, RouteTable};
 use crate::http::html::HtmlPage;
 use crate::http::problem::{ErrorCode, Problem, help_page};
@@ -18,6 +19,11 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .register(table, RouteCategory::Probe, liveness_probe);
     get("/readyz", "get_readiness", "Check readiness")
         .description("Use this endpoint for load balancer health checks.")
+        .parameters([parameters::optional_query_parameter(
+            "voting",
+            Object::with_type(Type::Boolean),
+            "Also fail while the node rejoins or replaces another, until it votes in all of its shards.",
+        )])
         .raw_response("text/plain", "The node is ready to serve requests.")
         .error_codes(&[ErrorCode::Unavailable])
         .register(table, RouteCategory::Probe, readiness_probe);
@@ -34,10 +40,17 @@ async fn liveness_probe() -> &'static str {
 }
 
 /// Succeeds if this node can route reservation requests and is not draining.
-async fn readiness_probe(context: HandlerContext) -> Response {
+async fn readiness_probe(context: HandlerContext, RawQuery(query): RawQuery) -> Response {
+    // Health checks may send any other query, which is ignored.
+    let query = query.unwrap_or_default();
+    let must_vote = form_urlencoded::parse(query.as_bytes())
+        .any(|(name, value)| name == "voting" && !value.eq_ignore_ascii_case("false") && value != "0");
+
+    let admin = &context.backend.cluster_admin;
     let readiness = match context.drain_flag.is_draining() {
         true => Err("this node is draining".to_owned()),
-        false => context.backend.cluster_admin.check_ready(),
+        false if must_vote => admin.check_ready().and_then(|()| admin.check_voting()),
+        false => admin.check_ready(),
     };
     match readiness {
         Ok(()) => "ready".into_response(),

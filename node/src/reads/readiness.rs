@@ -58,6 +58,29 @@ impl Readiness {
         Some(if config.is_bootstrap_allowed { reason } else { bootstrap::FORBIDDEN.to_owned() })
     }
 
+    /// Returns why a shard lacks this node's vote, if the node rejoins or replaces another. Such a node can serve requests,
+    /// but the shard tolerates one failure less.
+    pub fn missing_vote_reason(&self) -> Option<String> {
+        let Inner { config, replicas, peer_registry, .. } = &*self.cluster_view;
+        let layout = self.cluster_view.layout();
+        let replacements = peer_registry.replacements();
+        let is_replacing = replacements.unfinished_replacement().is_some_and(|(_, new)| new == config.node);
+
+        let votes = |slot: &ReplicaSlot| {
+            slot.is_serving() && slot.membership.get().voter_sets.iter().all(|set| set.contains(&config.node))
+        };
+        let is_awaited = |slot: &ReplicaSlot| {
+            let voters = self.cluster_view.members(slot.shard).all_voters();
+            (is_replacing && voters.iter().any(|&voter| replacements.is_same_lineage(voter, config.node)))
+                || layout.as_ref().is_some_and(|layout| layout.awaits_vote(config.node, slot.shard, &voters))
+        };
+
+        let shard = replicas.slots().iter().find(|slot| !votes(slot) && is_awaited(slot))?.shard;
+        Some(format!(
+            "this node is catching up, and does not vote in shard {shard} yet; see `flashsale cluster status`"
+        ))
+    }
+
     /// Under newer rules, the shard's products and gates can get fields that this node cannot decode. Its copies then stop
     /// changing, which looks like a shard without a quorum and would not fail the check.
     fn describe_unsupported_rules(&self) -> Option<String> {

@@ -247,6 +247,10 @@ impl ClusterAdmin for FakeBackend {
     fn check_ready(&self) -> Result<(), String> {
         self.state().not_ready_reason.clone().map_or(Ok(()), Err)
     }
+
+    fn check_voting(&self) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 fn product_audit(audit: &engine::ProductAudit) -> ProductAudit {

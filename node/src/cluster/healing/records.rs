@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bincode::{Decode, Encode};
-use engine::extension;
+use engine::{ShardId, extension};
 use raft::instance_id;
 use raft::types::NodeId;
 
@@ -74,6 +74,27 @@ impl ClusterLayout {
             (is_awaited || is_subject || record.is_requested) && !change.leaving_nodes.contains(&node)
         };
         self.healing.rejoins.iter().filter(is_rejoining).map(|(&node, _)| node).collect()
+    }
+
+    /// Returns whether a shard with these `voters` is short of one, until `node` has filled its new directory.
+    ///
+    /// A node that only takes over the replicas of another does not count. That can be every node at once.
+    pub(crate) fn awaits_vote(&self, node: NodeId, shard: ShardId, voters: &BTreeSet<NodeId>) -> bool {
+        let Some(change) = &self.active_change else { return false };
+        let planned = change.moves.get(usize::from(shard.0));
+        if !planned.is_some_and(|planned| planned.target_voters.contains(&node)) {
+            return false;
+        }
+
+        // An operator's change can replace the rejoin, which then leaves only its record.
+        let latest_rejoin = self.healing.rejoins.iter().max_by_key(|(_, record)| record.started_at_ms);
+        let is_rejoining = self.rejoining_nodes().contains(&node)
+            || latest_rejoin.is_some_and(|(&latest, _)| latest == node);
+        let is_joining = change.joining_nodes.contains(&node);
+
+        let is_replaced = |voter| is_joining && change.leaving_nodes.contains(voter);
+        let others = voters.iter().filter(|&voter| *voter != node && !is_replaced(voter));
+        (is_rejoining || is_joining) && others.count() < usize::from(change.previous_replica_count)
     }
 
     /// Returns the change in progress with the moves that are due now. A node that rejoins first leaves its shards, and
