@@ -4,7 +4,7 @@
 
 const PAGE_PATH = /^\/_flashsale\/(?:([\w-]+)\/)?(wait|place|assets\/\w+\.\w+)$/;
 const PAGE_HEADERS = ["Accept-Encoding", "Accept-Language", "Challenge-Solution", "Content-Type"];
-/** These tell a browser from a crawler or a script, and describe a CORS preflight. */
+/** These tell a browser from a crawler or a script, and describe a CORS preflight or a prefetch. */
 const CLIENT_HEADERS = [
     "Accept",
     "Access-Control-Request-Headers",
@@ -12,6 +12,7 @@ const CLIENT_HEADERS = [
     "Flashsale-Bypass",
     "Origin",
     "Sec-Fetch-Mode",
+    "Sec-Purpose",
     "Upgrade-Insecure-Requests",
 ];
 /** The status of the node's answer to a CORS preflight that may not reach the site. */

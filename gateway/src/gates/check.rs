@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use utoipa::openapi;
 
-use super::client_kind::{ClientKind, RETRY_SOON, follows_redirects, refuse_script};
+use super::client_kind::{ClientKind, RETRY_SOON, follows_redirects, is_prefetch, refuse_script};
 use super::cookie::Visitor;
 use super::local::{ClientLookup, LocalGate, LocalGates};
 use super::preflight;
@@ -116,17 +116,20 @@ pub(super) fn check(
         return Ok(blocked());
     }
 
+    let is_prefetched_exit = path.is_exit && is_prefetch(headers);
     let mut has_cookie = false;
     let mut had_pass = false;
     let use_pass = |visitor: Visitor| {
         has_cookie = true;
         had_pass |= visitor.pass.is_some();
-        gate.use_pass(visitor, path.is_exit)
+        gate.use_pass(visitor, path.is_exit && !is_prefetched_exit)
     };
     let is_within_rate =
         if path.is_protected || path.is_exit { gate.cookie.read(headers).find_map(use_pass) } else { None };
     let has_parameter = |text| query.is_some_and(|query| query.split('&').any(|it| it == text));
     let refusal = match is_within_rate {
+        // If it passed, the browser would show its copy after the click, and the pass would not end.
+        Some(_) if is_prefetched_exit && !gate.is_off() => Some(refuse_prefetch()),
         Some(true) => None,
         _ if !path.is_protected || gate.is_off() || gate.is_bypassed_by(headers, client) => None,
         Some(false) => Some(try_later("Too many requests. Wait a moment, then reload the page.\n")),
@@ -252,6 +255,11 @@ impl RequestWithoutPass<'_> {
 /// Refuses a browser's request whose method a redirect cannot take to the waiting page.
 fn refuse_browser() -> Response {
     try_later("This request was not processed. Reload the page to enter the waiting room.\n")
+}
+
+/// A browser discards this, and asks again when its user opens the page. Proxies would take a 503 for a node's failure.
+pub(super) fn refuse_prefetch() -> Response {
+    try_later("This page cannot be loaded in advance. Reload it.\n")
 }
 
 /// Returns a 429 in plain text, because proxies show its body to the visitor.

@@ -47,6 +47,11 @@ pub(super) fn follows_redirects(headers: &HeaderMap) -> bool {
     headers.get("sec-fetch-mode").is_some_and(|mode| mode == "cors" || mode == "no-cors")
 }
 
+/// Returns whether a browser loads a page that nobody has opened yet. That includes a prerender.
+pub(super) fn is_prefetch(headers: &HeaderMap) -> bool {
+    headers.get("sec-purpose").is_some_and(|purpose| purpose.as_bytes().starts_with(b"prefetch"))
+}
+
 /// Returns the JSON refusal that names the waiting page. nginx cannot relay a body, and rebuilds it from the header.
 pub(super) fn refuse_script(gate: &LocalGate, headers: &HeaderMap) -> Response {
     // Neither an origin nor a gate's name has a character that JSON escapes.

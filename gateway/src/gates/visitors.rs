@@ -17,8 +17,8 @@ use percent_encoding::{CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use utoipa::{ToSchema, openapi};
 
-use super::check::{NO_STORE, blocked, redirect, waiting_url};
-use super::client_kind::{ClientKind, RETRY_SOON, follows_redirects, refuse_script};
+use super::check::{NO_STORE, blocked, redirect, refuse_prefetch, waiting_url};
+use super::client_kind::{ClientKind, RETRY_SOON, follows_redirects, is_prefetch, refuse_script};
 use super::cookie::{Pass, Visitor, VisitorId};
 use super::linked_origins;
 use super::local::{LocalGate, LocalGates};
@@ -141,6 +141,9 @@ async fn enter(
     }
     if gate.is_off() {
         return Ok(to_site);
+    }
+    if is_prefetch(&request.headers) {
+        return Ok(refuse_prefetch());
     }
 
     // After a detour through another origin, a form would arrive with `Origin: null`.

@@ -153,6 +153,33 @@ async fn exit_frees_the_slot_for_the_next_visitor_on_every_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn prefetch_takes_no_slot_and_ends_no_pass() {
+    let node = &gate(json!({ "exit": ["/thanks"] })).await;
+    let wait_for_exits = async || {
+        sync(node).await;
+        node.backend.advance_secs(5);
+    };
+
+    for purpose in ["prefetch", "prefetch;prerender"] {
+        let mut speculation = Browser::with(&[("Sec-Purpose", purpose)]);
+        assert_eq!(speculation.open(node, Method::GET, "/").await.0.status, 429);
+    }
+    let mut ann = Browser::arrive(node, 204).await;
+    let mut bob = Browser::arrive(node, 200).await;
+    bob.join(node, json!({})).await.assert_status(200);
+
+    let mut speculation = Browser { headers: vec![("Sec-Purpose", "prefetch")], ..ann.clone() };
+    assert_eq!(speculation.check(node, "/shoes").await, 204);
+    assert_eq!(speculation.open(node, Method::GET, "/thanks").await.0.status, 429);
+    wait_for_exits().await;
+    assert_eq!(bob.place(node).await["status"], "waiting");
+
+    assert_eq!(ann.check(node, "/thanks").await, 204);
+    wait_for_exits().await;
+    assert_eq!(bob.place(node).await["status"], "admitted");
+}
+
+#[tokio::test(start_paused = true)]
 async fn visitor_returns_to_their_url_and_never_to_another_host() {
     let node = &gate(json!({ "origins": ["HTTPS://Shop.example:443/", "http://www.shop.example:81"] })).await;
     let mut ann = Browser::default();
