@@ -24,7 +24,7 @@ jobs:
       options: --privileged --init
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           # The chart's check reads the released manifests from the history.
@@ -34,9 +34,9 @@ jobs:
       # PostgreSQL's full-disk test does not run as root, and Ubuntu lets only root mount in a user namespace.
       - if: matrix.areas == 'sinks'
         run: echo 0 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 22
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - run: apt-get update && apt-get install --yes --no-install-recommends python3-pip python3-venv
       - run: .ci/areas ${{ matrix.areas }}

@@ -14,7 +14,7 @@ jobs:
     container: rust:1.95-bookworm
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       # deploy/package dates the files by the commit. If git refused the checkout, which belongs to the runner's user,
@@ -27,7 +27,7 @@ jobs:
           grep --fixed-strings --line-regexp "version: ${GITHUB_REF_NAME#v}" deploy/helm/flashsale/Chart.yaml
       # In Debian's ordering, only ~ makes a pre-release older than its release.
       - run: deploy/package --version "$(echo "${GITHUB_REF_NAME#v}" | tr - '~')" --out packages
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: packages
           path: packages
@@ -36,7 +36,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: Build the image as a file for `docker load`
@@ -46,7 +46,7 @@ jobs:
           docker run --rm "flashsale:$version" --version
           docker save --output "flashsale-image-$version.tar" "flashsale:$version"
           gzip "flashsale-image-$version.tar"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: image
           path: flashsale-image-*
@@ -56,12 +56,12 @@ jobs:
     container: node:22-bookworm
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: (cd web && npm ci && cd client && npm pack --pack-destination ../..)
       - run: (cd examples/vendure && npm ci --ignore-scripts && npm pack --pack-destination ../..)
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: npm
           path: flashsale-*.tgz
@@ -72,7 +72,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           merge-multiple: true
           path: packages
