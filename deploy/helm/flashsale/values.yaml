@@ -116,6 +116,8 @@ service:
   target: storage
   # NodePort and LoadBalancer get `externalTrafficPolicy: Local`, which preserves client addresses.
   type: ClusterIP
+  # The `appProtocol` of the clients' port, in every Service. GKE's Gateway needs HTTPS here to reach the pods with TLS.
+  appProtocol: ""
   annotations: {}
 
 # A Gateway API route to that Service. It requires `config.limits.trusted_proxies`, and raises the default of

@@ -42,6 +42,14 @@ class ValuesTest(unittest.TestCase):
         values = "volumes[0].name=tmp,volumeMounts[0].name=tmp,volumeMounts[0].mountPath=/tmp/"
         self.assertEqual(run("helm", "template", CHART, "--set", values).count("mountPath: /tmp"), 1)
 
+    def test_app_protocol_is_only_on_the_clients_ports(self) -> None:
+        services = ["helm", "template", str(CHART), "--show-only=templates/services.yaml"]
+        self.assertNotIn("appProtocol", run(*services))
+
+        manifest = run(*services, "--set=service.appProtocol=HTTPS")
+        ports = re.findall(r"targetPort: (\w+)\n +appProtocol: (.*)", manifest)
+        self.assertEqual(ports, [("https", '"HTTPS"')] * 3)
+
     def test_drain_notice_beyond_the_grace_period_is_a_warning(self) -> None:
         needed = {"null": [], "80s": [], "900ms": [], "81s": ["91"], "1h": ["3610"], "1.5m 20 seconds": ["120"]}
         for notice, seconds in needed.items():

@@ -21,6 +21,9 @@ spec:
     - name: {{ $scheme }}
       port: {{ eq $scheme "https" | ternary 443 80 }}
       targetPort: {{ $scheme }}
+      {{- with $.Values.service.appProtocol }}
+      appProtocol: {{ quote . }}
+      {{- end }}
 ---
 # For a gate's proxy. A node without a quorum is not ready, but still accepts passes.
 apiVersion: v1
@@ -36,6 +39,9 @@ spec:
     - name: {{ $scheme }}
       port: {{ eq $scheme "https" | ternary 443 80 }}
       targetPort: {{ $scheme }}
+      {{- with $.Values.service.appProtocol }}
+      appProtocol: {{ quote . }}
+      {{- end }}
 {{- range include "flashsale.sets" . | fromYamlArray }}
 ---
 # Gives each node a DNS name. Nodes must resolve each other before any of them is ready.
@@ -54,6 +60,9 @@ spec:
     - name: {{ $scheme }}
       port: 8080
       targetPort: {{ $scheme }}
+      {{- with $.Values.service.appProtocol }}
+      appProtocol: {{ quote . }}
+      {{- end }}
     - name: operators
       port: 7080
       targetPort: operators
