@@ -100,11 +100,12 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # The disruption budget counts ready pods, so a pod that has yet to vote again must not be one.
           readinessProbe:
             httpGet:
               scheme: HTTPS
               port: operators
-              path: /readyz
+              path: /readyz?voting=true
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2

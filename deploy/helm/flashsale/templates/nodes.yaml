@@ -155,11 +155,12 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           {{- end }}
+          # The disruption budget counts ready pods, so a pod that has yet to vote again must not be one.
           readinessProbe:
             httpGet:
               scheme: {{ upper $scheme }}
               port: operators
-              path: /readyz
+              path: /readyz?voting=true
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
