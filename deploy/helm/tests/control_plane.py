@@ -10,9 +10,11 @@ from typing import Any
 
 from processes import Server, reserve_port, run
 
+CONTROLLERS = "statefulset,serviceaccount,pvc-protection,garbagecollector"
+
 
 class ControlPlane:
-    def __init__(self, cleanup: ExitStack) -> None:
+    def __init__(self, cleanup: ExitStack, controllers: str = CONTROLLERS) -> None:
         self.cleanup = cleanup
         self.directory = Path(cleanup.enter_context(TemporaryDirectory()))
         self.kubeconfig = self.directory / "kubeconfig"
@@ -22,7 +24,7 @@ class ControlPlane:
         self.controllers = self.start(
             "kube-controller-manager",
             f"--kubeconfig={self.kubeconfig}",
-            "--controllers=statefulset,serviceaccount,pvc-protection,garbagecollector",
+            f"--controllers={controllers}",
             "--leader-elect=false",
             "--secure-port=0",
         )

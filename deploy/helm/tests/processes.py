@@ -6,8 +6,11 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
+from typing import TypeVar
 
 TIMEOUT_SECONDS = 180
+
+Result = TypeVar("Result")
 
 
 class CommandError(Exception):
@@ -21,6 +24,20 @@ def run(*command: str | Path, env: Mapping[str, str] | None = None, stdin: str =
     if result.returncode != 0:
         raise CommandError(f"{command[0]} failed: {result.stdout}{result.stderr}")
     return result.stdout
+
+
+def wait_until(condition: Callable[[], Result]) -> Result:
+    """Polls until the condition is true, and returns its value. A failed command or connection counts as false."""
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    reason = "the condition is false"
+    while time.monotonic() < deadline:
+        try:
+            if result := condition():
+                return result
+        except (CommandError, OSError) as error:
+            reason = str(error)
+        time.sleep(0.2)
+    raise AssertionError(reason)
 
 
 def reserve_port(cleanup: ExitStack) -> int:
@@ -45,13 +62,12 @@ class Server:
 
     def wait_until(self, condition: Callable[[], object]) -> None:
         """Polls until the condition is true. Fails with the server's log if it exits or takes too long."""
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        reason = "the condition is false"
-        while self.process.poll() is None and time.monotonic() < deadline:
-            try:
-                if condition():
-                    return
-            except (CommandError, OSError) as error:
-                reason = str(error)
-            time.sleep(0.2)
-        raise AssertionError(f"{reason}\n{self.log}:\n{self.log.read_text()[-4000:]}")
+
+        def is_met() -> object:
+            assert self.process.poll() is None, "the server has exited"
+            return condition()
+
+        try:
+            wait_until(is_met)
+        except AssertionError as error:
+            raise AssertionError(f"{error}\n{self.log}:\n{self.log.read_text()[-4000:]}") from error
