@@ -1,0 +1,115 @@
+"""The .deb and its unit on three machines."""
+
+import re
+import unittest
+from contextlib import ExitStack
+
+from cluster import has_newest_rules
+from guides import CURRENT, PREVIOUS, Shell, Version
+from machines import Machine, create_network
+from processes import wait_until
+from sale import Sale
+
+INSTALL_GUIDE = "docs/operate/install.md"
+
+
+class SystemdTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.cleanup = self.enterContext(ExitStack())
+        create_network(self.cleanup)
+        self.machines = [Machine(self.cleanup, node) for node in (1, 2, 3)]
+        self.operator = Shell(self.cleanup)
+
+    def test_upgrade(self) -> None:
+        sale = self.install(PREVIOUS)
+
+        for machine in self.machines:
+            wait = CURRENT.code("Rolling restart", "can-stop 1", "docs/operate/upgrade.md")
+            self.operator.run(wait.replace("can-stop 1", f"can-stop {machine.node}"))
+            install, restart, status = CURRENT.code("Upgrade", "systemctl restart").splitlines()
+            pid = machine.show("MainPID")
+
+            self.install_package(machine, CURRENT, install)
+            self.assertEqual(machine.show("MainPID"), pid, "the package has restarted the node")
+            machine.run(for_node(restart, machine))
+            self.operator.run(status)
+            self.assertIn(CURRENT.number, machine.run(f"/proc/{machine.show('MainPID')}/exe --version"))
+            sale.wait_for_buyers()
+
+        sale.check()
+        wait_until(lambda: has_newest_rules(self.operator))
+
+    def test_killed_node_and_lost_volume(self) -> None:
+        sale = self.install(CURRENT)
+        first, second, _ = self.machines
+
+        first.run(f"systemctl kill --signal=KILL {first.unit}")
+        wait_until(lambda: first.show("NRestarts") == "1")
+        sale.check()
+
+        second.run(f"systemctl kill --signal=KILL {second.unit}; rm -r /var/lib/flashsale/*")
+        wait_until(lambda: "waits for its volume" in second.run(f"journalctl --unit={second.unit}"))
+        sale.wait_for_buyers()
+        second.run(for_node(CURRENT.code("Mark the volumes", "touch", "docs/operate/healing.md"), second))
+        wait_until(lambda: "finish_healing" in self.operator.run("flashsale activity --json"))
+        sale.check()
+
+    def test_hangup_is_ignored(self) -> None:
+        sale = self.install(CURRENT)
+        machine = self.machines[0]
+        pid = machine.show("MainPID")
+
+        machine.run(f"systemctl kill --signal=HUP {machine.unit}")
+        sale.wait_for_buyers()
+        self.assertEqual(machine.show("MainPID"), pid)
+        sale.check()
+
+    def test_restarts_end_only_for_an_invalid_configuration(self) -> None:
+        sale = self.install(CURRENT)
+        machine = self.machines[0]
+        address = f"{machine.address}/24 dev host0"
+
+        # Eight restarts take over 15 s.
+        machine.run(f"systemctl stop {machine.unit}; ip address delete {address}; systemctl start {machine.unit}")
+        wait_until(lambda: int(machine.show("NRestarts")) >= 8 or machine.show("ActiveState") == "failed")
+        self.assertNotEqual(machine.show("ActiveState"), "failed")
+        machine.run(f"ip address add {address}")
+        sale.check()
+
+        machine.run(f"echo 'misspelled = true' >>/etc/flashsale/cluster.toml; systemctl restart {machine.unit}")
+        wait_until(lambda: machine.show("ActiveState") == "failed")
+        self.assertEqual([machine.show("ExecMainStatus"), machine.show("NRestarts")], ["2", "0"])
+
+    def install(self, version: Version) -> Sale:
+        def step(part: str) -> str:
+            return version.code("Install a cluster", part, INSTALL_GUIDE)
+
+        (self.operator.home / "cluster.toml").write_text(step("[[node]]"))
+        self.operator.run(step("flashsale certs").replace("flashsale", str(version.binary), 1))
+
+        for machine in self.machines:
+            self.install_package(machine, version, version.code("Install", "apt-get").splitlines()[0])
+            certificate = [f"tls/node-{machine.node}.crt", f"tls/node-{machine.node}.key"]
+            machine.receive(self.operator.home, "cluster.toml", "tokens.env", "tls/ca.crt", *certificate)
+            # Following the log would never end.
+            machine.run(for_node(version.code("systemd", "enable --now"), machine).replace(" -fu ", " -u "))
+
+        wait_until(lambda: self.operator.run(step("export FLASHSALE_URL") + "flashsale cluster status --check"))
+        for machine in self.machines:
+            machine.run(f"sed -i '/^\\[cluster]/a {step('bootstrap = false')}' /etc/flashsale/cluster.toml")
+
+        addresses = [f"{machine.address}:8080" for machine in self.machines]
+        sale = Sale(self.cleanup, self.operator, addresses, self.operator.env["FLASHSALE_SERVICE_TOKEN"])
+        sale.check()
+        return sale
+
+    def install_package(self, machine: Machine, version: Version, command: str) -> None:
+        [package] = version.directory.glob("packages/*.deb")
+        machine.receive(package.parent, package.name, "SHA256SUMS")
+        machine.run(version.code("Install", "sha256sum"))
+        machine.run(command.replace("VERSION", package.name.split("_")[1]))
+
+
+def for_node(commands: str, machine: Machine) -> str:
+    """Puts the machine's node id in place of 1."""
+    return re.sub(r"(?<=[@-])1\b", str(machine.node), commands)
