@@ -17,6 +17,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/readyz": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["get_readiness"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/activity": {
         parameters: {
             query?: never;
@@ -4180,6 +4196,7 @@ export interface components {
          *       "id": "01a2b246-f65e-7001-85ba-8db68b4f09af",
          *       "lines": [],
          *       "order_id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *       "outcome_unknown": false,
          *       "restock": false,
          *       "source": "api",
          *       "status": "pending"
@@ -4263,6 +4280,7 @@ export interface components {
          *           "id": "01a2b246-f65e-7001-85ba-8db68b4f09af",
          *           "lines": [],
          *           "order_id": "01a2b246-ee72-7001-9893-dd1f1ec90792",
+         *           "outcome_unknown": false,
          *           "restock": false,
          *           "source": "api",
          *           "status": "pending"
@@ -5620,6 +5638,19 @@ export interface operations {
             query?: {
                 /** @description The file's version. If it is current, caches keep the file. */
                 v?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    get_readiness: {
+        parameters: {
+            query?: {
+                /** @description Also fail while the node rejoins or replaces another, until it votes in all of its shards. */
+                voting?: boolean;
             };
             header?: never;
             path?: never;
