@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
-use gateway::{BuyerAuth, Config, ForwardedHeader, LimiterConfig, TrustedProxies};
+use gateway::{BuyerAuth, Config, ConnectionConfig, ForwardedHeader, LimiterConfig, TrustedProxies};
 use serde_json::json;
 
 use crate::fake_backend::{Fault, RequestGate};
@@ -19,16 +20,21 @@ const SETTINGS: u8 = 4;
 const PING: u8 = 6;
 const GOAWAY: u8 = 7;
 const WINDOW_UPDATE: u8 = 8;
+const CONTINUATION: u8 = 9;
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
+const PROTOCOL_ERROR: u8 = 1;
 const REFUSED_STREAM: u8 = 7;
 const CANCEL: u8 = 8;
 const ENHANCE_YOUR_CALM: u8 = 11;
+const FRAME_BYTES_MAX: usize = 16 * 1024;
+const QUANTITY: &[u8] = br#"{"quantity":1}"#;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Event {
     Held,
     OtherResponse,
+    EmptyResponse,
     Reset(u8),
     Pong,
     GoAway(u8),
@@ -44,11 +50,12 @@ struct Proxy {
 }
 
 impl Proxy {
-    async fn connect(trusted_network: &str) -> Proxy {
+    async fn connect(trusted_network: &str, connection_config: ConnectionConfig) -> Proxy {
         let networks = vec![trusted_network.parse().expect("a network")];
         let proxies = TrustedProxies::new(networks, ForwardedHeader::default(), &[]);
         let limiter_config = LimiterConfig { proxies, ..LimiterConfig::default() };
-        let fixture = GatewayFixture::new(Config { limiter_config, ..test_config(BuyerAuth::Open) });
+        let fixture =
+            GatewayFixture::new(Config { limiter_config, connection_config, ..test_config(BuyerAuth::Open) });
         fixture.create_product("phone", json!({ "stock": 10_000 })).await;
 
         let server = TestServer::start(&fixture).await;
@@ -60,12 +67,17 @@ impl Proxy {
         proxy
     }
 
+    async fn trusted() -> Proxy {
+        Proxy::connect("127.0.0.0/8", ConnectionConfig::default()).await
+    }
+
     async fn untrusted() -> Proxy {
-        Proxy::connect("192.0.2.0/24").await
+        Proxy::connect("192.0.2.0/24", ConnectionConfig::default()).await
     }
 
     fn queue(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
-        self.unsent.extend([0, 0, u8::try_from(payload.len()).expect("a short frame"), kind, flags]);
+        let [high, low] = u16::try_from(payload.len()).expect("a short frame").to_be_bytes();
+        self.unsent.extend([0, high, low, kind, flags]);
         self.unsent.extend(stream.to_be_bytes());
         self.unsent.extend(payload);
     }
@@ -84,8 +96,25 @@ impl Proxy {
         stream
     }
 
+    /// Queues the head of a `GET` with a `User-Agent`, and returns its stream.
+    fn get(&mut self, path: &[u8], user_agent: &[u8], mut flags: u8) -> u32 {
+        let stream = self.next_stream;
+        self.next_stream += 2;
+
+        // 0x82 is GET, and 15 + 43 is the name `user-agent`.
+        let block = [b"\x82\x86\x04", &*literal(path), b"\x0f\x2b", &literal(user_agent)].concat();
+        let mut fragments = block.chunks(FRAME_BYTES_MAX).peekable();
+        let mut kind = HEADERS;
+        while let Some(fragment) = fragments.next() {
+            let end = if fragments.peek().is_none() { END_HEADERS } else { 0 };
+            self.queue(kind, flags | end, stream, fragment);
+            (kind, flags) = (CONTINUATION, 0);
+        }
+        stream
+    }
+
     fn finish(&mut self, stream: u32) {
-        self.queue(DATA, END_STREAM, stream, br#"{"quantity":1}"#);
+        self.queue(DATA, END_STREAM, stream, QUANTITY);
     }
 
     fn attempt(&mut self) -> u32 {
@@ -116,6 +145,7 @@ impl Proxy {
             let event = match head[3] {
                 DATA if String::from_utf8_lossy(&payload).contains(r#""status":"held""#) => Event::Held,
                 DATA => Event::OtherResponse,
+                HEADERS if head[4] & END_STREAM != 0 => Event::EmptyResponse,
                 RST_STREAM => Event::Reset(payload[3]),
                 PING => Event::Pong,
                 GOAWAY => return vec![(Event::GoAway(payload[7]), 1)],
@@ -126,10 +156,49 @@ impl Proxy {
         counts.into_iter().collect()
     }
 
+    /// Writes the queued frames, and counts the events before the next `wanted` one.
+    async fn exchange_until(&mut self, wanted: Event) -> BTreeMap<Event, usize> {
+        let mut counts = BTreeMap::new();
+        loop {
+            match self.exchange(1).await[0].0 {
+                event if event == wanted => return counts,
+                Event::GoAway(reason) => panic!("the server has closed the connection with error {reason}"),
+                event => *counts.entry(event).or_default() += 1,
+            }
+        }
+    }
+
+    /// Asserts that the connection is open, and that the attempt on `stream` still succeeds.
+    async fn finish_and_stop(mut self, stream: u32) {
+        self.finish(stream);
+        self.exchange_until(Event::Held).await;
+        self.stop().await;
+    }
+
+    async fn assert_aborted(self, reason: &str) {
+        drop(self.connection);
+        let line = format!("flashsale_http_connections_aborted_total{{reason=\"{reason}\"}} 1");
+        self.fixture.wait_for_metric(&line).await;
+        self.server.stop().await;
+    }
+
     async fn stop(self) {
         drop(self.connection);
         assert_eq!(self.server.stop().await.aborted_connections, 0);
     }
+}
+
+/// Encodes a string as HPACK does without compression.
+fn literal(bytes: &[u8]) -> Vec<u8> {
+    let mut encoded = vec![bytes.len().min(127) as u8];
+    if let Some(mut rest) = bytes.len().checked_sub(127) {
+        while rest >= 128 {
+            encoded.push(rest as u8 | 0x80);
+            rest >>= 7;
+        }
+        encoded.push(rest as u8);
+    }
+    [&encoded, bytes].concat()
 }
 
 #[tokio::test]
@@ -161,12 +230,12 @@ async fn flood_of_resets_is_cut_off_although_the_node_keeps_up() {
     assert_eq!(proxy.exchange(1).await, [(Event::GoAway(ENHANCE_YOUR_CALM), 1)]);
 
     assert_eq!(proxy.fixture.stock_counts("phone").await, stock, "no cancelled attempt was submitted");
-    proxy.stop().await;
+    proxy.assert_aborted("flood").await;
 }
 
 #[tokio::test]
 async fn only_a_trusted_proxy_may_start_with_900_streams() {
-    let mut trusted = Proxy::connect("127.0.0.0/8").await;
+    let mut trusted = Proxy::trusted().await;
     let streams = Vec::from_iter((0..900).map(|_| trusted.open()));
     for stream in streams {
         trusted.finish(stream);
@@ -211,5 +280,139 @@ async fn panic_of_one_attempt_leaves_the_connection_open() {
     proxy.attempt();
     proxy.attempt();
     assert_eq!(proxy.exchange(2).await, [(Event::Held, 1), (Event::OtherResponse, 1)]);
+    proxy.stop().await;
+}
+
+#[tokio::test]
+async fn flood_of_resets_leaves_a_proxys_connection_open() {
+    let mut proxy = Proxy::trusted().await;
+    let waiting = proxy.open();
+
+    for _ in 0..30_000 {
+        let stream = proxy.open();
+        proxy.cancel(stream);
+    }
+    proxy.finish_and_stop(waiting).await;
+}
+
+#[tokio::test]
+async fn malformed_urls_close_only_a_strangers_connection() {
+    for path in [&b"/v1/products?search=\""[..], b"/caf\xe9"] {
+        let mut proxy = Proxy::trusted().await;
+        let waiting = proxy.open();
+
+        for _ in 0..11 {
+            for _ in 0..100 {
+                proxy.get(path, b"script", END_STREAM);
+            }
+            assert_eq!(proxy.exchange(100).await, [(Event::Reset(PROTOCOL_ERROR), 100)]);
+        }
+        proxy.finish_and_stop(waiting).await;
+    }
+
+    let mut stranger = Proxy::untrusted().await;
+    for _ in 0..1_100 {
+        stranger.get(b"/?\"", b"script", END_STREAM);
+    }
+    assert_eq!(stranger.exchange(1_100).await, [(Event::GoAway(ENHANCE_YOUR_CALM), 1)]);
+    stranger.assert_aborted("flood").await;
+
+    let mut stranger = Proxy::untrusted().await;
+    stranger.get(b"/caf\xe9", b"script", END_STREAM);
+    assert_eq!(stranger.exchange(1).await, [(Event::GoAway(PROTOCOL_ERROR), 1)]);
+    stranger.assert_aborted("protocol_error").await;
+}
+
+#[tokio::test]
+async fn control_character_in_a_header_leaves_a_proxys_connection_open() {
+    let mut proxy = Proxy::trusted().await;
+    let waiting = proxy.open();
+
+    proxy.get(b"/healthz", b"script\x01", END_STREAM);
+    assert_eq!(proxy.exchange(1).await, [(Event::OtherResponse, 1)]);
+    proxy.finish_and_stop(waiting).await;
+}
+
+#[tokio::test]
+async fn backlog_of_refused_streams_leaves_a_proxys_connection_open() {
+    let mut proxy = Proxy::trusted().await;
+    let admitted = Vec::from_iter((0..1_024).map(|_| proxy.open()));
+
+    for _ in 0..2_100 {
+        proxy.attempt();
+    }
+    proxy.queue(PING, 0, 0, &[0; 8]);
+    assert_eq!(proxy.exchange_until(Event::Pong).await[&Event::Reset(REFUSED_STREAM)], 2_100);
+    proxy.finish_and_stop(admitted[0]).await;
+}
+
+#[tokio::test]
+async fn huge_headers_leave_a_proxys_connection_open() {
+    let mut proxy = Proxy::trusted().await;
+    let waiting = proxy.open();
+
+    // Envoy passes on up to 60 KiB by default.
+    for (bytes, event) in
+        [(15_000, Event::OtherResponse), (17_000, Event::EmptyResponse), (200_000, Event::EmptyResponse)]
+    {
+        proxy.get(b"/healthz", &b"a".repeat(bytes), END_STREAM);
+        assert_eq!(proxy.exchange(1).await, [(event, 1)], "{bytes} bytes");
+    }
+    proxy.finish_and_stop(waiting).await;
+}
+
+#[tokio::test]
+async fn empty_frame_before_each_end_is_accepted() {
+    for mut proxy in [Proxy::trusted().await, Proxy::untrusted().await] {
+        for _ in 0..300 {
+            let stream = proxy.open();
+            proxy.queue(DATA, 0, stream, QUANTITY);
+            proxy.queue(DATA, 0, stream, &[]);
+            proxy.queue(DATA, END_STREAM, stream, &[]);
+            assert_eq!(proxy.exchange(1).await, [(Event::Held, 1)]);
+        }
+        proxy.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn empty_and_tiny_frames_leave_a_proxys_connection_open() {
+    let mut proxy = Proxy::trusted().await;
+    let waiting = proxy.open();
+
+    for _ in 0..300 {
+        let stream = proxy.get(b"/healthz", b"script", 0);
+        proxy.queue(DATA, 0, stream, &[]);
+        proxy.queue(DATA, END_STREAM, stream, &[]);
+        assert_eq!(proxy.exchange(1).await, [(Event::OtherResponse, 1)]);
+    }
+
+    // These bodies arrive after their responses.
+    for _ in 0..50 {
+        let stream = proxy.get(b"/healthz", b"script", 0);
+        proxy.exchange_until(Event::OtherResponse).await;
+        for _ in 0..4_000 {
+            proxy.queue(DATA, 0, stream, b" ");
+        }
+    }
+    proxy.finish_and_stop(waiting).await;
+}
+
+#[tokio::test]
+async fn client_that_holds_up_a_graceful_close_is_disconnected() {
+    let timeout = Duration::from_millis(500);
+    let config = ConnectionConfig {
+        idle_timeout: timeout,
+        stalled_response_timeout: timeout,
+        ..ConnectionConfig::default()
+    };
+    let mut proxy = Proxy::connect("192.0.2.0/24", config).await;
+
+    proxy.attempt();
+    assert_eq!(proxy.exchange(1).await, [(Event::Held, 1)]);
+
+    // The client never acknowledges the ping after `GOAWAY`. The server's own ping would time out after 20 s.
+    let closed = proxy.fixture.wait_for_metric("flashsale_http_connections 0");
+    tokio::time::timeout(Duration::from_secs(15), closed).await.expect("the server closes the connection");
     proxy.stop().await;
 }

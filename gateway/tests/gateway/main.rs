@@ -34,6 +34,7 @@ mod fixture;
 mod gates;
 mod graceful_shutdown;
 mod health_and_metrics;
+mod http2_bodies;
 mod http2_streams;
 mod idempotency;
 mod import_preview;

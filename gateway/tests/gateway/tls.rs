@@ -21,7 +21,6 @@ use tokio::task::JoinHandle;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::draw_proof::{PROOF_PATH, close_and_commit_draw, open_draw};
 use crate::fixture::{GatewayFixture, SERVICE_TOKEN, test_config};
 use crate::raw_http::{HEALTHZ_REQUEST, TestServer, raw_reservation_request, start_default_server};
 use crate::request_dates::{DELAY, assert_dated_by};
@@ -208,62 +207,6 @@ async fn http2_connection_is_not_pinged_within_the_idle_timeout() {
     }
     assert!(started_at.elapsed() >= idle_timeout, "pinged after {:?}", started_at.elapsed());
     drop(stream);
-    gateway.server.stop().await;
-}
-
-#[tokio::test]
-async fn http2_client_that_never_reads_is_disconnected() {
-    let short_timeout = ConnectionConfig {
-        stalled_response_timeout: Duration::from_millis(50),
-        ..ConnectionConfig::default()
-    };
-    let gateway = HttpsGateway::start(short_timeout).await;
-    let stream = gateway.connect(&["h2"]).await.expect("connection succeeds");
-    // A flow-control window of zero prevents the server from sending any of the body.
-    let mut builder = http2::Builder::new(TokioExecutor::new());
-    let handshake = builder.initial_stream_window_size(0).handshake(TokioIo::new(stream)).await;
-    let (mut client, connection) = handshake.expect("HTTP/2 handshake succeeds");
-    let connection = tokio::spawn(connection);
-    let request = Request::get("https://shop/v1/products/phone/stock").body(Full::<Bytes>::default());
-    let response =
-        client.send_request(request.expect("valid request")).await.expect("response headers arrive");
-    assert_eq!(response.status(), 200);
-    let ended = tokio::time::timeout(Duration::from_secs(20), connection).await;
-    // The server aborts the connection, so any result is acceptable.
-    let _result = ended.expect("the server closes the connection").expect("task does not panic");
-    assert_eq!(gateway.server.stop().await.aborted_connections, 0);
-}
-
-#[tokio::test]
-async fn large_http2_download_may_be_slow_but_must_not_stall() {
-    const PROOF_BYTES: usize = 3 << 20;
-    let timeout = Duration::from_millis(400);
-    let config = ConnectionConfig { stalled_response_timeout: timeout, ..ConnectionConfig::default() };
-    let gateway = HttpsGateway::start(config).await;
-    open_draw(&gateway.fixture, &[]).await;
-    close_and_commit_draw(&gateway.fixture);
-    gateway.fixture.backend.set_draw_proof(vec![b' '; PROOF_BYTES].into());
-    let stream = gateway.connect(&["h2"]).await.expect("connection succeeds");
-    let mut builder = http2::Builder::new(TokioExecutor::new());
-    let handshake = builder.initial_stream_window_size(64 << 10).handshake(TokioIo::new(stream)).await;
-    let (mut client, connection): (Http2Client, _) = handshake.expect("HTTP/2 handshake succeeds");
-    let connection = tokio::spawn(connection);
-    let request =
-        || Request::get(format!("https://shop{PROOF_PATH}")).body(Full::default()).expect("valid request");
-
-    let mut body = client.send_request(request()).await.expect("response headers arrive").into_body();
-    let (started_at, mut received) = (tokio::time::Instant::now(), 0);
-    while let Some(frame) = body.frame().await {
-        received += frame.expect("the download is not cut off").into_data().expect("data").len();
-        // Pace the reads so that the whole download takes three times as long as the timeout.
-        tokio::time::sleep_until(started_at + (3 * timeout).mul_f64(received as f64 / PROOF_BYTES as f64))
-            .await;
-    }
-    assert_eq!(received, PROOF_BYTES);
-
-    let _unread = client.send_request(request()).await.expect("response headers arrive");
-    let ended = tokio::time::timeout(Duration::from_secs(20), connection).await;
-    let _result = ended.expect("the server closes the connection").expect("task does not panic");
     gateway.server.stop().await;
 }
 
@@ -480,26 +423,4 @@ async fn cleartext_protocol_is_recognized_wherever_its_first_bytes_are_split() {
     // Without its first part, this request would have no method, and get 400.
     assert_eq!(&response_to(("PRI", " /healthz HTTP/1.1\r\nhost: shop\r\n\r\n")).await, b"HTTP/1.1 405");
     server.stop().await;
-}
-
-#[tokio::test]
-async fn requests_end_when_the_server_drops_their_http2_connection() {
-    let short_timeout = ConnectionConfig {
-        stalled_response_timeout: Duration::from_millis(50),
-        ..ConnectionConfig::default()
-    };
-    let gateway = HttpsGateway::start(short_timeout).await;
-    let stream = gateway.connect(&["h2"]).await.expect("connection succeeds");
-    let mut builder = http2::Builder::new(TokioExecutor::new());
-    let handshake = builder.initial_stream_window_size(0).handshake(TokioIo::new(stream)).await;
-    let (mut client, connection): (Http2Client, _) = handshake.expect("HTTP/2 handshake succeeds");
-    tokio::spawn(connection);
-    let get =
-        |path| Request::get(format!("https://shop{path}")).body(Full::default()).expect("valid request");
-    let _events = client.send_request(get("/v1/products/phone/stock/stream")).await.expect("a response");
-    gateway.fixture.assert_metric("flashsale_streams_open{stream=\"stock\"} 1").await;
-
-    let _unread = client.send_request(get("/v1/products/phone/stock")).await.expect("a response");
-    gateway.fixture.wait_for_metric("flashsale_streams_open{stream=\"stock\"} 0").await;
-    gateway.server.stop().await;
 }

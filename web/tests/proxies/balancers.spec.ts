@@ -4,6 +4,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import http from "node:http";
+import http2 from "node:http2";
 import { text } from "node:stream/consumers";
 import { expect, test } from "@playwright/test";
 import { Cluster } from "../cluster";
@@ -87,6 +88,26 @@ test.describe("Envoy", () => {
             const forged = { localAddress: "127.0.2.99", headers: { "X-Forwarded-For": "192.0.2.1" } };
             const check = JSON.parse(await text(await send(`${url}/v1/client-address`, forged)));
             expect(check).toMatchObject({ address: "127.0.2.99", source: "header" });
+        });
+
+    for (const [name, headers] of Object.entries({
+        "a raw quotation mark": { ":path": `/v1/products?search="` },
+        // Envoy refuses this only from a client that speaks HTTP/1.1.
+        "a URL that is not UTF-8": { ":path": "/caf\xe9" },
+    }))
+        test(`1,100 requests with ${name} end no other visitor's stream`, async () => {
+            const url = await startEnvoy(servers, values, "http2_protocol_options");
+            const stream = await send(`${url}/v1/products/shoe/stock/stream`, { localAddress: "127.0.1.1" });
+
+            const script = http2.connect(url);
+            for (let count = 0; count < 1100; count++) {
+                const [response] = await once(script.request(headers).resume(), "response");
+                expect([502, 503]).toContain(response[":status"]);
+            }
+            script.close();
+
+            expect(await hold(url, { localAddress: "127.0.2.1" })).toBe(201);
+            await readUntil(stream.on("error", String), `"available":999`);
         });
 
     test("without the policy, streams leave no room for a hold", async () => {
