@@ -335,6 +335,23 @@ test("a buyer returns to their order after the last unit has sold", async () => 
     expect(servers.siteRequests).toContain("/order");
 });
 
+test("a prefetch takes no slot and ends no pass", async () => {
+    const gate = resetDrop("--max-active=5", "--exit=/thanks");
+    const prefetch: Options = { headers: { "Sec-Purpose": "prefetch" } };
+    const refusal = { status: 429, headers: { "cache-control": "no-store" } };
+    const buyer = new Visitor(gate);
+    await expect.poll(() => statusOf(gate).slots).toBe(5);
+
+    expect(await buyer.send("/_flashsale/wait", prefetch)).toMatchObject(refusal);
+    expect(buyer.cookie).toBe("");
+
+    await buyer.enter("/");
+    expect(await buyer.status("/shoes", prefetch)).toBe(200);
+    expect(await buyer.send("/thanks", prefetch)).toMatchObject(refusal);
+    expect(servers.siteRequests).not.toContain("/thanks");
+    expect(await buyer.status("/thanks")).toBe(200);
+});
+
 test("a WebSocket needs a pass", async ({ page }) => {
     const origin = gates.shop.origins[0]!;
     setGate(gates.shop, "--guest-requests-per-minute=0");
