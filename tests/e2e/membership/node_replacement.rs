@@ -3,7 +3,10 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::{AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until};
+use cluster::{
+    ApiRequest, AvailabilityProbe, BuyerLoad, Cluster, ClusterSettings, LoadProfile, Product, wait_until,
+};
+use serde_json::json;
 
 use crate::e2e::membership::replacement_steps::{
     fetch_shard_roles, replace_command_args, replace_node, start_replacement_node,
@@ -61,6 +64,33 @@ async fn lost_node_is_replaced_and_new_node_votes() {
         "the status should show node 4's HTTP address: {status}"
     );
     load.stop_and_check(&cluster).await;
+}
+
+#[tokio::test]
+async fn new_node_serves_before_it_passes_the_voting_probe() {
+    let mut cluster = Cluster::start(settings_with_spare_node()).await;
+    start_replacement_node(&mut cluster, 3, 4).await;
+    let probe = async |node| cluster.api.client.send(node, &ApiRequest::get("/readyz?voting=true")).await;
+
+    // The shard that node 3 leads needs one step more than the others, so the replacement stays unfinished.
+    wait_until("node 3 leads a shard", TIMEOUT, async || cluster.api.leaders(1).await.contains(&Some(3)))
+        .await;
+    let step = ApiRequest::new(reqwest::Method::PUT, "/v1/cluster/nodes/3/replacement")
+        .with_admin_token()
+        .body(json!({ "new": 4, "peer": cluster.ports.peer_address(4).to_string() }));
+    wait_until("node 3 hands over a shard", TIMEOUT, async || {
+        cluster.api.call(1, &step).await.body["shards"].to_string().contains("handing_over")
+    })
+    .await;
+    wait_until("node 4 serves", TIMEOUT, || cluster.api.is_ready(4)).await;
+
+    let refusal = probe(4).await.expect("an answer");
+    assert!(refusal.status == 503 && refusal.str_field("detail").contains("does not vote"), "{refusal:?}");
+    assert_eq!(probe(1).await.expect("an answer").status, 200);
+
+    replace_node(&cluster, &[1, 2], 3, 4).await;
+    wait_until("node 4 votes", TIMEOUT, async || probe(4).await.is_ok_and(|answer| answer.status == 200))
+        .await;
 }
 
 #[tokio::test]

@@ -453,3 +453,53 @@ fn operator_retires_no_directory_that_is_connected_or_was_just_admitted() {
     cluster.start_rejoin(2, &heal(Cure::Rejoin, 2)).expect("the admission was lost");
     assert!(cluster.layout.healing.rejoin(2).is_retiring);
 }
+
+impl Cluster {
+    /// Returns the nodes for whose vote a shard waits.
+    fn awaited_voters(&self) -> Vec<NodeId> {
+        let is_awaited = |&node: &NodeId| {
+            let mut shards = (0..).map(engine::ShardId).zip(&self.cluster_report.shard_memberships);
+            shards.any(|(shard, members)| {
+                let voters = members.all_voters();
+                !voters.contains(&node) && self.layout.awaits_vote(node, shard, &voters)
+            })
+        };
+        (1..=9).filter(is_awaited).collect()
+    }
+
+    fn remove_voter(&mut self, node: NodeId) {
+        for members in &mut self.cluster_report.shard_memberships {
+            *members = members_with_voters(&(&members.all_voters() - &[node].into()));
+        }
+    }
+}
+
+#[test]
+fn shards_await_the_vote_of_a_node_that_rejoins() {
+    for request in [heal(Cure::Rejoin, 2), ClusterChange::Rejoin { node: 2 }] {
+        let mut cluster = Cluster::of_members(4);
+        cluster.stop_node(2);
+        cluster.start_rejoin(2, &request).expect("the others have a quorum");
+        cluster.remove_voter(2);
+        cluster.layout.healing.rejoins.get_mut(&2).expect("recorded").is_retiring = false;
+        assert_eq!(cluster.awaited_voters(), [2]);
+
+        cluster.move_shards();
+        assert_eq!(cluster.awaited_voters(), [0; 0]);
+    }
+}
+
+#[test]
+fn shards_await_no_vote_during_growth_or_an_evacuation() {
+    for (node_count, replica_count) in [(1, 1), (3, 3)] {
+        let mut cluster = Cluster::new(node_count, replica_count);
+        cluster.start_change(&add_nodes_request(&[4, 5], Some(3)));
+        assert_eq!(cluster.awaited_voters(), [0; 0]);
+    }
+
+    let mut cluster = Cluster::of_members(4);
+    cluster.stop_node(2);
+    cluster.start_change(&heal(Cure::Evacuate, 2));
+    cluster.remove_voter(2);
+    assert_eq!(cluster.awaited_voters(), [0; 0], "every remaining node takes over a replica");
+}
