@@ -399,6 +399,20 @@ async fn empty_and_tiny_frames_leave_a_proxys_connection_open() {
 }
 
 #[tokio::test]
+async fn body_may_arrive_byte_by_byte() {
+    let mut proxy = Proxy::trusted().await;
+    let stream = proxy.open();
+
+    for byte in b" ".repeat(3_000).iter().chain(QUANTITY) {
+        proxy.queue(DATA, 0, stream, &[*byte]);
+    }
+    proxy.queue(DATA, END_STREAM, stream, &[]);
+
+    assert_eq!(proxy.exchange(1).await, [(Event::Held, 1)]);
+    proxy.stop().await;
+}
+
+#[tokio::test]
 async fn client_that_holds_up_a_graceful_close_is_disconnected() {
     let timeout = Duration::from_millis(500);
     let config = ConnectionConfig {

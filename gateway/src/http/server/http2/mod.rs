@@ -154,7 +154,7 @@ fn builder(config: &ConnectionConfig, is_trusted: bool) -> Builder {
         streams_max = TRUSTED_STREAMS_MAX;
         header_bytes_max = header_bytes_max.max(TRUSTED_HEADER_BYTES_MAX);
         // The first counts malformed and refused requests for the connection's whole life. The second counts small
-        // frames of bodies, and never forgets those that arrive after their response.
+        // frames of bodies, and never forgets those that arrive after their response. `ProxyInput` leaves few of them.
         builder.max_local_error_reset_streams(None).data_frame_budget(usize::MAX);
     }
 

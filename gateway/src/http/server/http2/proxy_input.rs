@@ -1,11 +1,12 @@
 //! Repairs the frames of a trusted proxy, before h2 reads them.
 //!
-//! h2 has two more reasons to close a connection that a single visitor can supply, and no setting for either:
+//! h2 has two more reasons to close a connection that a single visitor can supply, and no safe setting for either:
 //!
-//! - It allows 100 empty `DATA` frames in a connection's life. Google's load balancer sends one for each request, which
-//!   h2 excuses only after other data, and not if the request has already been answered.
+//! - It allows few empty or small `DATA` frames, because each unread one takes hundreds of bytes. Google's load balancer
+//!   sends an empty one for each request, and proxies pass on a body that arrives byte by byte. Such frames are merged.
 //! - It takes a byte that it does not allow in a header for a fault of the header compression; see [`header_block`].
 
+use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -23,12 +24,15 @@ const PAYLOAD_BYTES_MAX: usize = 16 * 1024;
 /// More than h2 accepts.
 const FRAMES_PER_BLOCK_MAX: usize = 32;
 const READ_BYTES: usize = 16 * 1024;
+/// Less data waits for the next frame of its stream. No route acts on a part of a body.
+const DATA_BYTES_MIN: usize = 1_024;
+/// More than a proxy may have open. A stream that this node has reset gets no further frame, and so stays until then.
+const WAITING_STREAMS_MAX: usize = 2_048;
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
 const CONTINUATION: u8 = 9;
-/// A receiver must ignore a frame of an unknown type.
-const UNKNOWN: u8 = 0xff;
 
 const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
@@ -38,13 +42,21 @@ const PRIORITY_BYTES: usize = 5;
 
 pub(super) struct ProxyInput {
     stream: Box<dyn Stream>,
-    buffer: Vec<u8>,
-    /// h2 has read this much of `buffer`.
+    /// The start of a frame or a header block.
+    input: Vec<u8>,
+    output: Output,
+    /// h2 has read this much of the output.
     read_len: usize,
-    /// h2 may read this much. It is beyond the end of `buffer` only until the preface has arrived.
-    checked_len: usize,
+    has_preface: bool,
     /// Whether the proxy has broken the protocol. h2 then gets everything, and closes the connection.
     is_broken: bool,
+}
+
+#[derive(Default)]
+struct Output {
+    bytes: Vec<u8>,
+    /// The data of each stream that is too little for a frame.
+    waiting_data: BTreeMap<[u8; 4], Vec<u8>>,
 }
 
 /// Why a frame cannot be checked.
@@ -62,46 +74,111 @@ struct Frame<'b> {
 
 impl ProxyInput {
     pub(super) fn new(stream: Box<dyn Stream>) -> ProxyInput {
-        ProxyInput { stream, buffer: Vec::new(), read_len: 0, checked_len: PREFACE_BYTES, is_broken: false }
+        ProxyInput {
+            stream,
+            input: Vec::new(),
+            output: Output::default(),
+            read_len: 0,
+            has_preface: false,
+            is_broken: false,
+        }
     }
 
-    fn check_frames(&mut self) {
+    fn pass_input(&mut self) {
+        let mut rest = &self.input[..];
+        if !self.has_preface {
+            let Some(preface) = rest.split_off(..PREFACE_BYTES) else { return };
+            self.output.bytes.extend(preface);
+            self.has_preface = true;
+        }
+
         while !self.is_broken {
-            match self.check_frame() {
-                Ok(len) => self.checked_len += len,
-                Err(Stop::Incomplete) => return,
+            match self.output.pass_frame(rest) {
+                Ok(after_frame) => rest = after_frame,
+                Err(Stop::Incomplete) => break,
                 Err(Stop::Broken) => self.is_broken = true,
             }
         }
-        self.checked_len = self.buffer.len();
-    }
-
-    /// Checks the next frame, or all frames of a header block. Returns their length after any repair.
-    fn check_frame(&mut self) -> Result<usize, Stop> {
-        let start = self.checked_len;
-        let input = self.buffer.get(start..).ok_or(Stop::Incomplete)?;
-        let mut rest = input;
-        let frame = Frame::take(&mut rest)?;
-
-        if frame.kind != HEADERS {
-            let len = input.len() - rest.len();
-            if frame.kind == DATA && frame.flags == 0 && frame.payload.is_empty() {
-                self.buffer[start + 3] = UNKNOWN;
-            }
-            return Ok(len);
+        if self.is_broken {
+            self.output.bytes.extend(std::mem::take(&mut rest));
         }
 
-        let fragment = frame.header_fragment().ok_or(Stop::Broken)?;
-        let repaired = match frame.flags & END_HEADERS {
-            0 => header_block::repair(&join_continuations(fragment, frame.stream_id, &mut rest)?),
-            _ => header_block::repair(fragment),
-        };
-        let len = input.len() - rest.len();
-        let Some(block) = repaired else { return Ok(len) };
+        self.input.drain(..self.input.len() - rest.len());
+    }
+}
 
-        let frames = frame.with_header_block(&block);
-        self.buffer.splice(start..start + len, frames.iter().copied());
-        Ok(frames.len())
+impl Output {
+    /// Passes on the first frame of `input`, or all frames of a header block, and returns what follows.
+    fn pass_frame<'b>(&mut self, input: &'b [u8]) -> Result<&'b [u8], Stop> {
+        let mut rest = input;
+        let frame = Frame::take(&mut rest)?;
+        if frame.kind == DATA && frame.flags == 0 && frame.payload.len() < DATA_BYTES_MIN {
+            self.hold_back(&frame);
+            return Ok(rest);
+        }
+
+        let mut repaired = None;
+        if frame.kind == HEADERS {
+            let fragment = frame.header_fragment().ok_or(Stop::Broken)?;
+            repaired = match frame.flags & END_HEADERS {
+                0 => header_block::repair(&join_continuations(fragment, frame.stream_id, &mut rest)?),
+                _ => header_block::repair(fragment),
+            };
+        }
+
+        // Even after a reset, h2 must see the data, to return its room in the connection's window.
+        if matches!(frame.kind, DATA | HEADERS | RST_STREAM) {
+            self.release(frame.stream_id);
+        }
+        match repaired {
+            Some(block) => self.put_header_block(&frame, &block),
+            None => self.bytes.extend(&input[..input.len() - rest.len()]),
+        }
+        Ok(rest)
+    }
+
+    fn hold_back(&mut self, frame: &Frame<'_>) {
+        if frame.payload.is_empty() {
+            return;
+        }
+
+        let data = self.waiting_data.entry(frame.stream_id).or_default();
+        data.extend(frame.payload);
+        if data.len() >= DATA_BYTES_MIN {
+            self.release(frame.stream_id);
+        } else if self.waiting_data.len() > WAITING_STREAMS_MAX {
+            let oldest = *self.waiting_data.keys().next().expect("it is not empty");
+            self.release(oldest);
+        }
+    }
+
+    fn release(&mut self, stream_id: [u8; 4]) {
+        if let Some(payload) = self.waiting_data.remove(&stream_id) {
+            self.put(&Frame { kind: DATA, flags: 0, stream_id, payload: &payload });
+        }
+    }
+
+    /// Appends the frames that replace a `HEADERS` frame and its continuations.
+    fn put_header_block(&mut self, headers: &Frame<'_>, block: &[u8]) {
+        assert!(!block.is_empty(), "a repaired block has a header");
+        let mut fragments = block.chunks(PAYLOAD_BYTES_MAX).peekable();
+        let (mut kind, mut flags) = (HEADERS, headers.flags & END_STREAM);
+
+        while let Some(payload) = fragments.next() {
+            if fragments.peek().is_none() {
+                flags |= END_HEADERS;
+            }
+            self.put(&Frame { kind, flags, stream_id: headers.stream_id, payload });
+            (kind, flags) = (CONTINUATION, 0);
+        }
+    }
+
+    fn put(&mut self, frame: &Frame<'_>) {
+        debug_assert!(frame.payload.len() <= PAYLOAD_BYTES_MAX, "h2 would close the connection");
+        self.bytes.extend(&frame.payload.len().to_be_bytes()[size_of::<usize>() - 3..]);
+        self.bytes.extend([frame.kind, frame.flags]);
+        self.bytes.extend(frame.stream_id);
+        self.bytes.extend(frame.payload);
     }
 }
 
@@ -128,26 +205,6 @@ impl<'b> Frame<'b> {
         }
         if self.flags & PRIORITY == 0 { Some(fragment) } else { fragment.get(PRIORITY_BYTES..) }
     }
-
-    /// Encodes the frames that replace this `HEADERS` frame and its continuations.
-    fn with_header_block(&self, block: &[u8]) -> Vec<u8> {
-        assert!(!block.is_empty(), "a repaired block has a header");
-        let mut frames = Vec::new();
-        let mut fragments = block.chunks(PAYLOAD_BYTES_MAX).peekable();
-        let (mut kind, mut flags) = (HEADERS, self.flags & END_STREAM);
-
-        while let Some(fragment) = fragments.next() {
-            if fragments.peek().is_none() {
-                flags |= END_HEADERS;
-            }
-            frames.extend(&fragment.len().to_be_bytes()[size_of::<usize>() - 3..]);
-            frames.extend([kind, flags]);
-            frames.extend(self.stream_id);
-            frames.extend(fragment);
-            (kind, flags) = (CONTINUATION, 0);
-        }
-        frames
-    }
 }
 
 fn join_continuations(first: &[u8], stream_id: [u8; 4], input: &mut &[u8]) -> Result<Vec<u8>, Stop> {
@@ -173,23 +230,24 @@ impl AsyncRead for ProxyInput {
         output: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        while this.read_len == this.checked_len.min(this.buffer.len()) {
-            this.buffer.drain(..this.read_len);
-            this.checked_len -= std::mem::take(&mut this.read_len);
+        while this.read_len == this.output.bytes.len() {
+            this.read_len = 0;
+            this.output.bytes.clear();
 
-            // A large header block must not enlarge the buffer for good.
-            if this.buffer.is_empty() {
-                this.buffer.shrink_to(2 * READ_BYTES);
+            // A large header block must not enlarge the buffers for good.
+            if this.input.is_empty() {
+                this.input.shrink_to(2 * READ_BYTES);
+                this.output.bytes.shrink_to(2 * READ_BYTES);
             }
-            this.buffer.reserve(READ_BYTES);
-            if ready!(poll_read_buf(Pin::new(&mut this.stream), context, &mut this.buffer))? == 0 {
+            this.input.reserve(READ_BYTES);
+            if ready!(poll_read_buf(Pin::new(&mut this.stream), context, &mut this.input))? == 0 {
                 return Poll::Ready(Ok(()));
             }
-            this.check_frames();
+            this.pass_input();
         }
 
-        let end = this.checked_len.min(this.buffer.len()).min(this.read_len + output.remaining());
-        output.put_slice(&this.buffer[this.read_len..end]);
+        let end = this.output.bytes.len().min(this.read_len + output.remaining());
+        output.put_slice(&this.output.bytes[this.read_len..end]);
         this.read_len = end;
         Poll::Ready(Ok(()))
     }
@@ -251,15 +309,39 @@ mod tests {
             frame(CONTINUATION, END_HEADERS, b"\xe9a"),
             harmless.concat(),
         ];
-        let expected = [
-            frame(UNKNOWN, 0, b""),
-            frame(HEADERS, END_STREAM | END_HEADERS, b"\x04\x03/\x7fa"),
-            harmless.concat(),
-        ];
+        let expected = [frame(HEADERS, END_STREAM | END_HEADERS, b"\x04\x03/\x7fa"), harmless.concat()];
 
         for piece_len in 1..100 {
             assert_eq!(pass(&sent.concat(), piece_len), expected.concat(), "pieces of {piece_len}");
         }
+    }
+
+    fn data_of(stream: u32, payload: &[u8]) -> Vec<u8> {
+        let mut frame = frame(DATA, 0, payload);
+        frame[5..HEAD_BYTES].copy_from_slice(&stream.to_be_bytes());
+        frame
+    }
+
+    #[test]
+    fn small_frames_are_merged_by_stream() {
+        let interleaved = [data_of(1, b"a"), data_of(3, b"b")].concat().repeat(DATA_BYTES_MIN + 2);
+        let merged =
+            [data_of(1, &[b'a'; DATA_BYTES_MIN]), data_of(3, &[b'b'; DATA_BYTES_MIN]), data_of(1, b"aa")];
+
+        for end in [
+            frame(DATA, END_STREAM, b"z"),
+            frame(RST_STREAM, 0, &[0; 4]),
+            frame(HEADERS, END_HEADERS, b"\x90"),
+        ] {
+            assert_eq!(pass(&[&interleaved, &end[..]].concat(), 1 << 10), [merged.concat(), end].concat());
+        }
+    }
+
+    #[test]
+    fn data_of_abandoned_streams_is_not_kept() {
+        let frames =
+            Vec::from_iter((0..WAITING_STREAMS_MAX as u32 + 2).map(|number| data_of(2 * number + 1, b"a")));
+        assert_eq!(pass(&frames.concat(), 1 << 10), frames[..2].concat());
     }
 
     #[test]
