@@ -53,7 +53,8 @@ class KubernetesTest(unittest.TestCase):
         # The data stays readable for the older image while a node still runs it.
         self.operator.check_out(CURRENT)
         self.operator.run(upgrade)
-        self.operator.run("flashsale cluster can-stop 1 --strict --within 2m; kubectl delete pod flashsale-1")
+        self.operator.run("flashsale cluster can-stop 1 --strict --within 2m")
+        self.delete_pods("flashsale-1")
         self.wait_until_ready(PODS)
         self.assertEqual(self.versions(), [CURRENT.number, PREVIOUS.number, PREVIOUS.number])
 
@@ -178,7 +179,16 @@ class KubernetesTest(unittest.TestCase):
     def take_down(self, *pods: str) -> None:
         """Stops the pods until the host is uncordoned."""
         self.kubernetes.kubectl("cordon", NODE)
-        self.kubernetes.kubectl("delete", "pod", "--now", *pods)
+        self.delete_pods("--now", *pods)
+
+    def delete_pods(self, *arguments: str) -> None:
+        """kubectl's own wait can take a pod's successor for the pod, and then never ends."""
+
+        def have_stopped() -> bool:
+            return not any("deletionTimestamp" in pod["metadata"] for pod in self.kubernetes.get("pods")["items"])
+
+        self.kubernetes.kubectl("delete", "pod", "--wait=false", *arguments)
+        wait_until(have_stopped)
 
     def evict(self, pod: str) -> str:
         """Asks as a drain or an autoscaler does."""
