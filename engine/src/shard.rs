@@ -17,6 +17,7 @@ pub mod line_refunds;
 mod lines;
 mod operators;
 mod outbox;
+mod past_refusals;
 mod prefetch;
 mod quotas;
 mod records;
@@ -36,6 +37,7 @@ use std::collections::BTreeMap;
 pub use access::DrawSnapshot;
 pub use attempt_check::AttemptCheck;
 pub use commands::claims::{Availability, LimitClaim, UncommittedStockClaim};
+use past_refusals::ChangeTimes;
 pub use prefetch::PREFETCH_LOOKUP_COUNT;
 
 use crate::state::access::access_codes::AccessCodes;
@@ -125,6 +127,8 @@ pub struct Shard {
     pub(crate) staff_tokens: StaffTokens,
     pub(crate) storefront: Storefront,
     pub(crate) stats: StatsByProduct,
+    /// Not replicated.
+    pub(crate) change_times: ChangeTimes,
     /// The sum of the hashes of all stored objects, used in the state hash. When a product changes, its hash
     /// is updated only at the end of the batch.
     pub(crate) digest: DigestSum,
@@ -170,6 +174,7 @@ impl Shard {
             staff_tokens: StaffTokens::default(),
             storefront: Storefront::default(),
             stats: StatsByProduct::default(),
+            change_times: ChangeTimes::default(),
             digest: DigestSum::default(),
         }
     }

@@ -164,6 +164,10 @@ impl Shard {
     /// Returns the use that a reservation or an order took, because it was not paid.
     pub(crate) fn return_code_use(&mut self, code_use: Option<CodeUse>) {
         if let Some(code_use) = code_use {
+            let code = self.codes.code(&code_use.hash).zip(self.codes.set(code_use.set));
+            if code.is_some_and(|(code, set)| set.terms.max_uses.is_some_and(|max| code.use_count >= max)) {
+                self.change_times.note_used_up_code(&code_use.hash);
+            }
             self.codes.count_use(code_use, -1, &mut self.digest);
         }
     }

@@ -31,6 +31,7 @@ impl Shard {
         let mut ctx = ApplyContext::new(self, events);
         ctx.fire_due_timers(timers_max);
         if ctx.shard.recovery.is_resuming {
+            ctx.shard.change_times.note_everything();
             recovery::continue_resume(&mut ctx);
         }
 
@@ -213,6 +214,7 @@ impl ApplyContext<'_> {
 
     fn open_and_close_sales(&mut self, due_at: UnixMillis) {
         while let Some(product) = self.shard.products.pop_sale_timer(due_at) {
+            self.shard.change_times.note_everything();
             self.shard.products.mark_changed_mut(product);
             self.emit_product_event(product);
         }

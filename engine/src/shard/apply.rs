@@ -119,6 +119,10 @@ impl Shard {
             self.update_quota_rooms();
         }
 
+        if proposal.command.may_help_any_attempt() {
+            self.change_times.note_everything();
+        }
+
         let is_key_reused = recorded_result.is_some();
         let mut ctx = ApplyContext {
             idempotency_key: proposal.key_fingerprint,

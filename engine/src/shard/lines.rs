@@ -61,6 +61,7 @@ impl Shard {
     }
 
     pub(crate) fn remove_buyer_units(&mut self, buyer: StorageSlot, lines: &[(StorageSlot, u32)]) {
+        self.change_times.note_buyer(self.buyers.hash(buyer));
         for &(product, units) in lines {
             self.buyers.remove_units(buyer, self.purchase_limit_key(product), units);
         }
@@ -85,6 +86,9 @@ impl ApplyContext<'_> {
 
         let shard = &mut *self.shard;
         for &(product, units) in lines {
+            if to == StockCounter::Available {
+                shard.note_room(product, u64::MAX);
+            }
             shard.products.move_units(product, from, to, units)?;
             if shard.products.at(product).quota_room.is_some() {
                 shard.quotas.move_units((product, units), from, to, &mut shard.products);

@@ -278,6 +278,9 @@ impl Shard {
             self.idempotency.remove_result(record.subject);
         }
         if record.owner != NO_SLOT {
+            if self.check_buyer_idempotency_key_limit(true, Some(record.owner)).is_err() {
+                self.change_times.note_buyer(self.buyers.hash(record.owner));
+            }
             self.buyers.remove_idempotency_ref(record.owner);
         }
     }

@@ -18,6 +18,7 @@ mod mass_expiry;
 mod model;
 mod order_search;
 mod outbox;
+mod past_refusals;
 mod property;
 mod sample_access;
 mod sample_shards;

@@ -26,7 +26,7 @@ pub use views::DrawSnapshot;
 
 use super::Shard;
 use super::context::ApplyContext;
-use crate::containers::{NO_SLOT, StorageSlot};
+use crate::containers::{NO_SLOT, StorageSlot, hashing};
 use crate::state::access::access_list::{AccessEntry, AccessKind, AccessList, DrawRecord, QueueRecord};
 use crate::state::access::access_store::{Access, ListSchedule, ProductGroupLists, StockSupply};
 use crate::state::access::admitted_filter::AdmittedFilter;
@@ -343,16 +343,39 @@ impl Shard {
     }
 
     pub(crate) fn add_entry(&mut self, entry: AccessEntry) -> StorageSlot {
-        self.access.add_entry(&self.hash_key.unwrap_or_default(), entry, &mut self.digest)
+        let slot = self.access.add_entry(&self.hash_key.unwrap_or_default(), entry, &mut self.digest);
+        self.note_if_admitted(slot);
+        slot
     }
 
     fn change_entry(&mut self, slot: StorageSlot, change: impl FnOnce(&mut AccessEntry)) {
+        self.note_if_waitlisted(slot);
         self.access.change_entry(slot, &mut self.digest, change);
+        self.note_if_admitted(slot);
     }
 
     fn remove_entry(&mut self, slot: StorageSlot) -> AccessEntry {
+        self.note_if_waitlisted(slot);
         self.release_admission_slot(slot);
         self.access.remove_entry(&self.hash_key.unwrap_or_default(), slot, &mut self.digest)
+    }
+
+    fn note_if_admitted(&mut self, slot: StorageSlot) {
+        let entry = self.access.entry(slot);
+        if entry.status == EntryStatus::Admitted && entry.product != NO_SLOT {
+            self.change_times
+                .note_buyer(hashing::hash_text(&self.hash_key.unwrap_or_default(), &entry.buyer));
+        }
+    }
+
+    /// While the entry waited, all free units may have been owed to its waitlist.
+    fn note_if_waitlisted(&mut self, slot: StorageSlot) {
+        let entry = self.access.entry(slot);
+        if entry.status == EntryStatus::Waiting
+            && matches!(self.access.list(entry.list).kind, AccessKind::Waitlist)
+        {
+            self.note_room(entry.product, 0);
+        }
     }
 
     /// Gives an entry its final status. The entry is kept for a day, so that the buyer can read that status.

@@ -69,7 +69,7 @@ impl Shard {
     }
 
     /// Counts the waiting entries on all waitlists of the product group. Skips products whose sale has ended.
-    pub(super) fn waitlisted_count(&self, product: StorageSlot) -> u64 {
+    pub(in crate::shard) fn waitlisted_count(&self, product: StorageSlot) -> u64 {
         let lists = self.waitlists_of_group(product).into_iter();
         let still_on_sale = lists.filter(|&id| self.sale_ended_at(self.access.list(id).product).is_none());
         still_on_sale.map(|id| u64::from(self.access.index(id).waiting.len())).sum()

@@ -190,7 +190,9 @@ fn claim_line(
 
     let mut room = checks::free_room(shard, product);
     let record = shard.products.at(product);
-    for (claim, (_, quota)) in quota_claims(shard, product, units).zip(shard.quotas.of_product(product)) {
+    for (claim, (_, quota)) in
+        quota_claims(&shard.quotas, product, units).zip(shard.quotas.of_product(product))
+    {
         #[cfg(feature = "injected-bugs")]
         if crate::injected_bugs::is_active(crate::injected_bugs::Bug::QuotaPerLine) {
             continue;

@@ -4,6 +4,7 @@ use smallvec::SmallVec;
 
 use crate::containers::{StorageSlot, hashing};
 use crate::shard::Shard;
+use crate::state::products::quotas::Quotas;
 use crate::types::quota::QuotaRoom;
 
 impl Shard {
@@ -75,8 +76,8 @@ pub(super) fn add_claim(claims: &mut Claims, claim: LimitClaim) -> u32 {
     units
 }
 
-pub(super) fn quota_claims(
-    shard: &Shard,
+pub(in crate::shard) fn quota_claims(
+    quotas: &Quotas,
     product: StorageSlot,
     units: u32,
 ) -> impl Iterator<Item = LimitClaim> {
@@ -85,7 +86,11 @@ pub(super) fn quota_claims(
         units,
         room: room.available,
     };
-    shard.quotas.of_product(product).map(claim)
+    quotas.of_product(product).map(claim)
+}
+
+pub(in crate::shard) fn product_hash(product: StorageSlot) -> u64 {
+    hash_of(1, product)
 }
 
 fn hash_of(kind: u64, number: u32) -> u64 {
@@ -101,7 +106,7 @@ impl UncommittedStockClaim {
         group: Option<u32>,
         buyer_hash: u64,
     ) -> UncommittedStockClaim {
-        let product_hash = hash_of(1, product);
+        let product_hash = product_hash(product);
         UncommittedStockClaim {
             units,
             product_hash,

@@ -102,7 +102,7 @@ pub(in crate::shard) fn check_reservable(
     let group = group_allowance.map(|_| shard.purchase_limit_key(product).group);
     let mut claim = UncommittedStockClaim::new(quantity, product, group, buyer.hash);
     if quota_room.is_some() {
-        claim.more = quota_claims(shard, product, quantity).collect();
+        claim.more = quota_claims(&shard.quotas, product, quantity).collect();
     }
     Ok(Availability { available: stock.available, allowance, group_allowance, claim })
 }

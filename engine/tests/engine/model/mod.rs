@@ -39,6 +39,7 @@ mod gate_crowd;
 mod gates;
 mod late_payments;
 mod marks;
+mod past_refusals;
 mod payment_provider_commands;
 mod payment_syncs;
 mod reference;

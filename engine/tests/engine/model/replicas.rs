@@ -5,6 +5,7 @@
 use engine::{ApplyOutcome, Batch, Command, IdempotencyFingerprint, Proposal, Refusal, Shard, UnixMillis};
 
 use super::fixtures::SHARD;
+use super::past_refusals::PastRefusals;
 use super::reference::Request;
 use crate::fixtures::{ApplyOutput, SHARD_SECRET, apply_batch, load_snapshot};
 
@@ -19,6 +20,7 @@ pub(crate) struct Replicas {
     pending_batch: Option<Batch>,
     /// The first replica's results for `pending_batch`.
     pending_results: ApplyOutput,
+    past_refusals: PastRefusals,
 }
 
 impl Replicas {
@@ -29,6 +31,7 @@ impl Replicas {
             batched: shard(),
             pending_batch: None,
             pending_results: ApplyOutput::default(),
+            past_refusals: PastRefusals::default(),
         }
     }
 
@@ -52,10 +55,12 @@ impl Replicas {
             self.flush_pending_batch()?;
         }
         let proposals = requests.iter().map(to_proposal).collect::<Vec<_>>();
+        self.past_refusals.before_batch(&mut self.unbatched, &proposals);
         let applied = apply_and_drain_changes(
             &mut self.unbatched,
             Batch { now, state_machine_version, proposals: proposals.clone() },
         );
+        self.past_refusals.check(&self.unbatched)?;
         // A leader proposes a batch whenever a timer deadline is due. If a deadline were still due after the
         // batch, the leader would propose batches forever. After a restore, a command can leave one due: it can
         // end the grace period of a payment whose own deadline has passed.
