@@ -122,7 +122,14 @@ impl LeaderBench {
         let not_after = sent_at.0.after(DurationMillis::from_secs(5));
         let build_request = |op: &ShardOp| {
             let op = op.with_fingerprinted_key(SHARD_SECRET);
-            LeaderRequest { op, leader_term: LEADER_TERM, is_minimal: Default::default(), sent_at, not_after }
+            LeaderRequest {
+                op,
+                leader_term: LEADER_TERM,
+                is_minimal: Default::default(),
+                extension: Default::default(),
+                sent_at,
+                not_after,
+            }
         };
         let requests: Vec<LeaderRequest> = self.time_stage(0, |_| ops.iter().map(build_request).collect());
         let frame = codec::encode(&requests);

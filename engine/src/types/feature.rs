@@ -182,6 +182,8 @@ features! {
         UnknownRefunds,
         /// The layout records an evacuation that was aborted, so that it does not start again.
         HealingAborts,
+        /// A new leader grants the attempts that waited for it, in the order in which their nodes read them.
+        WaitedAttempts,
     }
 }
 

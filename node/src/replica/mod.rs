@@ -220,6 +220,7 @@ impl Replica {
         let (expiry_actor, deadline_sender) = ExpiryActor::new(Arc::clone(&inbox), leader_info.clone());
         let inventory_deps = InventoryDeps {
             shard,
+            heartbeat: deps.config.timing.heartbeat,
             inbox: Arc::clone(&inbox),
             raft: Arc::clone(&raft_cell),
             clock_poller: ClockPoller::new(deps.peers.clone(), shard, deps.config.node, membership.clone()),

@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use tokio::time::{Instant, timeout_at};
 
 use super::router::ShardRouter;
-use super::send::{EarlierSends, SendTimes};
+use super::send::{EarlierSends, Receipt, SendTimes};
 use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::refusals::candidates::{HashedAttempt, HashedAttempts};
 use crate::replica::shard::request::{ShardOp, ShardSecret};
@@ -33,10 +33,10 @@ impl ShardRouter {
     /// Like [`ShardRouter::request_without_timeout`], for an attempt.
     pub fn attempt(&self, attempt: KeyedAttempt, options: AttemptOptions) -> BoxFuture<'_, AttemptResult> {
         let now = ClockReading::now();
-        let arrived_at = self.earliest_arrival(now, options.date_us);
+        let receipt = self.receipt(now, options.date_us);
         let short_path = self.short_path(options.shard);
         let Some(secret) = short_path.secret_if_refused(&attempt, now) else {
-            return self.send_attempt(attempt, options, SendTimes { arrived_at, now });
+            return self.send_attempt(attempt, options, SendTimes { receipt, now });
         };
 
         let attempts: HashedAttempts = Arc::new([with_hash(attempt, secret)]);
@@ -45,7 +45,7 @@ impl ShardRouter {
             let attempt = &attempts[0].attempt;
             let Ok(Ok([Some(refusal)])) = refusals.await.map(SmallVec::into_inner) else {
                 // The attempt keeps its time of arrival. Its retry may have been refused while it was on the short path.
-                let times = SendTimes { arrived_at, now: ClockReading::now() };
+                let times = SendTimes { receipt, now: ClockReading::now() };
                 return self.send_attempt(attempt.clone(), options, times).await;
             };
             self.refusal_counts.count([(&attempt.command, &refusal)]);
@@ -60,21 +60,21 @@ impl ShardRouter {
         options: AttemptOptions,
     ) -> BoxFuture<'_, Vec<AttemptResult>> {
         let now = ClockReading::now();
-        let arrived_at = self.earliest_arrival(now, options.date_us);
+        let receipt = self.receipt(now, options.date_us);
         let Some((is_candidate, secret)) = self.short_path(options.shard).find_candidates(&attempts, now)
         else {
-            return Box::pin(self.send_attempts(attempts, options, arrived_at));
+            return Box::pin(self.send_attempts(attempts, options, receipt));
         };
         if !is_candidate.contains(&false) {
-            return Box::pin(self.send_attempts_by_short_path(attempts, secret, options, arrived_at));
+            return Box::pin(self.send_attempts_by_short_path(attempts, secret, options, receipt));
         }
 
         // Both paths run at once, so that a buyer who can win does not wait for the crowd's round.
         let mut flags = is_candidate.iter();
         let (candidates, others) = attempts.into_iter().partition(|_| flags.next() == Some(&true));
         Box::pin(async move {
-            let short = self.send_attempts_by_short_path(candidates, secret, options, arrived_at);
-            let (short, full) = join(short, self.send_attempts(others, options, arrived_at)).await;
+            let short = self.send_attempts_by_short_path(candidates, secret, options, receipt);
+            let (short, full) = join(short, self.send_attempts(others, options, receipt)).await;
             let mut short = short.into_iter();
             let mut full = full.into_iter();
             is_candidate
@@ -90,7 +90,7 @@ impl ShardRouter {
         attempts: Vec<KeyedAttempt>,
         secret: ShardSecret,
         options: AttemptOptions,
-        arrived_at: ClockReading,
+        receipt: Receipt,
     ) -> Vec<AttemptResult> {
         let now = ClockReading::now();
         let attempts: HashedAttempts = attempts.into_iter().map(|it| with_hash(it, secret)).collect();
@@ -108,7 +108,7 @@ impl ShardRouter {
 
         let rest =
             decided().filter(|(_, refusal)| refusal.is_none()).map(|(attempt, _)| attempt.clone()).collect();
-        let mut sent = self.send_attempts(rest, options, arrived_at).await.into_iter();
+        let mut sent = self.send_attempts(rest, options, receipt).await.into_iter();
         let result = |refusal| match refusal {
             Some(refusal) => Ok(CommandResult::Refused(refusal)),
             None => sent.next().expect("each sent attempt has a result"),
@@ -136,14 +136,14 @@ impl ShardRouter {
         &self,
         mut attempts: Vec<KeyedAttempt>,
         options: AttemptOptions,
-        arrived_at: ClockReading,
+        receipt: Receipt,
     ) -> Vec<AttemptResult> {
         if attempts.is_empty() {
             return Vec::new();
         }
         (options.assign_ids)(options.shard, &mut attempts);
         let ops = attempts.into_iter().map(into_op).collect();
-        self.request_all(ops, options, arrived_at).await
+        self.request_all(ops, options, receipt).await
     }
 }
 

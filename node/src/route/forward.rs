@@ -48,6 +48,9 @@ const TYPICAL_REQUEST_BYTES: usize = 128;
 /// Maximum number of concurrent RPCs. If only one ran at a time, a request that the leader can refuse at once
 /// would wait for the fsync of an unrelated request in the previous RPC.
 pub(super) const CONCURRENT_CALLS_MAX: usize = 8;
+/// The first calls to a new leader may all run at once. It answers none until its lineup ends, and the attempts that
+/// were still queued here would lose their place.
+const FIRST_CALLS_OF_TERM: usize = QUEUE_CAPACITY / REQUESTS_PER_CALL_MAX;
 /// Extra time to wait after a deadline, so that the leader's own timeout reply can arrive.
 pub(super) const RESPONSE_GRACE: Duration = Duration::from_millis(200);
 
@@ -205,7 +208,9 @@ async fn forward_queued(
     mut queue: mpsc::UnboundedReceiver<Vec<QueuedRequest>>,
     queued_count: &AtomicUsize,
 ) {
-    let permits = Arc::new(Semaphore::new(CONCURRENT_CALLS_MAX));
+    let mut permits = Arc::new(Semaphore::new(CONCURRENT_CALLS_MAX));
+    let mut newest_term = None;
+    let mut first_calls_left = 0;
     let mut calls = JoinSet::new();
     loop {
         // Acquire the permit first, so that requests arriving in the meantime are batched.
@@ -222,6 +227,18 @@ async fn forward_queued(
             received.append(&mut more);
         }
         queued_count.fetch_sub(received.len(), Ordering::Relaxed);
+
+        let term = received.last().map(|queued| queued.request.leader_term);
+        if term > newest_term {
+            newest_term = term;
+            first_calls_left = FIRST_CALLS_OF_TERM;
+            permits = Arc::new(Semaphore::new(FIRST_CALLS_OF_TERM));
+        } else if first_calls_left > 0 {
+            first_calls_left -= 1;
+            if first_calls_left == 0 {
+                permits = Arc::new(Semaphore::new(CONCURRENT_CALLS_MAX));
+            }
+        }
 
         let permit = Arc::new(permit);
         for mut batch in split_into_calls(received) {
@@ -418,6 +435,7 @@ mod tests {
                 op,
                 leader_term,
                 is_minimal: Default::default(),
+                extension: Default::default(),
                 sent_at: SentAt(UnixMillis(number)),
                 not_after: UnixMillis::NEVER,
             };

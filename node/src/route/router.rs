@@ -23,7 +23,7 @@ use super::pause_detector::PauseDetector;
 use super::refusals::counts::{RefusalCounts, refused_command};
 use super::refusals::refuser::Refuser;
 use super::refusals::short_path::ShortPath;
-use super::send::{EarlierSends, SendOutcome, SendTimes, ShardRoute, TimeLeft, classify_reply};
+use super::send::{EarlierSends, Receipt, SendOutcome, SendTimes, ShardRoute, TimeLeft, classify_reply};
 use super::stock_lane_redirect::{self, NextStep};
 use crate::replica::product_cache::ProductCache;
 use crate::replica::replicas::{ReplicaSlot, Replicas};
@@ -129,7 +129,7 @@ impl ShardRouter {
     }
 
     /// Returns whether this process has just resumed from a pause. Requests then count as having arrived at
-    /// the start of the pause (see [`PauseDetector`]). A leader that was elected later rejects such a request
+    /// the start of the pause (see [`PauseDetector`]). A leader that was elected later can reject such a request
     /// if the request has an idempotency key.
     pub fn was_recently_paused(&self) -> bool {
         self.pause_detector.is_backdating(ClockReading::now())
@@ -188,15 +188,15 @@ impl ShardRouter {
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandResult, SubmitError>> {
         let now = ClockReading::now();
-        let times = SendTimes { arrived_at: self.earliest_arrival(now, date_us), now };
+        let times = SendTimes { receipt: self.receipt(now, date_us), now };
         self.send_with_retries(shard, op, times, EarlierSends::NoEffect, deadline)
     }
 
-    pub(super) fn earliest_arrival(&self, now: ClockReading, date_us: Option<u64>) -> ClockReading {
+    pub(super) fn receipt(&self, now: ClockReading, date_us: Option<u64>) -> Receipt {
         let date_ms = date_us.unwrap_or(u64::MAX) / 1_000;
-        ClockReading {
-            since_boot_ms: self.pause_detector.earliest_arrival(now).since_boot_ms.min(date_ms),
-            ..now
+        Receipt {
+            arrived_at_ms: self.pause_detector.earliest_arrival(now).since_boot_ms.min(date_ms),
+            read_at_ms: now.since_boot_ms,
         }
     }
 
@@ -207,9 +207,9 @@ impl ShardRouter {
         &self,
         mut ops: Vec<ShardOp<AttemptKey>>,
         AttemptOptions { shard, deadline, is_minimal, .. }: AttemptOptions,
-        arrived_at: ClockReading,
+        receipt: Receipt,
     ) -> Vec<Result<CommandResult, SubmitError>> {
-        let times = SendTimes { arrived_at, now: ClockReading::now() };
+        let times = SendTimes { receipt, now: ClockReading::now() };
         let route = self.routes.get(usize::from(shard.0));
         let target = route
             .and_then(|route| Some((route, route.cached_target(times.now)?, TimeLeft::until(deadline)?)));
@@ -237,7 +237,7 @@ impl ShardRouter {
             let op = op.clone();
             results.push(Err(SubmitError::OutcomeUnknown));
             pending_retries.push(async move {
-                let times = SendTimes { arrived_at, now: ClockReading::now() };
+                let times = SendTimes { receipt, now: ClockReading::now() };
                 (index, self.send_with_retries(shard, op, times, earlier, deadline).await)
             });
         }
@@ -284,7 +284,7 @@ impl ShardRouter {
         async move {
             let mut route = self.routes.get(usize::from(shard.0)).ok_or(SubmitError::Unavailable)?;
 
-            // Count the wait from `times.now`. `arrived_at` may be backdated after a process pause, so
+            // Count the wait from `times.now`. The arrival may be backdated after a process pause, so
             // counting from it would shorten the wait.
             let wait_until_ms = times.now.since_boot_ms + STATE_MACHINE_UPGRADE_WAIT_MS;
             while !route.state_machine_supports(&op) {

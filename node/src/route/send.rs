@@ -17,7 +17,9 @@ use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::duplicates::key_fence::request_ttl;
 use crate::replica::shard::inbox::ShardInbox;
 use crate::replica::shard::reply::ReplyTo;
-use crate::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, SentAt, ShardOp};
+use crate::replica::shard::request::{
+    LeaderReply, LeaderRequest, NotExecutedReason, RequestExtension, SentAt, ShardOp,
+};
 use crate::replica::shard::stats::ShardStats;
 
 /// Handles needed to reach one shard.
@@ -42,11 +44,19 @@ pub(super) struct SendTarget {
     pub(super) is_local: bool,
 }
 
-/// The two moments from which a request's times are derived.
+/// When a node got a request, in [`ClockReading::since_boot_ms`]. No retry changes it.
+#[derive(Clone, Copy)]
+pub(super) struct Receipt {
+    /// When the request may first have reached this machine. It becomes the [`SentAt`].
+    pub(super) arrived_at_ms: u64,
+    /// When the node had read and checked all of it.
+    pub(super) read_at_ms: u64,
+}
+
+/// The moments from which a request's times are derived.
 #[derive(Clone, Copy)]
 pub(super) struct SendTimes {
-    /// When the request may first have reached this machine. It becomes the [`SentAt`], and no retry changes it.
-    pub(super) arrived_at: ClockReading,
+    pub(super) receipt: Receipt,
     /// When this copy is sent.
     pub(super) now: ClockReading,
 }
@@ -90,6 +100,10 @@ impl ShardRoute {
     /// sent, a leader on an older release would fail to decode the whole forwarded batch.
     pub(super) fn state_machine_supports(&self, op: &ShardOp<impl KeyScope>) -> bool {
         op.required_state_machine_version() <= self.stats.active_state_machine_version()
+    }
+
+    fn has_lineups(&self) -> bool {
+        self.stats.has(Feature::WaitedAttempts)
     }
 
     /// Returns the leader, or `None` if it is unknown or its term and clock must first be fetched.
@@ -141,7 +155,7 @@ impl ShardRoute {
 
         let (reply_to, reply) = ReplyTo::local();
         let is_minimal = false;
-        let build_request = request_builder(target.leader, times, timeout, is_minimal);
+        let build_request = request_builder(target.leader, times, timeout, is_minimal, self.has_lineups());
         if target.is_local {
             handover::send(&self.inbox, (build_request(op), reply_to));
         } else {
@@ -161,7 +175,7 @@ impl ShardRoute {
         TimeLeft { deadline, duration: timeout }: TimeLeft,
     ) -> Vec<LeaderReply> {
         let is_minimal = is_minimal && self.stats.has(Feature::MinimalReplies);
-        let build_request = request_builder(target.leader, times, timeout, is_minimal);
+        let build_request = request_builder(target.leader, times, timeout, is_minimal, self.has_lineups());
         let (handles, replies) = ReplyTo::local_batch(ops.len(), deadline + RESPONSE_GRACE);
         let requests = ops.iter().zip(handles).map(|(op, reply_to)| (build_request(op), reply_to));
         if target.is_local {
@@ -202,24 +216,32 @@ impl SendOutcome {
 #[inline]
 fn request_builder<K: KeyScope>(
     cached_leader: CachedLeader,
-    SendTimes { arrived_at, now }: SendTimes,
+    SendTimes { receipt, now }: SendTimes,
     timeout: Duration,
     is_minimal: bool,
+    has_lineups: bool,
 ) -> impl Fn(&ShardOp<K>) -> LeaderRequest {
     let leader_now = cached_leader.log_time_at(now);
 
-    // Measure the request's age up to the moment that `leader_now` describes. That moment is normally `now`.
-    // If the leader's clock reading was received after `now`, it is the time of receipt.
-    let age_ms = now.since_boot_ms.max(cached_leader.received_at_ms).saturating_sub(arrived_at.since_boot_ms);
-    // The request must never look newer than it is. The leader's clock may run 0.1% fast, so add 0.2% to the
-    // age.
-    let sent_at = SentAt(UnixMillis(leader_now.0.saturating_sub(age_ms + age_ms / 500)));
+    let log_time_of = |local_ms| {
+        // Measure the request's age up to the moment that `leader_now` describes. That moment is normally `now`.
+        // If the leader's clock reading was received after `now`, it is the time of receipt.
+        let age_ms = now.since_boot_ms.max(cached_leader.received_at_ms).saturating_sub(local_ms);
+        // The request must never look newer than it is. The leader's clock may run 0.1% fast, so add 0.2% to the
+        // age.
+        UnixMillis(leader_now.0.saturating_sub(age_ms + age_ms / 500))
+    };
+
+    let sent_at = SentAt(log_time_of(receipt.arrived_at_ms));
+    let read_after_ms = if has_lineups { log_time_of(receipt.read_at_ms).since(sent_at.0).0 } else { 0 };
+    let read_after_ms = u32::try_from(read_after_ms).unwrap_or(u32::MAX);
     let not_after = leader_now.after(request_ttl(timeout));
 
     move |op| LeaderRequest {
         op: op.with_fingerprinted_key(cached_leader.idempotency_hash_secret),
         leader_term: cached_leader.leader_term,
         is_minimal: OmittedIfDefault(is_minimal),
+        extension: RequestExtension { read_after_ms },
         sent_at,
         not_after,
     }
@@ -262,27 +284,27 @@ mod tests {
         let cached = CachedLeader::new(info, reading_at(50_000));
         let op: ShardOp = ShardOp::Query(Query::Product("shoe".parse().expect("valid id")));
         let timeout = Duration::from_secs(5);
-        let build = |arrived_at| {
-            request_builder(
-                cached,
-                SendTimes { arrived_at: reading_at(arrived_at), now: reading_at(50_000) },
-                timeout,
-                false,
-            )(&op)
+        let build_at = |arrived_at_ms, read_at_ms, now_ms, has_lineups| {
+            let times = SendTimes { receipt: Receipt { arrived_at_ms, read_at_ms }, now: reading_at(now_ms) };
+            request_builder(cached, times, timeout, false, has_lineups)(&op)
         };
+        let build = |arrived_at_ms| build_at(arrived_at_ms, 50_000, 50_000, true);
+
         assert_eq!(build(50_000).sent_at.0, UnixMillis(1_000_000));
         assert_eq!(build(49_000).sent_at.0, UnixMillis(1_000_000 - 1_002));
         assert!(build(49_000).not_after >= UnixMillis(1_004_000), "backdating does not shorten the deadline");
-        let sent_before_clock_reading = request_builder(
-            cached,
-            SendTimes { arrived_at: reading_at(49_000), now: reading_at(49_100) },
-            timeout,
-            false,
-        )(&op);
+        let sent_before_clock_reading = build_at(49_000, 49_000, 49_100, true);
         assert_eq!(
             sent_before_clock_reading.sent_at.0,
             UnixMillis(1_000_000 - 1_002),
             "a later report does not postdate it"
         );
+
+        assert_eq!(
+            build_at(10_000, 49_000, 50_000, true).read_at(),
+            UnixMillis(1_000_000 - 1_002),
+            "a slow body gains nothing"
+        );
+        assert_eq!(build_at(10_000, 49_000, 50_000, false).extension, RequestExtension::default());
     }
 }

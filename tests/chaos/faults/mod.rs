@@ -15,6 +15,7 @@ mod hold_expiry;
 mod hold_polling;
 mod idempotency_key_reuse;
 mod lagging_leader;
+mod leader_change;
 mod leader_paused;
 mod lost_data_directory;
 mod lost_events;

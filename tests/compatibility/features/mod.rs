@@ -117,6 +117,7 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::OrderMarks => rules_7::order_marks(case).await,
         Feature::ShopIds => rules_7::shop_ids(case).await,
         Feature::UnknownRefunds => rules_7::unknown_refunds(case).await,
+        Feature::WaitedAttempts => rules_7::waited_attempts(case).await,
     }
 }
 

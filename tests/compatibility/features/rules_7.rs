@@ -1,10 +1,15 @@
 //! The cases of the features of rules 7.
 
+use std::time::Duration;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use cluster::NODE_IDS;
+use cluster::{NODE_IDS, let_time_pass, raw_request, wait_until};
 use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
+use super::TIMEOUT;
 use super::case::{Case, EMPTY};
 
 /// No request causes a loss, so `chaos/faults/lost_events.rs` covers the notice. Without one, cursors must keep the
@@ -57,4 +62,28 @@ pub(super) async fn order_marks(case: &Case<'_>) {
 pub(super) async fn healing_aborts(case: &Case<'_>) {
     let progress = case.ok("PUT cluster/change", json!({"type": "abort", "dry_run": true})).await;
     assert_eq!(progress["done"], true, "{progress}");
+}
+
+/// `chaos/faults/leader_change.rs` covers an election. A slow body gives a request the field that older leaders lack.
+pub(super) async fn waited_attempts(case: &Case<'_>) {
+    let hold_slowly = async |node| {
+        let path = format!("/v1/products/{}.a/reservations", case.group);
+        let headers = format!("Buyer-Id: slow-{node}\r\nIdempotency-Key: k\r\nConnection: close\r\n");
+        let request = raw_request("POST", &path, &headers, r#"{"quantity":1}"#);
+        let (start, end) = request.as_bytes().split_at(request.len() - 1);
+
+        let mut stream =
+            TcpStream::connect(case.cluster.ports.http_address(node)).await.expect("a connection");
+        stream.write_all(start).await.expect("it is open");
+        let_time_pass(Duration::from_millis(20)).await;
+        stream.write_all(end).await.expect("it is open");
+
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.expect("a response");
+        response.starts_with("HTTP/1.1 201")
+    };
+
+    for node in NODE_IDS {
+        wait_until("the hold is granted", TIMEOUT, || hold_slowly(node)).await;
+    }
 }

@@ -44,7 +44,7 @@ use crate::replica::shard::refusals::round::{
     DraftExtension, DraftPosition, DraftRefusal, RefusalRound, Verdict, VerdictExtension,
 };
 use crate::replica::shard::request::{
-    LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, SentAt, ShardOp, ShardSecret,
+    LeaderReply, LeaderRequest, LeaderTerm, NotExecutedReason, RequestExtension, SentAt, ShardOp, ShardSecret,
 };
 use crate::route::refusals::delegated_round::DelegatedRoundCall;
 use crate::route::refusals::refuser::{RefusalRoundCall, RoundResponse};
@@ -125,6 +125,14 @@ pub(super) fn samples() -> Vec<FrameSample> {
             "call: refuse a minimal request",
             vec![LeaderRequest {
                 is_minimal: engine::OmittedIfDefault(true),
+                ..forwarded_requests().remove(0)
+            }],
+        ),
+        call::<DelegatedRoundCall>(
+            "call: refuse a minimal request that was read late",
+            vec![LeaderRequest {
+                is_minimal: engine::OmittedIfDefault(true),
+                extension: RequestExtension { read_after_ms: 300 },
                 ..forwarded_requests().remove(0)
             }],
         ),
@@ -307,6 +315,7 @@ fn forwarded_requests() -> Vec<LeaderRequest> {
         op: operation.with_fingerprinted_key(SHARD_SECRET),
         leader_term: LEADER_TERM,
         is_minimal: Default::default(),
+        extension: Default::default(),
         sent_at: SentAt(NOW),
         not_after: UnixMillis(NOW.0 + 5_000),
     };

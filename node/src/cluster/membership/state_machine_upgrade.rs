@@ -198,6 +198,7 @@ async fn activate_version(replica: &Replica, version: u16) {
         op: ShardOp::Command(Command::UpgradeStateMachine(UpgradeStateMachine { version }), None),
         leader_term: leader_info.leader_term,
         is_minimal: Default::default(),
+        extension: Default::default(),
         sent_at: SentAt(leader_info.clock.now(ClockReading::now())),
         // Set no deadline, so that the activation always takes effect once it is in the log. A node with an
         // older release exits when it reaches this log entry, even if the entry has expired. With a deadline,

@@ -9,7 +9,7 @@ use actix::{Actor, ActorContext, ActorFutureExt, AsyncContext, Context, Handler,
 use engine::lanes::LaneDemand;
 use engine::limits::COMMANDS_PER_BATCH;
 use engine::saga::SagaTasks;
-use engine::{ProductId, ReservationId, ShardId};
+use engine::{Feature, ProductId, ReservationId, ShardId};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tracing::{debug, error, warn};
@@ -29,6 +29,7 @@ use crate::replica::shard::duplicates::key_fence::request_ttl;
 use crate::replica::shard::inbox::{InternalWork, Origin, REQUESTS_BEFORE_YIELD, RequestGroup, ShardInbox};
 use crate::replica::shard::leader::info::LeaderInfo;
 use crate::replica::shard::leader::proposer::{ProposeRequest, Proposer};
+use crate::replica::shard::lineup::Lineup;
 use crate::replica::shard::message::{ShardAction, ShardMessage};
 use crate::replica::shard::refusals::candidates::{Candidates, UnsentRefusals};
 use crate::replica::shard::refusals::leadership_check::LeadershipCheck;
@@ -52,6 +53,7 @@ const ACTIONS_CAPACITY: usize = 2 * COMMANDS_PER_BATCH;
 
 pub(crate) struct InventoryDeps {
     pub(crate) shard: ShardId,
+    pub(crate) heartbeat: Duration,
     pub(crate) inbox: Arc<ShardInbox>,
     /// The shard's Raft handle, set once the Raft group is running.
     pub(crate) raft: Arc<OnceLock<Raft>>,
@@ -92,6 +94,8 @@ pub(crate) struct InventoryActor {
     is_drain_scheduled: bool,
     /// `Some` while this node's own requests wait; see [`ShardCore::take_own_delay`].
     delayed_requests: Option<Vec<RequestGroup>>,
+    /// `Some` at the start of this node's term.
+    lineup: Option<Lineup<ReplyTo>>,
     /// The applied log index at the last update of the product cache.
     product_cache_applied_index: u64,
     /// Whether another node needs the ids of changed reservations for its server-sent event streams.
@@ -126,6 +130,7 @@ impl InventoryActor {
             postponed_snapshot: None,
             is_drain_scheduled: false,
             delayed_requests: None,
+            lineup: None,
             product_cache_applied_index: 0,
             should_share_changed_reservations: false,
             has_clock_poll_failed: false,
@@ -181,7 +186,46 @@ impl InventoryActor {
         }
     }
 
-    fn pass_group(&mut self, RequestGroup { arrived_at_us, origin, requests }: RequestGroup) {
+    fn pass_group(&mut self, mut group: RequestGroup) {
+        if let Some(lineup) = &mut self.lineup {
+            lineup.take_from(self.core.engine(), &mut group.requests, ClockReading::now().since_boot_us);
+        }
+        self.admit_group(group);
+    }
+
+    fn start_lineup(&mut self, ctx: &mut Context<InventoryActor>) {
+        // The lineup of a term that has just ended serves for this one too.
+        if self.lineup.is_some() || !self.core.engine().has(Feature::WaitedAttempts) {
+            return;
+        }
+
+        let reading = ClockReading::now();
+        self.lineup =
+            Some(Lineup::start(self.core.log_time(reading), reading.since_boot_us, self.deps.heartbeat));
+        ctx.run_later(Duration::ZERO, InventoryActor::end_lineup_when_due);
+    }
+
+    fn end_lineup_when_due(&mut self, ctx: &mut Context<InventoryActor>) {
+        let now_us = ClockReading::now().since_boot_us;
+        let Some(time_left) = self.lineup.as_ref().and_then(|lineup| lineup.time_left(now_us)) else {
+            self.end_lineup();
+            return self.flush(ctx, ClockReading::now());
+        };
+
+        ctx.run_later(time_left, |actor, ctx| {
+            // What has reached the inbox belongs to the lineup, even if this thread is late.
+            actor.drain_inbox(ctx);
+            actor.end_lineup_when_due(ctx);
+        });
+    }
+
+    fn end_lineup(&mut self) {
+        if let Some((arrived_at_us, requests)) = self.lineup.take().and_then(Lineup::end) {
+            self.admit_group(RequestGroup { arrived_at_us, origin: Origin::Peer, requests });
+        }
+    }
+
+    fn admit_group(&mut self, RequestGroup { arrived_at_us, origin, requests }: RequestGroup) {
         #[cfg(feature = "simulation")]
         crate::replica::simulation::on_requests(self.deps.shard, &requests);
         let is_leadership_confirmed = origin == Origin::ConfirmingPeer;
@@ -252,6 +296,7 @@ impl InventoryActor {
                     ShardMessage::LocalLeaderChanged(None),
                     &mut self.actions,
                 );
+                self.end_lineup();
                 self.pass_delayed_requests();
                 self.pass_requests_to_core(usize::MAX);
                 ctx.stop();
@@ -330,7 +375,7 @@ impl InventoryActor {
         self.core.flush(clock_reading, &mut self.actions);
         // Publish state before replying. Otherwise a caller could get `NotLeader` and still see this node as
         // leader, or fail to read its own write.
-        self.publish_state();
+        self.publish_state(ctx);
         let mut actions = std::mem::take(&mut self.actions);
         for action in actions.drain(..) {
             self.perform(ctx, action);
@@ -392,14 +437,18 @@ impl InventoryActor {
 
     /// Publishes changed products, sales statistics, payment tasks, access tasks, leader info and
     /// expiry deadlines to the node's other tasks.
-    fn publish_state(&mut self) {
+    fn publish_state(&mut self, ctx: &mut Context<InventoryActor>) {
         self.update_product_cache(false);
         let changed_tasks = self.core.engine_mut().take_changed_tasks();
         let leader_info = self.core.leader_info();
-        self.publish_payment_tasks(
-            leader_info.as_ref().map(|leader_info| leader_info.leader_term),
-            changed_tasks,
-        );
+        let leader_term = leader_info.as_ref().map(|leader_info| leader_info.leader_term);
+        let previous_term =
+            self.deps.leader_info.borrow().as_ref().map(|leader_info| leader_info.leader_term);
+        if leader_term.is_some() && leader_term != previous_term {
+            self.start_lineup(ctx);
+        }
+
+        self.publish_payment_tasks(leader_term, previous_term, changed_tasks);
         self.deps
             .expiry_deadline_sender
             .publish(leader_info.as_ref().and_then(|_| self.core.timer_deadlines()));
@@ -473,11 +522,14 @@ impl InventoryActor {
     }
 
     /// Updates the payment task queue. `leader_term` is `None` unless this node leads and is ready to serve.
-    fn publish_payment_tasks(&self, leader_term: Option<LeaderTerm>, changed_tasks: Vec<SagaTasks>) {
+    fn publish_payment_tasks(
+        &self,
+        leader_term: Option<LeaderTerm>,
+        previous_term: Option<LeaderTerm>,
+        changed_tasks: Vec<SagaTasks>,
+    ) {
         let shard = self.deps.shard;
         let payment_tasks = &self.deps.payment_tasks;
-        let previous_term =
-            self.deps.leader_info.borrow().as_ref().map(|leader_info| leader_info.leader_term);
         match leader_term {
             Some(_) if leader_term == previous_term => payment_tasks.update(shard, changed_tasks),
             Some(_) => payment_tasks.reset(shard, self.core.engine().payment_tasks(None)),

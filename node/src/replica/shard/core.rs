@@ -279,6 +279,7 @@ impl<R> ShardCore<R> {
         let mut outcomes = Vec::new();
         let mut events = self.should_collect_events.then(Vec::new);
         let sequence_before = self.engine.event_sequence();
+        self.engine.set_local_time(ctx.clock_reading.since_boot_ms);
 
         for entry in entries {
             debug_assert!(
@@ -340,6 +341,7 @@ impl<R> ShardCore<R> {
     }
 
     fn on_tick(&mut self, ctx: &mut CoreContext<'_, R>) {
+        self.engine.set_local_time(ctx.clock_reading.since_boot_ms);
         self.maybe_init_shard(ctx.clock_reading);
         let Some(leader) = &mut self.leader_state else { return self.maybe_poll_leader_time(ctx) };
         leader.end_backoff();

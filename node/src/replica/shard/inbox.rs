@@ -289,6 +289,7 @@ mod tests {
                 op,
                 leader_term,
                 is_minimal: Default::default(),
+                extension: Default::default(),
                 sent_at: SentAt(UnixMillis(0)),
                 not_after,
             },

@@ -17,6 +17,7 @@ pub mod core;
 pub mod duplicates;
 pub mod inbox;
 pub mod leader;
+pub(crate) mod lineup;
 pub mod message;
 pub mod refusals;
 pub mod reply;

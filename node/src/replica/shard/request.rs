@@ -3,8 +3,8 @@
 
 use bincode::{Decode, Encode};
 use engine::{
-    Command, IdempotencyFingerprint, KeyScope, OmittedIfDefault, Query, Refusal, ScopedIdempotencyKey,
-    ShardResponse, UnixMillis,
+    Command, DurationMillis, IdempotencyFingerprint, KeyScope, OmittedIfDefault, Query, Refusal,
+    ScopedIdempotencyKey, ShardResponse, UnixMillis, extension,
 };
 use raft::types::{LeaderId, Vote};
 
@@ -86,9 +86,25 @@ pub struct LeaderRequest {
     pub leader_term: LeaderTerm,
     /// Whether [`engine::Shard::minimal_response`] is enough. Only a leader with rules 4 can decode `true`.
     pub is_minimal: OmittedIfDefault<bool>,
+    pub extension: RequestExtension,
     pub sent_at: SentAt,
     /// The sender's deadline in log time. The request must not take effect after it.
     pub not_after: UnixMillis,
+}
+
+extension! {
+    pub struct RequestExtension {
+        /// How long after `sent_at` the node had read and checked the whole request. Needs rules version 7.
+        1 => pub read_after_ms: u32,
+    }
+}
+
+impl LeaderRequest {
+    /// Returns the time that gives the request its place in a [`Lineup`](super::lineup::Lineup). A client could get an
+    /// early `sent_at` by withholding its last byte.
+    pub(crate) fn read_at(&self) -> UnixMillis {
+        self.sent_at.0.after(DurationMillis(self.extension.read_after_ms.into()))
+    }
 }
 
 /// When a request first reached a node's machine, in log time. The node's retries do not reset it. It can be up to
@@ -132,8 +148,8 @@ pub enum NotExecutedReason {
     Expired,
     /// A queue or the payment provider is at capacity.
     Overloaded,
-    /// Neither this request nor any other sent so far with its idempotency key takes effect in this shard. A
-    /// new retry still can. There are two causes:
+    /// Neither this request nor any other sent so far with its idempotency key has taken effect in this shard, or will
+    /// in this term. A new retry still can. There are two causes:
     /// - A retry was, or may have been, refused after this request was sent, for example by a previous
     ///   leader. Executing this request could contradict that refusal.
     /// - The leader timed out waiting for other shards to transfer stock.

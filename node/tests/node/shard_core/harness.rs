@@ -282,6 +282,7 @@ impl ShardHarness {
             op,
             leader_term: self.leader_term,
             is_minimal: Default::default(),
+            extension: Default::default(),
             sent_at: SentAt(sent_at),
             not_after: sent_at.after(DurationMillis::from_secs(5)),
         }

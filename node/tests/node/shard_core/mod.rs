@@ -15,6 +15,7 @@ mod refusal_rounds;
 mod stage_latency;
 mod state_machine_version;
 mod stock_lanes;
+mod waited_attempts;
 
 use engine::command::Cancel;
 use engine::{Command, Refusal, ReservationId, ShardId, UnixMillis};

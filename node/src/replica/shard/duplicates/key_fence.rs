@@ -5,13 +5,15 @@
 //! first request may still arrive later, and would reserve units that the client does not know about. The
 //! shard's leader therefore records when it refused each idempotency key, and rejects requests with that key
 //! that were sent earlier. A new leader does not know what previous leaders refused. It therefore also
-//! rejects every request that has an idempotency key and was sent before its term began.
+//! rejects a request that has an idempotency key and was sent before its term began, unless it is an attempt that
+//! no earlier leader can have refused ([`Shard::has_accepted_since`]).
 
 use std::time::Duration;
 
-use engine::{DurationMillis, UnixMillis};
+use engine::{Command, DurationMillis, Feature, Shard, UnixMillis};
 
 use crate::base::prehashed_map::PrehashedMap;
+use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::request::SentAt;
 
 /// Maximum time for which a sent request stays valid, regardless of the caller's deadline.
@@ -37,6 +39,8 @@ pub(crate) struct IdempotencyKeyFence {
     rotated_at: UnixMillis,
     /// Start of the previous generation. Requests sent earlier are rejected regardless of key.
     reject_all_before: UnixMillis,
+    /// Refusals before this time are those of earlier leaders, whose keys are unknown.
+    term_started_at: UnixMillis,
 }
 
 impl IdempotencyKeyFence {
@@ -67,7 +71,8 @@ impl IdempotencyKeyFence {
     /// Fences all requests sent before `now`, the start of the leader term.
     pub(crate) fn start_term(&mut self, now: UnixMillis) {
         debug_assert!(self.current_generation.is_empty(), "a leader refuses nothing before its clock runs");
-        self.fence_all_before(now);
+        self.rotated_at = now;
+        self.term_started_at = now;
     }
 
     pub(crate) fn fence_all_before(&mut self, now: UnixMillis) {
@@ -76,12 +81,37 @@ impl IdempotencyKeyFence {
     }
 
     /// Returns whether the key was, or may have been, refused at or after `sent_at`.
-    pub(crate) fn is_fenced(&self, key_hash: &[u8; 16], SentAt(sent_at): SentAt) -> bool {
+    pub(crate) fn is_fenced(&self, key_hash: &[u8; 16], sent_at: SentAt) -> bool {
         #[cfg(feature = "injected-bugs")]
         if engine::injected_bugs::is_active(engine::injected_bugs::Bug::DelayedDuplicate) {
             return false;
         }
 
+        sent_at.0 < self.term_started_at || self.is_fenced_in_term(key_hash, sent_at)
+    }
+
+    /// Returns whether a fenced `command` may pass, because no copy of it can have been refused. `now` is the log time
+    /// at `reading`.
+    #[cold]
+    pub(crate) fn was_never_refused(
+        &self,
+        engine: &Shard,
+        command: &Command,
+        key_hash: &[u8; 16],
+        sent_at: SentAt,
+        (now, reading): (UnixMillis, ClockReading),
+    ) -> bool {
+        // The request must not look newer than it is. Log time may run 0.1% slow, and both clocks are rounded.
+        let age_ms = now.since(sent_at.0).0;
+        let arrived_at_ms = reading.since_boot_ms.saturating_sub(age_ms + age_ms / 500 + 2);
+
+        engine.has(Feature::WaitedAttempts)
+            && !self.is_fenced_in_term(key_hash, sent_at)
+            && command.reservation_attempt().is_some_and(|it| engine.has_accepted_since(it, arrived_at_ms))
+    }
+
+    #[inline]
+    fn is_fenced_in_term(&self, key_hash: &[u8; 16], SentAt(sent_at): SentAt) -> bool {
         let key_hash = &shortened(key_hash);
         // Skip the previous generation for requests sent after it ended, which is the common case.
         let previous = (sent_at <= self.rotated_at).then_some(&self.previous_generation);

@@ -174,9 +174,13 @@ impl<R> LeaderState<R> {
     ) -> Option<Waiter<R>> {
         let waiter = match key {
             Some(key) => {
-                // The fence comes last. After an election it covers every old request, also one that was granted.
+                // The fence comes last. After an election it can cover an old request that was granted.
                 let waiter = self.deduplicate(engine, ctx, command, key, waiter)?;
-                if self.refusals.key_fence.is_fenced(&key.scope_hash, sent_at) {
+                let fence = &self.refusals.key_fence;
+                let reading = ctx.clock_reading;
+                let may_pass =
+                    |now| fence.was_never_refused(engine, command, &key.scope_hash, sent_at, (now, reading));
+                if fence.is_fenced(&key.scope_hash, sent_at) && !self.now(reading).is_some_and(may_pass) {
                     self.reject_fenced_request(engine, ctx, command, key, waiter);
                     return None;
                 }

@@ -1,0 +1,135 @@
+//! Attempts that arrived before the leader's term.
+
+use engine::command::{Cancel, UpgradeStateMachine};
+use engine::{Command, DurationMillis, Feature, PaymentMode, ReservationId};
+use node::replica::shard::message::ShardMessage;
+use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
+
+use super::harness::ShardHarness;
+use super::{is_done, is_not_executed, is_sold_out};
+
+const RULES: u16 = Feature::WaitedAttempts.version();
+
+/// Returns a leader on which Ann holds one unit of `stock`.
+fn leader(version: u16, stock: u64) -> (ShardHarness, ReservationId) {
+    let mut shard = ShardHarness::leader_with_stock(stock);
+    run(&mut shard, Command::UpgradeStateMachine(UpgradeStateMachine { version }));
+    let hold = shard.reserve_and_commit("ann", "ann", "k");
+    shard.advance_ms(10);
+    (shard, hold)
+}
+
+fn run(shard: &mut ShardHarness, command: Command) {
+    shard.submit_op("operator", ShardOp::Command(command, None));
+    shard.flush();
+    shard.commit_all();
+    assert!(is_done(shard.replies.remove("operator").as_ref(), false));
+}
+
+fn cancel(reservation: ReservationId) -> Command {
+    Command::Cancel(Cancel { reservation, buyer: None })
+}
+
+fn attempt(shard: &mut ShardHarness) -> LeaderRequest {
+    let op = shard.reserve_op("bob", "k", 1);
+    shard.build_request(op)
+}
+
+fn elect_again(shard: &mut ShardHarness) {
+    shard.advance_ms(500);
+    shard.leader_term.term += 1;
+    shard.become_leader();
+}
+
+/// Sends `request` to the present term with its original time.
+fn deliver(shard: &mut ShardHarness, request: LeaderRequest) -> Option<LeaderReply> {
+    let not_after = shard.now().after(DurationMillis::from_secs(5));
+    shard.deliver_request(LeaderRequest { leader_term: shard.leader_term, not_after, ..request }, "bob");
+    shard.flush();
+
+    if !shard.pending_leadership_checks.is_empty() {
+        shard.finish_leadership_check(true);
+    }
+    shard.commit_all();
+    shard.replies.remove("bob")
+}
+
+fn is_fenced(reply: Option<LeaderReply>) -> bool {
+    is_not_executed(reply.as_ref(), NotExecutedReason::KeyFenced)
+}
+
+#[test]
+fn attempt_that_has_always_fitted_is_granted_from_rules_7() {
+    for version in [RULES - 1, RULES] {
+        let (mut shard, hold) = leader(version, 2);
+        let waiting = attempt(&mut shard);
+        run(&mut shard, cancel(hold));
+        elect_again(&mut shard);
+
+        let reply = deliver(&mut shard, waiting);
+        assert!(if version == RULES { is_done(reply.as_ref(), false) } else { is_fenced(reply) });
+    }
+}
+
+#[test]
+fn attempt_is_rejected_if_its_retry_was_refused_in_either_term() {
+    for (is_refused_first, is_freed_first) in [(true, true), (true, false), (false, false)] {
+        let (mut shard, hold) = leader(RULES, 1);
+        let [waiting, retry] = [attempt(&mut shard), attempt(&mut shard)];
+
+        if !is_refused_first {
+            elect_again(&mut shard);
+        }
+        assert!(is_sold_out(deliver(&mut shard, retry).as_ref()));
+        if is_refused_first && !is_freed_first {
+            elect_again(&mut shard);
+        }
+        run(&mut shard, cancel(hold));
+        if is_freed_first {
+            elect_again(&mut shard);
+        }
+
+        assert!(is_fenced(deliver(&mut shard, waiting)));
+    }
+}
+
+#[test]
+fn attempt_is_rejected_after_a_snapshot_or_a_correction_of_time() {
+    let install_snapshot = |shard: &mut ShardHarness| {
+        let mut loader = engine::snapshot::SnapshotLoader::new(shard.core.engine().id());
+        shard.core.engine().snapshot().chunks().for_each(|chunk| loader.feed(&chunk).unwrap());
+        shard.install_snapshot(loader.finish().unwrap());
+        elect_again(shard);
+    };
+    let correct_time = |shard: &mut ShardHarness| {
+        elect_again(shard);
+        shard.handle_message(ShardMessage::StepClock(shard.now().after(DurationMillis(1))));
+    };
+
+    for change in [install_snapshot, correct_time] {
+        let (mut shard, _) = leader(RULES, 9);
+        let waiting = attempt(&mut shard);
+        change(&mut shard);
+
+        assert!(is_fenced(deliver(&mut shard, waiting)));
+    }
+}
+
+#[test]
+fn attempt_for_a_product_with_lanes_is_rejected() {
+    let mut shard = ShardHarness::new();
+    shard.become_leader();
+    shard.commit_all();
+    run(&mut shard, Command::UpgradeStateMachine(UpgradeStateMachine { version: RULES }));
+    shard.put_product_with_lanes("shoe", 10, PaymentMode::External, 2);
+    shard.advance_ms(10);
+
+    let buyer = (0..)
+        .map(|number| format!("b{number}"))
+        .find(|it| engine::lanes::home_lane(&"shoe".parse().unwrap(), &it.parse().unwrap(), 2) == 0);
+    let op = shard.reserve_op(&buyer.unwrap(), "k", 1);
+    let waiting = shard.build_request(op);
+    elect_again(&mut shard);
+
+    assert!(is_fenced(deliver(&mut shard, waiting)));
+}
