@@ -76,8 +76,9 @@ use crate::route::refusals::refuser::{self, RefusalRoundCall};
 use crate::route::{ForwardCall, ForwardRequest, ForwardResponse, LeaderInfoCall, ShardRouter};
 use crate::storage::order_archive::Archive;
 
-/// How long a [`LeaderInfoCall`] waits for a new leader to become ready.
-const READY_WAIT_MAX: Duration = Duration::from_millis(50);
+/// How long a [`LeaderInfoCall`] waits for a new leader to become ready. A node that had to ask again could miss the
+/// leader's lineup. The caller waits 250 ms.
+const READY_WAIT_MAX: Duration = Duration::from_millis(200);
 
 pub(crate) struct NodePeerRequestHandler {
     pub(crate) config: Arc<Config>,

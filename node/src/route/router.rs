@@ -313,6 +313,8 @@ impl ShardRouter {
             }
 
             let mut backoff = BACKOFF_MIN;
+            // The leader can change during a send. The first send does not note it, because its backoff is short.
+            let mut tried_leader = None;
             while let Some(time_left) = TimeLeft::until(deadline) {
                 let outcome = route.send(&op, times, time_left).await;
                 if let Some(result) = outcome.into_final_result(&op, &mut earlier) {
@@ -330,7 +332,9 @@ impl ShardRouter {
                     break;
                 }
 
-                route.wait_for_retry(deadline.min(Instant::now() + backoff)).await;
+                let old_leader = tried_leader.unwrap_or_else(|| *route.leader.borrow());
+                route.wait_for_retry(deadline.min(Instant::now() + backoff), old_leader).await;
+                tried_leader = Some(*route.leader.borrow());
                 backoff = (backoff * 2).min(BACKOFF_MAX);
                 times.now = ClockReading::now();
             }

@@ -10,7 +10,7 @@ use raft::types::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::forward::{Forwarder, QueuedRequest, RESPONSE_GRACE};
+use super::forward::{Forwarder, QueuedRequest, RESPONSE_GRACE, wait_for_new_leader};
 use super::leader_cache::{CachedLeader, LeaderCache};
 use crate::base::handover;
 use crate::replica::shard::clock::ClockReading;
@@ -115,11 +115,25 @@ impl ShardRoute {
         Some(SendTarget { leader: self.leader_cache.get(node, now)?, is_local: false })
     }
 
-    /// Waits until a request should be sent again: at `retry_at`, or as soon as the shard has a new leader. The future is
-    /// boxed, so that this rare path does not enlarge that of every request.
-    pub(super) fn wait_for_retry(&self, retry_at: Instant) -> BoxFuture<'static, ()> {
+    /// Returns `None` if `node` does not answer as the leader in time, or another node leads by then.
+    async fn fetch_leader(&self, node: NodeId, deadline: Instant) -> Option<CachedLeader> {
         let mut leader = self.leader.clone();
-        let old_leader = *leader.borrow();
+        tokio::select! {
+            biased;
+            fetched = timeout_at(deadline, self.leader_cache.get_or_fetch(node)) => fetched.ok()?,
+            // A frozen leader never answers, and the request would miss its successor's lineup.
+            () = wait_for_new_leader(&mut leader, node) => None,
+        }
+    }
+
+    /// Waits until a request should be sent again: at `retry_at`, or as soon as the shard has a leader other than
+    /// `old_leader`. The future is boxed, so that this rare path does not enlarge that of every request.
+    pub(super) fn wait_for_retry(
+        &self,
+        retry_at: Instant,
+        old_leader: Option<NodeId>,
+    ) -> BoxFuture<'static, ()> {
+        let mut leader = self.leader.clone();
         let mut local_leader_info = self.leader_cache.local_leader_info.clone();
         local_leader_info.mark_unchanged();
 
@@ -145,8 +159,9 @@ impl ShardRoute {
             None => {
                 let Some(node) = *self.leader.borrow() else { return SendOutcome::NotExecuted };
                 // Boxed so that this rare path does not enlarge every request's future.
-                let fetched = Box::pin(timeout_at(deadline, self.leader_cache.get_or_fetch(node))).await;
-                let Ok(Some(leader)) = fetched else { return SendOutcome::NotExecuted };
+                let Some(leader) = Box::pin(self.fetch_leader(node, deadline)).await else {
+                    return SendOutcome::NotExecuted;
+                };
                 times.now = ClockReading::now();
                 timeout = deadline.saturating_duration_since(Instant::now());
                 SendTarget { leader, is_local: false }
