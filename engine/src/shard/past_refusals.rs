@@ -39,6 +39,10 @@ pub(crate) struct ChangeTimes {
     log_times: VecDeque<(u64, UnixMillis)>,
 }
 
+fn buyer_slot(buyer_hash: u64) -> usize {
+    usize::try_from(buyer_hash % BUYER_SLOT_COUNT as u64).expect("it is below the count")
+}
+
 impl ChangeTimes {
     pub(crate) fn note_everything(&mut self) {
         self.everything_ms = self.everything_ms.and(Some(self.now_ms));
@@ -47,7 +51,7 @@ impl ChangeTimes {
 
     pub(crate) fn note_buyer(&mut self, buyer_hash: u64) {
         self.buyers_ms.resize(BUYER_SLOT_COUNT, 0);
-        self.buyers_ms[buyer_hash as usize % BUYER_SLOT_COUNT] = self.now_ms;
+        self.buyers_ms[buyer_slot(buyer_hash)] = self.now_ms;
     }
 
     pub(crate) fn note_used_up_code(&mut self, code: &CodeHash) {
@@ -67,7 +71,7 @@ impl ChangeTimes {
     }
 
     fn has_buyer_changed_since(&self, buyer_hash: u64, since_ms: u64) -> bool {
-        self.buyers_ms.get(buyer_hash as usize % BUYER_SLOT_COUNT).is_some_and(|&at_ms| at_ms >= since_ms)
+        self.buyers_ms.get(buyer_slot(buyer_hash)).is_some_and(|&at_ms| at_ms >= since_ms)
     }
 
     /// Returns a log time that the state had reached before `local_ms`.

@@ -190,13 +190,13 @@ impl Proxy {
 
 /// Encodes a string as HPACK does without compression.
 fn literal(bytes: &[u8]) -> Vec<u8> {
-    let mut encoded = vec![bytes.len().min(127) as u8];
+    let mut encoded = vec![bytes.len().min(127).to_le_bytes()[0]];
     if let Some(mut rest) = bytes.len().checked_sub(127) {
         while rest >= 128 {
-            encoded.push(rest as u8 | 0x80);
+            encoded.push(rest.to_le_bytes()[0] | 0x80);
             rest >>= 7;
         }
-        encoded.push(rest as u8);
+        encoded.push(rest.to_le_bytes()[0]);
     }
     [&encoded, bytes].concat()
 }

@@ -25,7 +25,7 @@ async fn attempts_succeed_through(fault: impl AsyncFnOnce(&mut Cluster, u64)) {
     let leader = cluster.leader_of("shoe").await;
     let client = cluster.api.client.with_timeout(TIMEOUT);
     let attempts = (0..60).filter(|number| NODE_IDS[number % 3] != leader).map(async |number| {
-        let request = ReservationRequest::new("shoe", &format!("buyer-{number}"), "k").to_api_request();
+        let request = ReservationRequest::new("shoe", format!("buyer-{number}"), "k").to_api_request();
         client.send(NODE_IDS[number % 3], &request).await.expect("an answer")
     });
     let ((), responses) = tokio::join!(fault(&mut cluster, leader), join_all(attempts));

@@ -31,13 +31,14 @@ impl<R> Lineup<R> {
     /// Starts a lineup for a leader that has become ready at `now_us`, which is `now` in log time.
     pub(crate) fn start(now: UnixMillis, now_us: u64, heartbeat: Duration) -> Lineup<R> {
         let quiet = (heartbeat / QUIET_HEARTBEAT_DIVISOR).max(QUIET_MIN).min(heartbeat);
-        let quiet_us = quiet.as_micros() as u64;
+        let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+        let quiet_us = micros(quiet);
 
         Lineup {
             term_started_at: now,
             quiet_us,
             ends_at_us: now_us + quiet_us,
-            ends_at_us_max: now_us + heartbeat.as_micros() as u64,
+            ends_at_us_max: now_us + micros(heartbeat),
             first_arrived_at_us: None,
             attempts: Vec::new(),
         }
@@ -90,8 +91,8 @@ mod tests {
 
     fn shard_with_one_unit() -> Shard {
         let terms = SaleTerms {
-            name: "Shoe".parse().unwrap(),
-            price: Money { amount: 100, currency: "usd".parse().unwrap() },
+            name: "Shoe".parse().expect("valid"),
+            price: Money { amount: 100, currency: "usd".parse().expect("valid") },
             stock: 1,
             max_per_buyer: 2,
             max_per_buyer_in_group: None,
@@ -101,7 +102,7 @@ mod tests {
             payment_mode: PaymentMode::External,
             lane_count: 1,
         };
-        let put = PutProduct { product: "shoe".parse().unwrap(), terms, if_revision: None };
+        let put = PutProduct { product: "shoe".parse().expect("valid"), terms, if_revision: None };
 
         let mut shard = Shard::new(ShardId(0));
         let commands = shard.init_commands([1; 16]).into_iter().chain([Command::PutProduct(Box::new(put))]);
@@ -115,8 +116,8 @@ mod tests {
         let reserve = Reserve {
             reservation: ReservationId::default(),
             order: OrderId::default(),
-            product: "shoe".parse().unwrap(),
-            buyer: "ann".parse().unwrap(),
+            product: "shoe".parse().expect("valid"),
+            buyer: "ann".parse().expect("valid"),
             quantity,
             metadata: Default::default(),
             reference: None,
@@ -149,7 +150,7 @@ mod tests {
         let names = |requests: Vec<(LeaderRequest, &'static str)>| {
             Vec::from_iter(requests.into_iter().map(|it| it.1))
         };
-        let (arrived_at_us, attempts) = lineup.end().unwrap();
+        let (arrived_at_us, attempts) = lineup.end().expect("it has attempts");
         assert_eq!(names(requests), ["sold out"]);
         assert_eq!((arrived_at_us, names(attempts)), (7, vec!["first", "second", "slow body", "new"]));
     }

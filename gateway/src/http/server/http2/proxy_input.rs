@@ -339,8 +339,9 @@ mod tests {
 
     #[test]
     fn data_of_abandoned_streams_is_not_kept() {
-        let frames =
-            Vec::from_iter((0..WAITING_STREAMS_MAX as u32 + 2).map(|number| data_of(2 * number + 1, b"a")));
+        let frames = Vec::from_iter(
+            (1..).step_by(2).take(WAITING_STREAMS_MAX + 2).map(|stream| data_of(stream, b"a")),
+        );
         assert_eq!(pass(&frames.concat(), 1 << 10), frames[..2].concat());
     }
 
