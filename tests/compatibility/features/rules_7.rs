@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use cluster::{NODE_IDS, let_time_pass, raw_request, wait_until};
+use cluster::{NODE_IDS, SERVICE_TOKEN, let_time_pass, raw_request, wait_until};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -68,7 +68,9 @@ pub(super) async fn healing_aborts(case: &Case<'_>) {
 pub(super) async fn waited_attempts(case: &Case<'_>) {
     let hold_slowly = async |node| {
         let path = format!("/v1/products/{}.a/reservations", case.group);
-        let headers = format!("Buyer-Id: slow-{node}\r\nIdempotency-Key: k\r\nConnection: close\r\n");
+        let headers = format!(
+            "Authorization: Bearer {SERVICE_TOKEN}\r\nBuyer-Id: slow-{node}\r\nIdempotency-Key: k\r\nConnection: close\r\n"
+        );
         let request = raw_request("POST", &path, &headers, r#"{"quantity":1}"#);
         let (start, end) = request.as_bytes().split_at(request.len() - 1);
 
