@@ -135,13 +135,20 @@ async fn restore_as_root_succeeds_and_both_it_and_the_node_name_the_remedy() {
         return;
     }
     let mut sale = lost_shop().await;
-    let config = sale.cluster.write_other_cluster_config("restored", &[1], false);
-    let root = sale.cluster.file_path("restored");
+
+    // The cluster's own directory may be under root's home, which no other user can enter.
+    let shared = tempfile::tempdir_in("/tmp").expect("a directory");
+    let config = shared.path().join("restored.toml");
+    fs::copy(sale.cluster.write_other_cluster_config("restored", &[1], false), &config).expect("a copy");
+    for (path, mode) in [(shared.path(), 0o755), (&config, 0o644)] {
+        fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("mode is set");
+    }
+    let root = shared.path().join("restored");
     fs::create_dir(&root).expect("directory is created");
     std::os::unix::fs::chown(&root, Some(OTHER_USER), Some(OTHER_USER)).expect("root may give it away");
-    fs::set_permissions(sale.cluster.file_path(""), fs::Permissions::from_mode(0o755)).expect("mode is set");
 
-    let output = sale.cluster.run_cli(&[], "restore --from backups --config restored.toml").await;
+    let restore = format!("restore --from backups --config {}", config.display());
+    let output = sale.cluster.run_cli(&[], &restore).await;
     output.assert_last_stderr_line(0, &["warning", "belong to root"]);
     sale.cluster.node(1).set_wrapper_command(as_other_user.map(str::to_owned).into());
     sale.cluster
