@@ -21,7 +21,7 @@ use load::rehearse;
 use platform::signals;
 use serve::logging;
 
-use crate::error::{CliError, EXIT_USAGE};
+use crate::error::{CliError, EXIT_FAILURE, EXIT_USAGE};
 use crate::{grouped_help, man_and_completions};
 
 /// `deploy/package` looks for "test build" in the version.
@@ -98,6 +98,10 @@ struct ServeArgs {
     /// The id of the [[node]] to run.
     #[arg(long, value_name = "ID")]
     node: u64,
+    /// The exit code if the node was removed or replaced. Choose one after which the node's supervisor does not
+    /// restart it.
+    #[arg(long, value_name = "CODE", env = "FLASHSALE_RETIRED_EXIT_CODE", default_value_t = EXIT_FAILURE)]
+    retired_exit_code: u8,
     /// Stop when stdin is closed, so that the node does not outlive its parent process.
     #[arg(long = "leashed", hide = true)]
     stop_with_parent: bool,
@@ -192,5 +196,11 @@ fn run_node(args: &ServeArgs) -> Result<(), CliError> {
     if args.stop_with_parent {
         signals::terminate_with_parent();
     }
-    Ok(serve::run(config, args.node)?)
+
+    serve::run(config, args.node).map_err(|cause| match cause {
+        serve::Error::RejectedByPeer { is_retired: true, .. } => {
+            CliError::Retired { cause, exit_code: args.retired_exit_code }
+        }
+        _ => cause.into(),
+    })
 }

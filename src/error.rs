@@ -18,6 +18,9 @@ pub(crate) enum CliError {
     Init(#[from] cli::init::Error),
     #[error(transparent)]
     Serve(#[from] serve::Error),
+    /// The node was removed or replaced.
+    #[error("{cause}")]
+    Retired { cause: serve::Error, exit_code: u8 },
     #[error(transparent)]
     Client(#[from] cli::admin_client::Error),
     #[error(transparent)]
@@ -41,14 +44,15 @@ pub(crate) enum CliError {
 }
 
 /// Exit code for a runtime failure.
-const EXIT_FAILURE: u8 = 1;
+pub(crate) const EXIT_FAILURE: u8 = 1;
 /// Exit code for invalid usage or configuration.
 pub(crate) const EXIT_USAGE: u8 = 2;
 
 impl CliError {
-    /// Returns 2 for invalid usage or configuration, and 1 for any other failure.
+    /// Returns 2 for invalid usage or configuration, and 1 for any other failure whose code the user has not chosen.
     pub(crate) fn exit_code(&self) -> ExitCode {
         let is_usage_error = match self {
+            CliError::Retired { exit_code, .. } => return ExitCode::from(*exit_code),
             CliError::Signals(_) | CliError::Runtime(_) | CliError::ManAndCompletions(_) => false,
             CliError::UnknownPlatform(_) | CliError::Config(_) => true,
             CliError::Serve(error) => matches!(error, serve::Error::Config(_)),

@@ -16,7 +16,7 @@ pub enum Error {
     #[error("node {node} cannot start: {cause}")]
     NodeStart { node: u64, cause: node::Error },
     #[error("node {node} cannot run in this cluster: {reason}")]
-    RejectedByPeer { node: u64, reason: String, loss: Option<node::DataLoss> },
+    RejectedByPeer { node: u64, reason: String, loss: Option<node::DataLoss>, is_retired: bool },
     #[error("cannot create the trace exporter: {0}")]
     TraceExporter(#[source] opentelemetry_otlp::ExporterBuildError),
     #[error("cannot create the payment provider client: {0}")]

@@ -311,7 +311,12 @@ async fn serve(
     if let Some(trace_exporter) = trace_exporter {
         trace_exporter.shutdown().await;
     }
-    stop.map_err(|Eviction { reason, loss }| Error::RejectedByPeer { node: id, reason, loss })
+    stop.map_err(|Eviction { reason, loss, is_retired }| Error::RejectedByPeer {
+        node: id,
+        reason,
+        loss,
+        is_retired,
+    })
 }
 
 async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {

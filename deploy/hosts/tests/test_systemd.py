@@ -64,7 +64,7 @@ class SystemdTest(unittest.TestCase):
         self.assertEqual(machine.show("MainPID"), pid)
         sale.check()
 
-    def test_restarts_end_only_for_an_invalid_configuration(self) -> None:
+    def test_restarts_outlast_a_late_address_and_end_for_an_invalid_configuration(self) -> None:
         sale = self.install(CURRENT)
         machine = self.machines[0]
         address = f"{machine.address}/24 dev host0"
@@ -80,6 +80,23 @@ class SystemdTest(unittest.TestCase):
         wait_until(lambda: machine.show("ActiveState") == "failed")
         self.assertEqual([machine.show("ExecMainStatus"), machine.show("NRestarts")], ["2", "0"])
 
+    def test_replaced_node_stays_down(self) -> None:
+        sale = self.install(CURRENT)
+        machine = self.machines[1]
+
+        self.operator.run("sed -i 's/^id = 2/id = 4/; s/10.0.0.2/10.0.0.4/' cluster.toml")
+        self.operator.run("flashsale certs --config cluster.toml")
+        self.start_node(Machine(self.cleanup, 4), CURRENT)
+        self.operator.env["FLASHSALE_URL"] = "https://10.0.0.1:7080,https://10.0.0.3:7080"
+        wait_until(lambda: self.operator.run("flashsale cluster replace --old 2 --new 4 --peer 10.0.0.4:9080 2>&1"))
+        sale.wait_for_buyers()
+
+        # The second time, the node learns of its replacement from its peers.
+        for command in ("true", f"systemctl start {machine.unit}"):
+            machine.run(command)
+            wait_until(lambda: machine.show("ActiveState") == "failed" or machine.show("NRestarts") != "0")
+            self.assertEqual([machine.show("ExecMainStatus"), machine.show("NRestarts")], ["3", "0"])
+
     def install(self, version: Version) -> Sale:
         def step(part: str) -> str:
             return version.code("Install a cluster", part, INSTALL_GUIDE)
@@ -88,11 +105,7 @@ class SystemdTest(unittest.TestCase):
         self.operator.run(step("flashsale certs").replace("flashsale", str(version.binary), 1))
 
         for machine in self.machines:
-            self.install_package(machine, version, version.code("Install", "apt-get").splitlines()[0])
-            certificate = [f"tls/node-{machine.node}.crt", f"tls/node-{machine.node}.key"]
-            machine.receive(self.operator.home, "cluster.toml", "tokens.env", "tls/ca.crt", *certificate)
-            # Following the log would never end.
-            machine.run(for_node(version.code("systemd", "enable --now"), machine).replace(" -fu ", " -u "))
+            self.start_node(machine, version)
 
         wait_until(lambda: self.operator.run(step("export FLASHSALE_URL") + "flashsale cluster status --check"))
         for machine in self.machines:
@@ -102,6 +115,13 @@ class SystemdTest(unittest.TestCase):
         sale = Sale(self.cleanup, self.operator, addresses, self.operator.env["FLASHSALE_SERVICE_TOKEN"])
         sale.check()
         return sale
+
+    def start_node(self, machine: Machine, version: Version) -> None:
+        self.install_package(machine, version, version.code("Install", "apt-get").splitlines()[0])
+        certificate = [f"tls/node-{machine.node}.crt", f"tls/node-{machine.node}.key"]
+        machine.receive(self.operator.home, "cluster.toml", "tokens.env", "tls/ca.crt", *certificate)
+        # Following the log would never end.
+        machine.run(for_node(version.code("systemd", "enable --now"), machine).replace(" -fu ", " -u "))
 
     def install_package(self, machine: Machine, version: Version, command: str) -> None:
         [package] = version.directory.glob("packages/*.deb")

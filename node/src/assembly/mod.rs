@@ -60,6 +60,8 @@ pub struct Eviction {
     ///
     /// [apply]: crate::cluster::healing::applicant::apply
     pub loss: Option<DataLoss>,
+    /// Whether the node was removed or replaced, which no restart changes.
+    pub is_retired: bool,
 }
 
 /// The handles of a running node's subsystems.
@@ -119,10 +121,11 @@ impl Node {
 
     /// Waits until the cluster excludes this node or its data directory. The node must then stop.
     pub async fn wait_for_eviction(&self) -> Eviction {
-        let peer::Eviction { reason, may_rejoin } = self.peer_registry.wait_for_eviction().await;
+        let peer::Eviction { reason, cause } = self.peer_registry.wait_for_eviction().await;
 
         let loss = if self.has_never_had_data() { DataLoss::Empty } else { DataLoss::Rejected };
-        Eviction { reason, loss: may_rejoin.then_some(loss) }
+        let loss = (cause == peer::EvictionCause::RejectedDirectory).then_some(loss);
+        Eviction { reason, loss, is_retired: cause == peer::EvictionCause::RetiredId }
     }
 
     /// Returns whether no shard has ever counted on this node's data directory.

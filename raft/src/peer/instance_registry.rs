@@ -63,8 +63,25 @@ struct Inner {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Eviction {
     pub reason: String,
-    /// Whether only the data directory is excluded, and not the node id.
-    pub may_rejoin: bool,
+    pub cause: EvictionCause,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EvictionCause {
+    /// The node was removed or replaced, so it can never run again.
+    RetiredId,
+    /// Only the data directory is excluded, so the node may rejoin.
+    RejectedDirectory,
+    /// The node cannot find the cluster that it belongs to, perhaps only because a volume is not mounted yet.
+    MissingCluster,
+}
+
+impl Eviction {
+    /// Returns the eviction that a peer demands. Releases up to 0.5.0 never say that the node may rejoin.
+    pub fn demanded(reason: String, may_rejoin: bool) -> Eviction {
+        let cause = if may_rejoin { EvictionCause::RejectedDirectory } else { EvictionCause::RetiredId };
+        Eviction { reason, cause }
+    }
 }
 
 /// Contents of the registry file.
@@ -198,9 +215,9 @@ impl PeerRegistry {
         eviction.expect("the registry owns the sender").clone().expect("the wait ends with an eviction")
     }
 
-    /// Marks this node as evicted for good, for example because it was replaced.
+    /// Marks this node as evicted for good, because it was removed or replaced.
     pub fn evict(&self, reason: &str) {
-        self.evict_with(Eviction { reason: reason.to_owned(), may_rejoin: false });
+        self.evict_with(Eviction { reason: reason.to_owned(), cause: EvictionCause::RetiredId });
     }
 
     pub fn evict_with(&self, eviction: Eviction) {

@@ -35,7 +35,7 @@ pub use error::{Error, PeerRefusal};
 pub use incoming::{CallResponder, IncomingCall, PeerRequestHandler, PeerServer};
 pub(crate) use instance_registry::InstanceIds;
 pub use instance_registry::{
-    Eviction, PeerRegistry, RecordReplacementError, RegistryData, RegistryReadError,
+    Eviction, EvictionCause, PeerRegistry, RecordReplacementError, RegistryData, RegistryReadError,
 };
 pub use options::Options;
 pub use outgoing::{MatchIndex, NetworkFactory, PeerPool, RaftClient, RefusedDialTimes};

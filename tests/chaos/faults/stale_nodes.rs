@@ -144,6 +144,8 @@ async fn each_restore_has_its_own_event_ids_and_cursors() {
 async fn empty_nodes_create_no_cluster_if_bootstrap_is_forbidden() {
     let mut cluster = Cluster::prepare(ClusterSettings::light_load());
     cluster.set_env("FLASHSALE__CLUSTER__BOOTSTRAP", "false");
+    // A late mount cures this exit, so it must not look like a retirement.
+    cluster.set_env("FLASHSALE_RETIRED_EXIT_CODE", "3");
     let one_node_config = cluster.write_other_cluster_config("test", &[1], false);
     let exit = cluster.node(1).run_until_exit(&one_node_config).await;
     exit.assert_last_stderr_line(1, &["`cluster.bootstrap` is false", "mount its volume"]);

@@ -57,6 +57,12 @@ async fn lost_node_is_replaced_and_new_node_votes() {
         .start_expecting_exit(2)
         .await
         .assert_last_stderr_line(1, &["node 2 was replaced by another node"]);
+    cluster.node(2).set_env("FLASHSALE_RETIRED_EXIT_CODE", 3);
+    cluster
+        .start_expecting_exit(2)
+        .await
+        .assert_last_stderr_line(3, &["node 2 was replaced by another node"]);
+
     let status = cluster.run_cli(&[1, 3], "cluster status").await.stdout;
     assert!(status.contains("1, 3, 4"), "{status}");
     assert!(

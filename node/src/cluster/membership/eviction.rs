@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use raft::instance_id;
-use raft::peer::{Dispute, Eviction};
+use raft::peer::{Dispute, Eviction, EvictionCause};
 use raft::types::NodeId;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -40,7 +40,8 @@ pub(crate) async fn run(node: MembershipCoordinator) {
         && !cluster_view.is_raft_group_known(engine::ShardId(0))
         && !has_log(&node).await
     {
-        return peer_registry.evict(bootstrap::FORBIDDEN);
+        let reason = bootstrap::FORBIDDEN.to_owned();
+        return peer_registry.evict_with(Eviction { reason, cause: EvictionCause::MissingCluster });
     }
 
     let mut logged = BTreeMap::new();
@@ -79,7 +80,7 @@ pub(crate) async fn on_directory_rejected(node: &MembershipCoordinator, latest: 
             "node {own_id} is registered with a different data directory; run `flashsale cluster rejoin {own_id}` and \
              start it again"
         );
-        node.peer_registry.evict_with(Eviction { reason, may_rejoin: true });
+        node.peer_registry.evict_with(Eviction { reason, cause: EvictionCause::RejectedDirectory });
     }
 }
 
@@ -111,7 +112,7 @@ fn find_retirement(node: &MembershipCoordinator) -> Option<Eviction> {
         reason: format!(
             "its data directory is retired; run `flashsale cluster rejoin {own_id}` and start it again"
         ),
-        may_rejoin: true,
+        cause: EvictionCause::RejectedDirectory,
     })
 }
 
@@ -128,7 +129,7 @@ async fn examine(node: &MembershipCoordinator, disputes: &BTreeMap<NodeId, Dispu
     {
         match dispute {
             &Dispute::Rejected { ref reason, demands_exit: true, may_rejoin } => {
-                rejections.insert(peer, Eviction { reason: reason.clone(), may_rejoin });
+                rejections.insert(peer, Eviction::demanded(reason.clone(), may_rejoin));
             }
             Dispute::Rejected { .. } | Dispute::PeerApplies => {}
             Dispute::PeerChanged => changed_peers.push(peer),
@@ -175,7 +176,7 @@ async fn examine(node: &MembershipCoordinator, disputes: &BTreeMap<NodeId, Dispu
              cluster of this name; check that their volumes are mounted, then empty {}, which holds no shard",
             config.data_dir.display()
         );
-        Finding::Suspected(Eviction { reason, may_rejoin: false })
+        Finding::Suspected(Eviction { reason, cause: EvictionCause::MissingCluster })
     })
 }
 

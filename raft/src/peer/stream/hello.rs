@@ -348,7 +348,7 @@ fn handle_rejection(response: &Frame, options: &Options, peer: NodeId) -> HelloE
     match codec::decode::<HelloRejection>(&response.body) {
         Ok(HelloRejection { reason, is_permanent }) => {
             if is_permanent && (is_registered || registry.is_detached()) {
-                registry.evict_with(Eviction { reason: reason.clone(), may_rejoin });
+                registry.evict_with(Eviction::demanded(reason.clone(), may_rejoin));
             } else if is_permanent || sender != 0 {
                 return HelloError::Disputed { reason, demands_exit: is_permanent, may_rejoin };
             }

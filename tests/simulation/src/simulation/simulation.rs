@@ -339,7 +339,7 @@ impl Simulation {
             slot.start_at.get_or_insert(now + restart_delay);
         }
         let eviction = slot.machine.process().and_then(SimProcess::eviction).cloned();
-        if let Some(Eviction { reason, loss }) = &eviction
+        if let Some(Eviction { reason, loss, .. }) = &eviction
             && slot.machine.process().is_some_and(SimProcess::shut_down)
         {
             self.timeline.log(format_args!("node {node} was evicted: {reason}"));
