@@ -81,10 +81,28 @@ pub enum Bug {
     SurveyOfNewestVoters,
     /// The cluster moves replicas by itself, whether or not their new nodes have the memory and disk space.
     EvacuateWithoutRoom,
+    /// A new leader that grants an older attempt overlooks units that return to a product's stock.
+    MissedStock,
+    /// A new leader that grants an older attempt overlooks units that return to a quota.
+    MissedQuota,
+    /// A new leader that grants an older attempt overlooks a use that returns to an access code.
+    MissedCodeUse,
+    /// A new leader that grants an older attempt overlooks a change in one buyer's favor.
+    MissedBuyer,
+    /// A new leader that grants an older attempt overlooks an entry that stops waiting on a waitlist.
+    MissedWaitlist,
+    /// A new leader that grants an older attempt overlooks the start of a code's validity.
+    MissedCodeStart,
+    /// A new leader that grants an older attempt overlooks the opening of a sale.
+    MissedOpening,
+    /// A new leader that grants an older attempt overlooks an operator's command.
+    MissedCommand,
+    /// A new leader that grants an older attempt overlooks the changes in a snapshot that it has loaded.
+    MissedSnapshot,
 }
 
 impl Bug {
-    pub const ALL: [Bug; 36] = [
+    pub const ALL: [Bug; 45] = [
         Bug::AckBeforeSync,
         Bug::VoteNotPersisted,
         Bug::ReplyBeforeReady,
@@ -121,6 +139,15 @@ impl Bug {
         Bug::VoteBeforeCatchingUp,
         Bug::SurveyOfNewestVoters,
         Bug::EvacuateWithoutRoom,
+        Bug::MissedStock,
+        Bug::MissedQuota,
+        Bug::MissedCodeUse,
+        Bug::MissedBuyer,
+        Bug::MissedWaitlist,
+        Bug::MissedCodeStart,
+        Bug::MissedOpening,
+        Bug::MissedCommand,
+        Bug::MissedSnapshot,
     ];
 
     pub fn name(self) -> &'static str {
@@ -161,6 +188,15 @@ impl Bug {
             Bug::VoteBeforeCatchingUp => "vote-before-catching-up",
             Bug::SurveyOfNewestVoters => "survey-of-newest-voters",
             Bug::EvacuateWithoutRoom => "evacuate-without-room",
+            Bug::MissedStock => "missed-stock",
+            Bug::MissedQuota => "missed-quota",
+            Bug::MissedCodeUse => "missed-code-use",
+            Bug::MissedBuyer => "missed-buyer",
+            Bug::MissedWaitlist => "missed-waitlist",
+            Bug::MissedCodeStart => "missed-code-start",
+            Bug::MissedOpening => "missed-opening",
+            Bug::MissedCommand => "missed-command",
+            Bug::MissedSnapshot => "missed-snapshot",
         }
     }
 

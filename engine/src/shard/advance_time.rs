@@ -214,7 +214,7 @@ impl ApplyContext<'_> {
 
     fn open_and_close_sales(&mut self, due_at: UnixMillis) {
         while let Some(product) = self.shard.products.pop_sale_timer(due_at) {
-            self.shard.change_times.note_everything();
+            self.shard.change_times.note_sale_timer();
             self.shard.products.mark_changed_mut(product);
             self.emit_product_event(product);
         }

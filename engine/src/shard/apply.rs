@@ -119,9 +119,7 @@ impl Shard {
             self.update_quota_rooms();
         }
 
-        if proposal.command.may_help_any_attempt() {
-            self.change_times.note_everything();
-        }
+        self.change_times.note_command(&proposal.command);
 
         let is_key_reused = recorded_result.is_some();
         let mut ctx = ApplyContext {

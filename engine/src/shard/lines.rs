@@ -87,7 +87,7 @@ impl ApplyContext<'_> {
         let shard = &mut *self.shard;
         for &(product, units) in lines {
             if to == StockCounter::Available {
-                shard.note_room(product, u64::MAX);
+                shard.note_room(product);
             }
             shard.products.move_units(product, from, to, units)?;
             if shard.products.at(product).quota_room.is_some() {

@@ -39,6 +39,17 @@ pub(crate) struct ChangeTimes {
     log_times: VecDeque<(u64, UnixMillis)>,
 }
 
+/// Returns whether the injected bug with this name is active.
+macro_rules! overlooks {
+    ($bug:ident) => {{
+        #[cfg(feature = "injected-bugs")]
+        let is_active = crate::injected_bugs::is_active(crate::injected_bugs::Bug::$bug);
+        #[cfg(not(feature = "injected-bugs"))]
+        let is_active = false;
+        is_active
+    }};
+}
+
 fn buyer_slot(buyer_hash: u64) -> usize {
     usize::try_from(buyer_hash % BUYER_SLOT_COUNT as u64).expect("it is below the count")
 }
@@ -49,13 +60,27 @@ impl ChangeTimes {
         self.shortages_ms.clear();
     }
 
+    pub(crate) fn note_command(&mut self, command: &Command) {
+        if command.may_help_any_attempt() && !overlooks!(MissedCommand) {
+            self.note_everything();
+        }
+    }
+
+    pub(crate) fn note_sale_timer(&mut self) {
+        if !overlooks!(MissedOpening) {
+            self.note_everything();
+        }
+    }
+
     pub(crate) fn note_buyer(&mut self, buyer_hash: u64) {
         self.buyers_ms.resize(BUYER_SLOT_COUNT, 0);
         self.buyers_ms[buyer_slot(buyer_hash)] = self.now_ms;
     }
 
     pub(crate) fn note_used_up_code(&mut self, code: &CodeHash) {
-        self.note_shortage(index_hash(code), 0);
+        if !overlooks!(MissedCodeUse) {
+            self.note_shortage(index_hash(code), 0);
+        }
     }
 
     fn note_shortage(&mut self, limit_hash: u64, room: u64) {
@@ -72,6 +97,7 @@ impl ChangeTimes {
 
     fn has_buyer_changed_since(&self, buyer_hash: u64, since_ms: u64) -> bool {
         self.buyers_ms.get(buyer_slot(buyer_hash)).is_some_and(|&at_ms| at_ms >= since_ms)
+            && !overlooks!(MissedBuyer)
     }
 
     /// Returns a log time that the state had reached before `local_ms`.
@@ -85,7 +111,7 @@ impl Shard {
     pub fn set_local_time(&mut self, now_ms: u64) {
         let times = &mut self.change_times;
         times.now_ms = times.now_ms.max(now_ms);
-        times.everything_ms.get_or_insert(times.now_ms);
+        times.everything_ms.get_or_insert(if overlooks!(MissedSnapshot) { 0 } else { times.now_ms });
 
         if times.log_times.back().is_none_or(|&(at_ms, _)| at_ms + LOG_TIME_INTERVAL_MS <= times.now_ms) {
             if times.log_times.len() == LOG_TIMES_MAX {
@@ -114,7 +140,9 @@ impl Shard {
 
         // No timer marks the start of a code's validity.
         let code = reserve.code().and_then(|hash| self.find_code(reserve.product.group(), hash));
-        if code.is_some_and(|(_, set)| set.terms.valid_from > times.log_time_before(since_ms)) {
+        if code.is_some_and(|(_, set)| set.terms.valid_from > times.log_time_before(since_ms))
+            && !overlooks!(MissedCodeStart)
+        {
             return false;
         }
 
@@ -131,13 +159,21 @@ impl Shard {
         self.waitlist_length(product) > 0 || (is_in_quota && self.waitlisted_count(product) > 0)
     }
 
-    /// Notes the room in a product's stock and quotas, just before it grows. Only `room_max` of it was open to attempts.
-    pub(super) fn note_room(&mut self, product: StorageSlot, room_max: u64) {
-        let stock = (product_hash(product), self.products.at(product).stock.available);
-        let quotas = quota_claims(&self.quotas, product, 0).map(|claim| (claim.hash, claim.room));
+    /// Notes the room in a product's stock and quotas, just before it grows.
+    pub(super) fn note_room(&mut self, product: StorageSlot) {
+        if !overlooks!(MissedStock) {
+            self.change_times.note_shortage(product_hash(product), self.products.at(product).stock.available);
+        }
+        for claim in quota_claims(&self.quotas, product, 0).filter(|_| !overlooks!(MissedQuota)) {
+            self.change_times.note_shortage(claim.hash, claim.room);
+        }
+    }
 
-        for (hash, room) in [stock].into_iter().chain(quotas) {
-            self.change_times.note_shortage(hash, room.min(room_max));
+    /// Notes that an entry stops waiting. Until then, all free units may have been owed to its waitlist.
+    pub(super) fn note_waitlist(&mut self, product: StorageSlot) {
+        let quotas = quota_claims(&self.quotas, product, 0).map(|claim| claim.hash);
+        for hash in quotas.chain([product_hash(product)]).filter(|_| !overlooks!(MissedWaitlist)) {
+            self.change_times.note_shortage(hash, 0);
         }
     }
 }
@@ -145,7 +181,7 @@ impl Shard {
 impl Command {
     /// Returns `false` if the command can help an attempt only in ways that are noted where they happen: by freeing units
     /// or a code's use, by admitting a buyer, or by shortening a waitlist.
-    pub(super) fn may_help_any_attempt(&self) -> bool {
+    fn may_help_any_attempt(&self) -> bool {
         match self {
             // These act on one hold or order.
             Command::Reserve(_)

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use engine::ShardId;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClusterLayout {
     /// The nodes that clients send requests to, in id order.
@@ -24,6 +26,8 @@ pub(crate) struct ClusterLayout {
     pub(crate) is_fault_phase: bool,
     /// Whether the operator is still adding, removing or replacing nodes.
     pub(crate) is_changing: bool,
+    /// A shard whose leader a client wants to fail. Only a fault phase obliges.
+    pub(crate) contested_shard: Option<ShardId>,
     /// Requests that the simulation has not carried out yet.
     pub(crate) machine_requests: Vec<MachineRequest>,
     last_node_id: u64,

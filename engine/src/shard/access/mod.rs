@@ -368,13 +368,12 @@ impl Shard {
         }
     }
 
-    /// While the entry waited, all free units may have been owed to its waitlist.
     fn note_if_waitlisted(&mut self, slot: StorageSlot) {
         let entry = self.access.entry(slot);
         if entry.status == EntryStatus::Waiting
             && matches!(self.access.list(entry.list).kind, AccessKind::Waitlist)
         {
-            self.note_room(entry.product, 0);
+            self.note_waitlist(entry.product);
         }
     }
 

@@ -103,15 +103,20 @@ impl SimClient {
         }
     }
 
+    /// Like [`SimClient::send`], but the request waits in its node for exactly `delay`.
+    pub(super) async fn send_slowly(&self, shard: ShardId, op: &ShardOp, delay: Duration) -> ClientResult {
+        self.send_as(self.choose_node(), shard, op, ClientRequest::SlowOp(shard, op.clone(), delay)).await
+    }
+
     async fn send_to(&self, node: u64, shard: ShardId, op: &ShardOp) -> ClientResult {
+        self.send_as(node, shard, op, self.build_request(shard, op.clone())).await
+    }
+
+    async fn send_as(&self, node: u64, shard: ShardId, op: &ShardOp, request: ClientRequest) -> ClientResult {
         let record_id = self.env.history.record_invocation(shard, op);
         let history = Rc::clone(&self.env.history);
         let on_arrival = move || history.record_arrival(record_id);
-        let result = self
-            .env
-            .link
-            .send(node, self.build_request(shard, op.clone()), REQUEST_TIMEOUT, on_arrival)
-            .await;
+        let result = self.env.link.send(node, request, REQUEST_TIMEOUT, on_arrival).await;
         self.env.history.record_completion(record_id, node, &result);
         if matches!(result, ClientResult::Answered(_)) && self.env.layout.borrow().gateways.contains(&node) {
             self.env.timeline.increment("responses from gateways");

@@ -8,6 +8,7 @@ mod carts;
 mod catalog;
 mod client;
 mod cluster_operator;
+mod delayed_duplicates;
 mod gate;
 mod hold_editor;
 mod operator_changes;
@@ -97,6 +98,11 @@ impl ClientDriver {
         driver.spawn("operator changes", operator_changes::run);
         driver.spawn("cancellation", operator_changes::cancel_running_sale);
         driver
+    }
+
+    /// Spawns a buyer whose attempts wait through the elections that it asks for.
+    pub(crate) fn start_delayed_duplicates(&self) {
+        self.spawn("delayed duplicates", delayed_duplicates::run);
     }
 
     /// Spawns an operator for each shard, who resumes it.

@@ -6,14 +6,12 @@
 use std::collections::BTreeSet;
 
 use engine::ShardId;
-use node::RaftGroupStatus;
 
 use super::damaged_frame;
 use super::nemesis::ordered_node_pairs;
 use super::plan::FaultKind;
 use super::simulation::Simulation;
 use crate::fault_stats::FaultHandle;
-use crate::machine::NodeState;
 use crate::rng::SimRng;
 
 /// The steps, and then the commits of two leaders, fit in this time.
@@ -52,7 +50,7 @@ impl ForgottenVote {
     ) -> Option<ForgottenVote> {
         let members = sim.checker.borrow().membership_check.members(shard).clone();
         let [old, new] = members.voter_sets.as_slice() else { return None };
-        let leads = |&node: &u64| status(sim, node, shard).is_some_and(|status| status.is_leader);
+        let leads = |&node: &u64| sim.raft_status(node, shard).is_some_and(|status| status.is_leader);
         let leader = old.iter().copied().find(leads)?;
 
         let candidates = Vec::from_iter(old.difference(new).copied().filter(|&node| node != leader));
@@ -64,7 +62,7 @@ impl ForgottenVote {
         let fault = ForgottenVote {
             shard,
             leader,
-            term: status(sim, leader, shard)?.term,
+            term: sim.raft_status(leader, shard)?.term,
             candidate,
             victim,
             other_voters: &members.all_voters() - &BTreeSet::from([leader, candidate, victim]),
@@ -88,7 +86,8 @@ impl ForgottenVote {
     /// Returns whether the fault goes on.
     pub(super) fn step(&mut self, sim: &mut Simulation, rng: &SimRng) -> bool {
         let now = sim.clock.now_ms();
-        let has_new_term = |node| status(sim, node, self.shard).is_some_and(|status| status.term > self.term);
+        let has_new_term =
+            |node| sim.raft_status(node, self.shard).is_some_and(|status| status.term > self.term);
 
         match self.stage {
             Stage::AwaitCampaign if has_new_term(self.candidate) => {
@@ -132,10 +131,4 @@ impl ForgottenVote {
         let partition = (!is_open).then(|| self.partition.clone());
         sim.network.update_link(from, to, |conditions| conditions.partition_fault = partition);
     }
-}
-
-fn status(sim: &Simulation, node: u64, shard: ShardId) -> Option<RaftGroupStatus> {
-    let process = sim.slots.iter().find(|slot| slot.machine.node_id == node)?.machine.process()?;
-    let NodeState::Up(node) = process.state() else { return None };
-    node.replicas.raft_group_statuses().find_map(|(id, status)| (id == shard).then_some(status))
 }

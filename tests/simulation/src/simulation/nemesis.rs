@@ -83,11 +83,10 @@ impl Nemesis {
             self.damage_last_frame(sim, &damage);
         }
         self.step_forgotten_vote(sim);
+        self.fail_contested_leader(sim);
         if now >= self.next_fault_at {
             let fault = *self.rng.choose(&sim.plan.fault_kinds);
-            let handle = sim.fault_stats.record_injected(fault.name());
-            sim.checker.borrow_mut().expiry_check.healthy_since = None;
-            self.inject(sim, fault, handle);
+            self.inject(sim, fault, *self.rng.choose(&sim.node_ids()));
             self.next_fault_at = now + self.rng.in_range(sim.plan.fault_interval_ms.clone());
         }
         self.update_healthy_since(sim);
@@ -197,8 +196,19 @@ impl Nemesis {
         self.scheduled_repairs.push((due_at, repair));
     }
 
-    fn inject(&mut self, sim: &mut Simulation, fault: FaultKind, handle: FaultHandle) {
-        let node = *self.rng.choose(&sim.node_ids());
+    fn fail_contested_leader(&mut self, sim: &mut Simulation) {
+        let Some(shard) = sim.layout.borrow_mut().contested_shard.take() else { return };
+        let leads = |&node: &u64| sim.raft_status(node, shard).is_some_and(|status| status.is_leader);
+
+        if let Some(leader) = sim.node_ids().into_iter().find(leads) {
+            let fault = *self.rng.choose(&[FaultKind::Kill, FaultKind::Restart, FaultKind::ProcessPause]);
+            self.inject(sim, fault, leader);
+        }
+    }
+
+    fn inject(&mut self, sim: &mut Simulation, fault: FaultKind, node: u64) {
+        let handle = sim.fault_stats.record_injected(fault.name());
+        sim.checker.borrow_mut().expiry_check.healthy_since = None;
         sim.timeline.log(format_args!("injecting {fault:?}, node {node}"));
         let faulty_node = sim.layout.borrow().faulty_node.unwrap_or(node);
 

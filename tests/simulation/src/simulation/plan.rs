@@ -10,7 +10,7 @@ use std::time::Duration;
 use engine::{INITIAL_STATE_MACHINE_VERSION, MAX_STATE_MACHINE_VERSION};
 use node::{Config, JournalRetention, NodeAttributes, RaftTiming, Role};
 
-use super::scaling_plan::ScalePlan;
+use super::scaling_plan::{RunFocus, ScalePlan};
 use crate::cluster_layout::ClusterLayout;
 use crate::event_receiver::EventReceiverSettings;
 use crate::network::peer_address;
@@ -145,6 +145,8 @@ pub(crate) struct RunPlan {
     pub(crate) buyer_count: u64,
     /// Whether the run adds sales with a queue, a waitlist and a draw, and separate buyers for them.
     pub(crate) has_access_sales: bool,
+    /// Whether a buyer has duplicates of refused attempts wait through elections.
+    pub(crate) has_delayed_duplicates: bool,
     /// Duration of the fault injection phase.
     pub(crate) fault_phase_ms: u64,
     pub(crate) fault_kinds: Vec<FaultKind>,
@@ -190,6 +192,8 @@ const SHORT_RETENTION_PERCENT: u64 = 20;
 const ACCESS_SALES_PERCENT: u64 = 30;
 /// Percentage of runs with a damaged last frame, and also of those with slow applies.
 const REPLICA_FAULT_PERCENT: u64 = 20;
+/// Percentage of the runs without a focus that have delayed duplicates.
+const DELAYED_DUPLICATES_PERCENT: u64 = 25;
 /// Percentage of runs that start as a rolling upgrade.
 const UPGRADE_PERCENT: u64 = 15;
 /// Among the runs without an upgrade or access sales, the percentage that start from a paused restore.
@@ -258,6 +262,7 @@ impl RunPlan {
             },
             archive_phase,
             auto_heal_after: None,
+            has_delayed_duplicates: false,
             has_access_sales: rng.percent_chance(ACCESS_SALES_PERCENT),
         };
         if plan.has_access_sales {
@@ -310,6 +315,20 @@ impl RunPlan {
     pub(super) fn with_healing(mut self, rng: &SimRng) -> RunPlan {
         if self.scale.has_membership_changes && rng.percent_chance(50) {
             self.auto_heal_after = Some(Duration::from_millis(rng.in_range(1_500..=5_000)));
+        }
+        self
+    }
+
+    pub(super) fn with_delayed_duplicates(mut self, rng: &SimRng, focus: Option<RunFocus>) -> RunPlan {
+        self.has_delayed_duplicates = match focus {
+            None => self.replica_count > 1 && rng.percent_chance(DELAYED_DUPLICATES_PERCENT),
+            Some(focus) => focus == RunFocus::Duplicates,
+        };
+        if focus == Some(RunFocus::Duplicates) {
+            // Other faults would end most rounds early.
+            self.fault_interval_ms = 2_000..=8_000;
+            self.fault_phase_ms = self.fault_phase_ms.max(20_000);
+            self.buyer_count /= 4;
         }
         self
     }

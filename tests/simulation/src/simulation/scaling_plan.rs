@@ -5,7 +5,7 @@ use clap::ValueEnum;
 
 use crate::rng::SimRng;
 
-/// Forces a run to use the given scaling features. By default, the random seed selects them.
+/// Forces a run to use the given features. By default, the random seed selects them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum RunFocus {
     /// Every node holds every shard, the nodes stay the same, and no product has lanes
@@ -14,6 +14,8 @@ pub(crate) enum RunFocus {
     Membership,
     /// Some products have lanes
     Lanes,
+    /// Like basic, and duplicates of refused attempts wait through elections
+    Duplicates,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,7 +54,7 @@ impl ScalePlan {
             (0, 0)
         };
         match focus {
-            Some(RunFocus::Basic) => ScalePlan::default(),
+            Some(RunFocus::Basic | RunFocus::Duplicates) => ScalePlan::default(),
             _ => ScalePlan {
                 extra_node_count,
                 gateway_count,

@@ -4,7 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 
-use node::{AbsentVoters, ClusterChange, Config, Eviction, JournalRetention};
+use engine::ShardId;
+use node::{AbsentVoters, ClusterChange, Config, Eviction, JournalRetention, RaftGroupStatus};
 use raft::disk::SimDisk;
 
 use super::damaged_frame::DamagedFrame;
@@ -150,7 +151,8 @@ impl Simulation {
             .with_scale(scale_plan, &scale_rng)
             .with_replica_faults(&SimRng::new(seed).fork("replica faults"))
             .with_origin(&SimRng::new(seed).fork("origin"))
-            .with_healing(&SimRng::new(seed).fork("healing"));
+            .with_healing(&SimRng::new(seed).fork("healing"))
+            .with_delayed_duplicates(&SimRng::new(seed).fork("duplicates"), focus);
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
         let mut checker =
             InvariantChecker::new(clock.clone(), Rc::clone(&timeline), plan.shard_count, plan.event_receiver);
@@ -226,6 +228,9 @@ impl Simulation {
         if plan.is_restored || plan.upgrade_at_ms.is_some() {
             clients.resume_shards();
         }
+        if plan.has_delayed_duplicates {
+            clients.start_delayed_duplicates();
+        }
         timeline.log(format_args!("seed {seed}: {plan:?}"));
         let watchdog = Watchdog::start();
         let (step_order_rng, restart_rng) = (rng.fork("order"), rng.fork("restarts"));
@@ -271,6 +276,13 @@ impl Simulation {
     /// Returns the nodes that have a machine, including those that are joining or leaving.
     pub(crate) fn node_ids(&self) -> Vec<u64> {
         self.slots.iter().map(|slot| slot.machine.node_id).collect()
+    }
+
+    /// Returns `None` unless `node` is up and has a replica of `shard`.
+    pub(super) fn raft_status(&self, node: u64, shard: ShardId) -> Option<RaftGroupStatus> {
+        let process = self.slots.iter().find(|slot| slot.machine.node_id == node)?.machine.process()?;
+        let NodeState::Up(node) = process.state() else { return None };
+        node.replicas.raft_group_statuses().find_map(|(id, status)| (id == shard).then_some(status))
     }
 
     pub(crate) fn report_violation(&self, violation: String) {

@@ -1,0 +1,276 @@
+//! Simulates a buyer whose attempt waits in a node while its retry is refused, the refusal's cause ends, and the shard
+//! gets a new leader. That leader must not grant the attempt (ADR 5).
+//!
+//! Random clients rarely do all of this at once. Each round has a sale of its own, with one cause for a refusal.
+
+use std::time::Duration;
+
+use engine::access::{AccessCommand, AccessListName, AccessMode, JoinRequest, QueueSettings};
+use engine::access_code::{CodeAction, CodeCommand, CodeTerms};
+use engine::cart::ReserveExtras;
+use engine::command::{Cancel, PutProduct, Reserve, SaveProduct};
+use engine::quota::{QuotaTerms, SetQuota};
+use engine::{
+    BuyerId, Command, CommandResult, DurationMillis, GroupId, OmittedIfDefault, OrderId, PaymentMode,
+    ProductDetails, ProductId, ReservationId, SaleTerms, ScopedIdempotencyKey, ShardId, SubmitError,
+    UnixMillis,
+};
+use futures_util::future::join;
+use node::replica::shard::request::ShardOp;
+
+use super::catalog::random_product;
+use super::client::SimClient;
+use crate::machine::ClientResult;
+
+const CODE: [u8; 16] = [9; 16];
+/// How far in the future a sale opens, or a code becomes valid.
+const START_DELAY: DurationMillis = DurationMillis(400);
+
+/// What turns the refusal of an attempt into a grant.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    /// The attempt is never refused, so a new leader may grant it.
+    None,
+    Stock,
+    Quota,
+    CodeUse,
+    BuyerLimit,
+    Admission,
+    Waitlist,
+    CodeStart,
+    Opening,
+    Command,
+}
+
+impl Change {
+    /// Returns the counter of the rounds in which the attempt has got the right result.
+    fn counter(self) -> &'static str {
+        match self {
+            Change::None => "waited attempts: granted",
+            Change::Stock => "waited attempts: fenced after freed stock",
+            Change::Quota => "waited attempts: fenced after freed quota",
+            Change::CodeUse => "waited attempts: fenced after a returned code",
+            Change::BuyerLimit => "waited attempts: fenced after a freed limit",
+            Change::Admission => "waited attempts: fenced after an admission",
+            Change::Waitlist => "waited attempts: fenced after a waitlist",
+            Change::CodeStart => "waited attempts: fenced after a code's start",
+            Change::Opening => "waited attempts: fenced after an opening",
+            Change::Command => "waited attempts: fenced after a command",
+        }
+    }
+}
+
+pub(super) async fn run(client: SimClient) {
+    // The checks of access lists model neither quotas nor codes.
+    let further_changes: &[Change] = if client.env.access_sales.is_empty() {
+        &[Change::Quota, Change::CodeUse, Change::CodeStart]
+    } else {
+        &[Change::Admission, Change::Waitlist]
+    };
+    let changes = [Change::None, Change::Stock, Change::BuyerLimit, Change::Opening, Change::Command];
+    let changes = [&changes, further_changes].concat();
+
+    while client.may_start_work() {
+        client.sleep_random_ms(300, 900).await;
+        Round::new(&client, *client.rng.choose(&changes)).run().await;
+    }
+}
+
+struct Round<'a> {
+    client: &'a SimClient,
+    change: Change,
+    group: GroupId,
+    shard: ShardId,
+    put: PutProduct,
+}
+
+impl<'a> Round<'a> {
+    fn new(client: &'a SimClient, change: Change) -> Round<'a> {
+        let group = format!("twin{}", client.rng.next_u64());
+        let product = random_product(&format!("{group}.a"), &client.rng, client.env.shard_count, false);
+        let terms = SaleTerms {
+            stock: if matches!(change, Change::Stock | Change::Waitlist) { 2 } else { 9 },
+            max_per_buyer: 2,
+            payment_mode: PaymentMode::External,
+            ..product.put_command.terms
+        };
+
+        let put = PutProduct { terms, ..product.put_command };
+        Round { client, change, group: group.parse().expect("valid group"), shard: product.shard, put }
+    }
+
+    /// Returns `None` if a fault or the shard's rules ended the round early.
+    async fn run(&self) -> Option<()> {
+        let client = self.client;
+        let (set_up, changes) = self.commands();
+        for command in set_up {
+            self.submit(command).await?;
+        }
+        // The setup must look older than the attempt on every replica, or it alone would fence the attempt.
+        client.sleep_random_ms(100, 150).await;
+
+        let (attempt, delay) = (self.attempt(), Duration::from_millis(client.rng.in_range(1_000..=3_000)));
+        let (result, has_happened) =
+            join(client.send_slowly(self.shard, &attempt, delay), self.refuse_and_change(changes)).await;
+        has_happened?;
+
+        let is_expected = match result {
+            ClientResult::Answered(CommandResult::Done { .. }) => self.change == Change::None,
+            ClientResult::Failed(SubmitError::Unavailable) => self.change != Change::None,
+            _ => false,
+        };
+        client.env.timeline.increment_by(self.change.counter(), is_expected.into());
+        Some(())
+    }
+
+    /// Gets a retry refused, and then has the `changes` and an election happen in either order.
+    async fn refuse_and_change(&self, changes: Vec<Command>) -> Option<()> {
+        let client = self.client;
+        client.sleep_random_ms(10, 30).await;
+        if self.change != Change::None {
+            let ClientResult::Answered(CommandResult::Refused(_)) =
+                client.send_slowly(self.shard, &self.attempt(), Duration::ZERO).await
+            else {
+                return None;
+            };
+        }
+
+        let contest = || client.env.layout.borrow_mut().contested_shard = Some(self.shard);
+        let is_election_first = client.rng.percent_chance(30);
+        if is_election_first {
+            contest();
+        }
+        for command in changes {
+            self.submit(command).await?;
+        }
+        if !is_election_first {
+            client.sleep_random_ms(0, 200).await;
+            contest();
+        }
+        Some(())
+    }
+
+    /// Returns the commands that get the attempt refused, and those that end the refusal.
+    fn commands(&self) -> (Vec<Command>, Vec<Command>) {
+        let put = |put| Command::PutProduct(Box::new(put));
+        let save = |details| {
+            Command::SaveProduct(Box::new(SaveProduct { put: self.put.clone(), details, paused: None }))
+        };
+        let access = |command| Command::Access(Box::new(command));
+        let (product, group) = (&self.put.product, self.group.clone());
+        let start = UnixMillis(self.client.unix_millis()).after(START_DELAY);
+
+        // The attempt is for two units, so one held unit is in its way although another is free.
+        let holder = self.buyer(if self.change == Change::BuyerLimit { "late" } else { "early" });
+        let hold = Reserve { quantity: 1, ..self.reserve(holder) };
+        let cancel = Command::Cancel(Cancel { reservation: hold.reservation, buyer: None });
+
+        match self.change {
+            Change::None | Change::Stock | Change::BuyerLimit => {
+                (vec![put(self.put.clone()), Command::Reserve(hold)], vec![cancel])
+            }
+            Change::Quota => {
+                let other: ProductId = format!("{group}.b").parse().expect("valid product id");
+                let terms = Some(QuotaTerms {
+                    capacity: 2,
+                    products: [product, &other].into_iter().cloned().collect(),
+                });
+                let name = group.to_string().parse().expect("valid name");
+                let set_up = vec![
+                    put(self.put.clone()),
+                    put(PutProduct { product: other.clone(), ..self.put.clone() }),
+                    Command::SetQuota(Box::new(SetQuota { group, name, terms })),
+                    Command::Reserve(Reserve { product: other, ..hold }),
+                ];
+                (set_up, vec![cancel])
+            }
+            Change::CodeUse | Change::CodeStart => {
+                let code = |action| Command::Code(Box::new(CodeCommand { group: group.clone(), action }));
+                let name = || "press".parse().expect("valid name");
+                let valid_from = (self.change == Change::CodeStart).then_some(start);
+                let unlocks = vec![product.clone()];
+                let terms = CodeTerms { max_uses: Some(1), valid_from, unlocks, ..CodeTerms::default() };
+
+                let mut set_up = vec![
+                    save(ProductDetails { requires_code: OmittedIfDefault(true), ..Default::default() }),
+                    code(CodeAction::PutSet(name(), terms)),
+                    code(CodeAction::Add(name(), vec![CODE])),
+                ];
+                set_up.extend(valid_from.is_none().then_some(Command::Reserve(hold)));
+                (set_up, Vec::from_iter(valid_from.is_none().then_some(cancel)))
+            }
+            Change::Admission => {
+                let mode = AccessMode::Queue(QueueSettings {
+                    max_active: 1,
+                    admit_per_minute: None,
+                    admission_duration: DurationMillis(4_000),
+                    opens_at: None,
+                    max_waiting: 9,
+                    paused: false,
+                    message: None,
+                });
+                let set_mode = AccessCommand::SetMode { group: group.clone(), mode, force: false };
+                let join = AccessCommand::Join(self.buyer("late"), JoinRequest::Queue(group));
+                (vec![put(self.put.clone()), access(set_mode)], vec![access(join)])
+            }
+            Change::Waitlist => {
+                let request = JoinRequest::Waitlist { product: product.clone(), quantity: 2 };
+                let set_up = vec![
+                    save(ProductDetails { has_waitlist: true, ..Default::default() }),
+                    Command::Reserve(hold),
+                    access(AccessCommand::Join(self.buyer("waiting"), request)),
+                ];
+                let leave =
+                    AccessCommand::Leave(self.buyer("waiting"), AccessListName::Waitlist(product.clone()));
+                (set_up, vec![cancel, access(leave)])
+            }
+            Change::Opening => {
+                let terms = SaleTerms { opens_at: start, ..self.put.terms.clone() };
+                (vec![put(PutProduct { terms, ..self.put.clone() })], Vec::new())
+            }
+            Change::Command => (
+                vec![put(self.put.clone()), Command::PauseProduct(product.clone())],
+                vec![Command::ResumeProduct(product.clone())],
+            ),
+        }
+    }
+
+    async fn submit(&self, command: Command) -> Option<()> {
+        match self.client.send_slowly(self.shard, &ShardOp::Command(command, None), Duration::ZERO).await {
+            ClientResult::Answered(CommandResult::Done { .. }) => Some(()),
+            _ => None,
+        }
+    }
+
+    fn attempt(&self) -> ShardOp {
+        let reserve = self.reserve(self.buyer("late"));
+        let key = ScopedIdempotencyKey {
+            principal: reserve.buyer.to_string(),
+            route: format!("POST /v1/products/{}/reservations", reserve.product),
+            key: "twin".to_owned(),
+        };
+        ShardOp::Command(Command::Reserve(reserve), Some(key))
+    }
+
+    fn reserve(&self, buyer: BuyerId) -> Reserve {
+        let (millis, random) = (self.client.unix_millis(), self.client.rng.next_u64());
+        let has_code = matches!(self.change, Change::CodeUse | Change::CodeStart);
+        let extras = has_code.then(|| Box::new(ReserveExtras { code: Some(CODE), ..Default::default() }));
+
+        Reserve {
+            reservation: ReservationId::new(self.shard, millis, random),
+            order: OrderId::new(self.shard, millis, random),
+            product: self.put.product.clone(),
+            buyer,
+            quantity: 2,
+            metadata: Default::default(),
+            reference: None,
+            order_immediately: false,
+            extras: OmittedIfDefault(extras),
+        }
+    }
+
+    fn buyer(&self, name: &str) -> BuyerId {
+        format!("{}-{name}", self.group).parse().expect("valid buyer id")
+    }
+}
