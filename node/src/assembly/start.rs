@@ -380,10 +380,9 @@ impl Node {
         self.track(draining().run_until_cancelled_owned(balancing).map(drop));
 
         if config.timing.detects_silence {
-            let heartbeat = config.timing.heartbeat;
             self.track(silence::run(
                 config.node,
-                heartbeat,
+                config.timing,
                 replicas(),
                 peers(),
                 silent_leaders.clone(),

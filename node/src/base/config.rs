@@ -90,7 +90,7 @@ impl Role {
     }
 }
 
-/// Election and heartbeat timing. Must be the same on all nodes.
+/// Election and heartbeat timing.
 #[derive(Clone, Copy, Debug)]
 pub struct RaftTiming {
     pub heartbeat: Duration,
@@ -101,6 +101,14 @@ pub struct RaftTiming {
     /// Whether a leader that is silent for a few heartbeats is replaced before the election timeout. Slow syncs
     /// then also extend that timeout.
     pub detects_silence: bool,
+}
+
+impl RaftTiming {
+    /// Returns the interval of each shard's own heartbeats. They need only prevent the election timeout, because a node
+    /// that detects silence pings its leaders in between.
+    pub(crate) fn shard_heartbeat(&self) -> Duration {
+        if self.detects_silence { self.heartbeat.max(self.election_min / 3) } else { self.heartbeat }
+    }
 }
 
 /// How long the journal keeps events.
@@ -189,7 +197,7 @@ impl Config {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         openraft::Config {
             cluster_name: self.cluster_name.clone(),
-            heartbeat_interval: millis(self.timing.heartbeat),
+            heartbeat_interval: millis(self.timing.shard_heartbeat()),
             election_timeout_min: millis(self.timing.election_min),
             election_timeout_max: millis(self.timing.election_max),
             enable_pre_vote: Some(true),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::future::pending;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use node::base::peer_call::Call;
@@ -207,6 +208,33 @@ async fn silent_leader_is_replaced_only_when_a_quorum_misses_it() {
         }
         cluster.stop().await;
     }
+}
+
+#[tokio::test(flavor = "local")]
+async fn short_heartbeat_is_a_ping_that_keeps_an_idle_leader() {
+    // Within the test's timeout, the shard sends no heartbeat of its own.
+    let timing = RaftTiming {
+        heartbeat: Duration::from_millis(20),
+        election_min: 10 * TEST_TIMEOUT,
+        election_max: 20 * TEST_TIMEOUT,
+        detects_silence: true,
+    };
+    let cluster = Cluster::start_with_env(timing, |_, _| NodeEnvironment::real()).await;
+    put_products(&cluster.leader, 0..1).await;
+    cluster.wait_until_all_applied().await;
+
+    let sent = |node: &Node, kind| node.peers.counters().frames(Direction::Out, kind);
+    let pings_before = sent(&cluster.followers[0], FrameKind::Ping);
+    let heartbeats_before = sent(&cluster.leader, FrameKind::Heartbeat);
+    wait_until("a follower has pinged for a second", async || {
+        sent(&cluster.followers[0], FrameKind::Ping) >= pings_before + 50
+    })
+    .await;
+
+    let heartbeats = sent(&cluster.leader, FrameKind::Heartbeat) - heartbeats_before;
+    assert!(heartbeats < 10, "the leader has sent {heartbeats} heartbeats");
+    assert_eq!(known_leaders(cluster.nodes()), [Some(1); 3]);
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "local")]

@@ -1,11 +1,11 @@
-//! Restarts every node in turn under load. A client that gets a 503 or 504 retries with the same idempotency
-//! key, and must soon get a successful response.
+//! Restarts every node in turn under load. While no operator changes a sale, no hold fails on a running node. Otherwise a
+//! client that gets a 503 or 504 retries with the same idempotency key, and must soon get a successful response.
 
 use std::time::{Duration, Instant};
 
 use cluster::{
     Api, AvailabilityProbe, BackgroundTask, BuyerLoad, Cluster, ClusterSettings, LoadProfile, NODE_IDS,
-    Product, ReservationRequest, RetryResult, StopSignal, if_short_run_else, time_limit,
+    Product, ReservationRequest, RetryResult, StopSignal, if_short_run_else, time_limit, wait_until,
 };
 
 const STOCK: u64 = 400;
@@ -15,6 +15,7 @@ const CLIENT_COUNT: u64 = 12;
 const RETRY_LATENCY_MAX: Duration = Duration::from_secs(2);
 /// Time for which clients keep retrying beyond that limit, to distinguish a late response from none.
 const RETRY_MARGIN: Duration = Duration::from_secs(20);
+const BALANCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Makes reservations until `stop` is set, and returns the result of each. Each request goes to this client's
 /// preferred node first and fails over to the others.
@@ -34,6 +35,53 @@ async fn run_client(api: Api, product: String, client_index: u64, stop: StopSign
     results
 }
 
+/// Starts the clients, each with an ample product of its own.
+async fn start_clients(cluster: &Cluster) -> Vec<BackgroundTask<Vec<RetryResult>>> {
+    let mut products = Vec::new();
+    for client_index in 0..CLIENT_COUNT {
+        let shard = u16::try_from(client_index / 3 % 3).expect("value is in range");
+        let product = Product::on_shard(shard, &format!("client{client_index}"), 1_000_000);
+        cluster.api.put_product(&product).await;
+        products.push(product.id);
+    }
+
+    let spawn = |(index, product)| {
+        BackgroundTask::spawn(|stop| run_client(cluster.api.clone(), product, index, stop))
+    };
+    (0..).zip(products).map(spawn).collect()
+}
+
+#[tokio::test]
+#[ignore = "run by .ci/slow-tests"]
+async fn no_hold_fails_on_a_running_node_while_the_heartbeat_changes_node_by_node() {
+    let mut cluster = Cluster::start(ClusterSettings::with_exclusive_machine_use()).await;
+    let clients = start_clients(&cluster).await;
+
+    for heartbeat in ["20ms", "100ms"] {
+        for node in NODE_IDS {
+            wait_until("every node leads a shard", BALANCE_TIMEOUT, async || {
+                let leaders = cluster.api.leaders(node).await;
+                NODE_IDS.iter().all(|&id| leaders.contains(&Some(id)))
+            })
+            .await;
+            cluster.stop(node).await;
+            cluster.node(node).set_env("FLASHSALE__CLUSTER__HEARTBEAT", heartbeat);
+            cluster.start_and_wait(&[node]).await;
+        }
+    }
+
+    let mut results = Vec::new();
+    for client in clients {
+        results.extend(client.stop().await);
+    }
+    assert!(results.iter().any(|result| !result.failures.is_empty()), "no request found its node down");
+    let is_granted = |result: &RetryResult| result.response.as_ref().is_some_and(|it| it.is_success());
+    let failed = results.iter().filter(|result| result.first_unavailable_at.is_some() || !is_granted(result));
+    let failed = Vec::from_iter(failed);
+    assert!(failed.is_empty(), "{} of {} holds failed: {failed:#?}", failed.len(), results.len());
+    eprintln!("{} holds", results.len());
+}
+
 #[tokio::test]
 #[ignore = "run by .ci/slow-tests"]
 async fn retries_succeed_quickly_during_rolling_restart() {
@@ -42,15 +90,7 @@ async fn retries_succeed_quickly_during_rolling_restart() {
     let load =
         BuyerLoad::start_with_stock_sampling(&cluster, Product::new("shoe", STOCK), LoadProfile::default())
             .await;
-    let mut clients = Vec::new();
-    for client_index in 0..CLIENT_COUNT {
-        let shard = u16::try_from(client_index % 3).expect("value is in range");
-        let product = Product::on_shard(shard, &format!("client{client_index}"), 1_000_000);
-        cluster.api.put_product(&product).await;
-        clients.push(BackgroundTask::spawn(|stop| {
-            run_client(cluster.api.clone(), product.id, client_index, stop)
-        }));
-    }
+    let clients = start_clients(&cluster).await;
     for node in NODE_IDS.into_iter().cycle().take(if_short_run_else(1, 2) * NODE_IDS.len()) {
         load.wait_for_reserved_units(20).await;
         let stopped_at = Instant::now();

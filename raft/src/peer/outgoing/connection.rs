@@ -132,6 +132,11 @@ impl PeerConnection {
         u64::try_from(self.opened_at.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
+    pub(super) fn ping(&self) {
+        let ping = FrameHeader::without_shard_or_deadline(FrameKind::Ping, self.age_us());
+        self.send_queue.send_or_drop(Priority::Urgent, OutgoingFrame::new(ping, FrameBody::new()));
+    }
+
     /// A pong repeats its ping's id, which is the time of sending.
     fn record_pong(&self, sent_at_us: u64) {
         // The peer repeats its last pong while the next ping is stuck behind other bytes.
@@ -198,8 +203,7 @@ impl PeerConnection {
     ) -> Arc<str> {
         let mut silent_intervals = 0;
         while silent_intervals < silent_intervals_max {
-            let ping = FrameHeader::without_shard_or_deadline(FrameKind::Ping, self.age_us());
-            self.send_queue.send_or_drop(Priority::Urgent, OutgoingFrame::new(ping, FrameBody::new()));
+            self.ping();
             if let Ok(reason) = timeout(self.ping_interval, self.read_loop(&mut reader)).await {
                 return reason;
             }

@@ -100,6 +100,12 @@ impl Peer {
         matches!(&*self.status.borrow(), ConnectionStatus::Up(connection) if connection.is_open())
     }
 
+    pub(super) fn ping(&self) {
+        if let ConnectionStatus::Up(connection) = &*self.status.borrow() {
+            connection.ping();
+        }
+    }
+
     pub(super) fn round_trip(&self) -> Option<Duration> {
         match &*self.status.borrow() {
             ConnectionStatus::Up(connection) if connection.is_open() => connection.round_trip(),

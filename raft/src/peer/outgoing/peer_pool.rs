@@ -194,6 +194,13 @@ impl PeerPool {
         self.options().peer_registry.is_evicted() && self.connected_nodes().is_empty()
     }
 
+    /// Asks `node` for a sign of life, if it is connected. Its answer raises [`PeerPool::read_count`].
+    pub fn ping(&self, node: NodeId) {
+        if let Some(peer) = lock(&self.inner.peers).get(&node) {
+            peer.ping();
+        }
+    }
+
     /// Returns the round trip to each connected node that has answered a ping.
     pub fn round_trips(&self) -> BTreeMap<NodeId, Duration> {
         lock(&self.inner.peers).iter().filter_map(|(&node, peer)| Some((node, peer.round_trip()?))).collect()

@@ -168,6 +168,8 @@ pub(crate) struct RunPlan {
     pub(crate) archive_phase: Option<ArchivePhase>,
     /// `Some` if the cluster heals itself.
     pub(crate) auto_heal_after: Option<Duration>,
+    /// Bit `node % 64` is set if that node has a short heartbeat.
+    short_heartbeats: u64,
     log_segment_bytes: u32,
     log_cache_bytes: usize,
     snapshot_log_bytes: u64,
@@ -194,6 +196,8 @@ const ACCESS_SALES_PERCENT: u64 = 30;
 const REPLICA_FAULT_PERCENT: u64 = 20;
 /// Percentage of the runs without a focus that have delayed duplicates.
 const DELAYED_DUPLICATES_PERCENT: u64 = 25;
+/// Percentage of runs in which some or all nodes have a short heartbeat.
+const SHORT_HEARTBEAT_PERCENT: u64 = 20;
 /// Percentage of runs that start as a rolling upgrade.
 const UPGRADE_PERCENT: u64 = 15;
 /// Among the runs without an upgrade or access sales, the percentage that start from a paused restore.
@@ -262,6 +266,7 @@ impl RunPlan {
             },
             archive_phase,
             auto_heal_after: None,
+            short_heartbeats: 0,
             has_delayed_duplicates: false,
             has_access_sales: rng.percent_chance(ACCESS_SALES_PERCENT),
         };
@@ -333,6 +338,13 @@ impl RunPlan {
         self
     }
 
+    pub(super) fn with_short_heartbeats(mut self, rng: &SimRng) -> RunPlan {
+        if rng.percent_chance(SHORT_HEARTBEAT_PERCENT) {
+            self.short_heartbeats = *rng.choose(&[u64::MAX, rng.next_u64()]);
+        }
+        self
+    }
+
     pub(super) fn initial_layout(&self) -> ClusterLayout {
         let replica_count = u16::try_from(self.replica_count).expect("the replica count fits in u16");
         ClusterLayout::initial(
@@ -368,7 +380,7 @@ impl RunPlan {
             shard_count: self.shard_count,
             data_dir: "/data".into(),
             timing: RaftTiming {
-                heartbeat: millis(50),
+                heartbeat: millis(if (self.short_heartbeats >> (node % 64)) & 1 == 1 { 12 } else { 50 }),
                 election_min: millis(150),
                 election_max: millis(300),
                 detects_silence: true,

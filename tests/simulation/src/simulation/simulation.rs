@@ -152,6 +152,7 @@ impl Simulation {
             .with_replica_faults(&SimRng::new(seed).fork("replica faults"))
             .with_origin(&SimRng::new(seed).fork("origin"))
             .with_healing(&SimRng::new(seed).fork("healing"))
+            .with_short_heartbeats(&SimRng::new(seed).fork("heartbeats"))
             .with_delayed_duplicates(&SimRng::new(seed).fork("duplicates"), focus);
         let timeline = Rc::new(RunTimeline::new(clock.clone(), is_verbose));
         let mut checker =
