@@ -1,6 +1,8 @@
 //! The inventory actor, which drains a shard's inbox, passes the messages to the shard's decision logic
 //! ([`ShardCore`]) and performs the resulting actions.
 
+mod request_order;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -9,7 +11,7 @@ use actix::{Actor, ActorContext, ActorFutureExt, AsyncContext, Context, Handler,
 use engine::lanes::LaneDemand;
 use engine::limits::COMMANDS_PER_BATCH;
 use engine::saga::SagaTasks;
-use engine::{Feature, ProductId, ReservationId, ShardId};
+use engine::{ProductId, ReservationId, ShardId};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tracing::{debug, error, warn};
@@ -26,7 +28,7 @@ use crate::replica::shard::clock::ClockReading;
 use crate::replica::shard::clock::poller::ClockPoller;
 use crate::replica::shard::core::ShardCore;
 use crate::replica::shard::duplicates::key_fence::request_ttl;
-use crate::replica::shard::inbox::{InternalWork, Origin, REQUESTS_BEFORE_YIELD, RequestGroup, ShardInbox};
+use crate::replica::shard::inbox::{InternalWork, REQUESTS_BEFORE_YIELD, RequestGroup, ShardInbox};
 use crate::replica::shard::leader::info::LeaderInfo;
 use crate::replica::shard::leader::proposer::{ProposeRequest, Proposer};
 use crate::replica::shard::lineup::Lineup;
@@ -147,14 +149,8 @@ impl InventoryActor {
         }
 
         let removed_obstacles = self.update_product_cache(false);
-        if let Some(delay) = self.core.take_own_delay(clock_reading, &removed_obstacles)
-            && self.delayed_requests.is_none()
-        {
-            self.delayed_requests = Some(Vec::new());
-            ctx.run_later(delay, |actor, ctx| {
-                actor.pass_delayed_requests();
-                actor.flush(ctx, ClockReading::now());
-            });
+        if let Some(delay) = self.core.take_own_delay(clock_reading, &removed_obstacles) {
+            self.delay_own_requests(ctx, delay);
         }
         if self.pass_requests_to_core(REQUESTS_BEFORE_YIELD) && !self.is_drain_scheduled {
             // Continue in a spawned future, so that other tasks on this thread can run first. If the actor
@@ -166,72 +162,6 @@ impl InventoryActor {
             }));
         }
         self.flush(ctx, ClockReading::now());
-    }
-
-    /// Passes the oldest requests to the core, roughly `limit` of them. Returns whether more are queued.
-    fn pass_requests_to_core(&mut self, limit: usize) -> bool {
-        let (request_groups, has_more) = self.deps.inbox.take_requests(limit);
-        for group in request_groups {
-            match &mut self.delayed_requests {
-                Some(delayed) if group.origin == Origin::ThisNode => delayed.push(group),
-                _ => self.pass_group(group),
-            }
-        }
-        has_more
-    }
-
-    fn pass_delayed_requests(&mut self) {
-        for group in self.delayed_requests.take().into_iter().flatten() {
-            self.pass_group(group);
-        }
-    }
-
-    fn pass_group(&mut self, mut group: RequestGroup) {
-        if let Some(lineup) = &mut self.lineup {
-            lineup.take_from(self.core.engine(), &mut group.requests, ClockReading::now().since_boot_us);
-        }
-        self.admit_group(group);
-    }
-
-    fn start_lineup(&mut self, ctx: &mut Context<InventoryActor>) {
-        // The lineup of a term that has just ended serves for this one too.
-        if self.lineup.is_some() || !self.core.engine().has(Feature::WaitedAttempts) {
-            return;
-        }
-
-        let reading = ClockReading::now();
-        self.lineup =
-            Some(Lineup::start(self.core.log_time(reading), reading.since_boot_us, self.deps.heartbeat));
-        ctx.run_later(Duration::ZERO, InventoryActor::end_lineup_when_due);
-    }
-
-    fn end_lineup_when_due(&mut self, ctx: &mut Context<InventoryActor>) {
-        let now_us = ClockReading::now().since_boot_us;
-        let Some(time_left) = self.lineup.as_ref().and_then(|lineup| lineup.time_left(now_us)) else {
-            self.end_lineup();
-            return self.flush(ctx, ClockReading::now());
-        };
-
-        ctx.run_later(time_left, |actor, ctx| {
-            // What has reached the inbox belongs to the lineup, even if this thread is late.
-            actor.drain_inbox(ctx);
-            actor.end_lineup_when_due(ctx);
-        });
-    }
-
-    fn end_lineup(&mut self) {
-        if let Some((arrived_at_us, requests)) = self.lineup.take().and_then(Lineup::end) {
-            self.admit_group(RequestGroup { arrived_at_us, origin: Origin::Peer, requests });
-        }
-    }
-
-    fn admit_group(&mut self, RequestGroup { arrived_at_us, origin, requests }: RequestGroup) {
-        #[cfg(feature = "simulation")]
-        crate::replica::simulation::on_requests(self.deps.shard, &requests);
-        let is_leadership_confirmed = origin == Origin::ConfirmingPeer;
-        let message = ShardMessage::Requests { arrived_at_us, is_leadership_confirmed, requests };
-        // Read the clock again, because the preceding work may have been slow.
-        self.core.on_message(ClockReading::now(), message, &mut self.actions);
     }
 
     fn on_work(
@@ -296,9 +226,7 @@ impl InventoryActor {
                     ShardMessage::LocalLeaderChanged(None),
                     &mut self.actions,
                 );
-                self.end_lineup();
-                self.pass_delayed_requests();
-                self.pass_requests_to_core(usize::MAX);
+                self.pass_all_requests();
                 ctx.stop();
                 signal_done(done);
             }

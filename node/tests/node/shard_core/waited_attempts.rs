@@ -97,7 +97,9 @@ fn attempt_is_rejected_if_its_retry_was_refused_in_either_term() {
 fn attempt_is_rejected_after_a_snapshot_or_a_correction_of_time() {
     let install_snapshot = |shard: &mut ShardHarness| {
         let mut loader = engine::snapshot::SnapshotLoader::new(shard.core.engine().id());
-        shard.core.engine().snapshot().chunks().for_each(|chunk| loader.feed(&chunk).unwrap());
+        for chunk in shard.core.engine().snapshot().chunks() {
+            loader.feed(&chunk).unwrap();
+        }
         shard.install_snapshot(loader.finish().unwrap());
         elect_again(shard);
     };
