@@ -26,11 +26,20 @@ pub(crate) struct ClusterLayout {
     pub(crate) is_fault_phase: bool,
     /// Whether the operator is still adding, removing or replacing nodes.
     pub(crate) is_changing: bool,
-    /// A shard whose leader a client wants to fail. Only a fault phase obliges.
-    pub(crate) contested_shard: Option<ShardId>,
+    /// A fault that a client wants for a shard's leader. Only a fault phase obliges.
+    pub(crate) leader_fault: Option<(ShardId, LeaderFault)>,
     /// Requests that the simulation has not carried out yet.
     pub(crate) machine_requests: Vec<MachineRequest>,
     last_node_id: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum LeaderFault {
+    /// A kill, a graceful restart or a pause.
+    Outage,
+    /// Pauses this node while all others restart, so that the next leader has just started.
+    RestartAllBut(u64),
+    SlowApply,
 }
 
 #[derive(Clone, Debug)]

@@ -75,7 +75,7 @@ impl SimClient {
         self.env.may_start_work.get()
     }
 
-    fn choose_node(&self) -> u64 {
+    pub(super) fn choose_node(&self) -> u64 {
         *self.rng.choose(&self.env.layout.borrow().nodes)
     }
 
@@ -103,9 +103,15 @@ impl SimClient {
         }
     }
 
-    /// Like [`SimClient::send`], but the request waits in its node for exactly `delay`.
-    pub(super) async fn send_slowly(&self, shard: ShardId, op: &ShardOp, delay: Duration) -> ClientResult {
-        self.send_as(self.choose_node(), shard, op, ClientRequest::SlowOp(shard, op.clone(), delay)).await
+    /// Like [`SimClient::send`], but the request waits in `node` for exactly `delay`.
+    pub(super) async fn send_slowly(
+        &self,
+        node: u64,
+        shard: ShardId,
+        op: &ShardOp,
+        delay: Duration,
+    ) -> ClientResult {
+        self.send_as(node, shard, op, ClientRequest::SlowOp(shard, op.clone(), delay)).await
     }
 
     async fn send_to(&self, node: u64, shard: ShardId, op: &ShardOp) -> ClientResult {

@@ -3,25 +3,32 @@
 //!
 //! Random clients rarely do all of this at once. Each round has a sale of its own, with one cause for a refusal.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use engine::access::{AccessCommand, AccessListName, AccessMode, JoinRequest, QueueSettings};
 use engine::access_code::{CodeAction, CodeCommand, CodeTerms};
 use engine::cart::ReserveExtras;
-use engine::command::{Cancel, PutProduct, Reserve, SaveProduct};
+use engine::command::{AdjustStock, Cancel, PutProduct, Reserve, SaveProduct};
+use engine::limits::ACCESS_STEPS_PER_BATCH;
 use engine::quota::{QuotaTerms, SetQuota};
 use engine::{
-    BuyerId, Command, CommandResult, DurationMillis, GroupId, OmittedIfDefault, OrderId, PaymentMode,
-    ProductDetails, ProductId, ReservationId, SaleTerms, ScopedIdempotencyKey, ShardId, SubmitError,
-    UnixMillis,
+    AdjustmentId, BuyerId, Command, CommandResult, DurationMillis, GroupId, OmittedIfDefault, OrderId,
+    PaymentMode, ProductDetails, ProductId, ReservationId, SaleTerms, ScopedIdempotencyKey, ShardId,
+    SubmitError, UnixMillis,
 };
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
+use node::Node;
 use node::replica::shard::request::ShardOp;
 
 use super::catalog::random_product;
 use super::client::SimClient;
+use crate::cluster_layout::LeaderFault;
 use crate::machine::ClientResult;
 
+pub(crate) const BACKLOG_GROUP_PREFIX: &str = "backlog";
+/// More than one batch can make offers to.
+const BACKLOG_ENTRY_COUNT: usize = ACCESS_STEPS_PER_BATCH / 4 + 20;
 const CODE: [u8; 16] = [9; 16];
 /// How far in the future a sale opens, or a code becomes valid.
 const START_DELAY: DurationMillis = DurationMillis(400);
@@ -36,7 +43,10 @@ enum Change {
     CodeUse,
     BuyerLimit,
     Admission,
-    Waitlist,
+    /// A waitlisted buyer gives up their offer.
+    Offer,
+    /// The free units were owed to a waitlist whose offers took several batches.
+    Backlog,
     CodeStart,
     Opening,
     Command,
@@ -52,7 +62,8 @@ impl Change {
             Change::CodeUse => "waited attempts: fenced after a returned code",
             Change::BuyerLimit => "waited attempts: fenced after a freed limit",
             Change::Admission => "waited attempts: fenced after an admission",
-            Change::Waitlist => "waited attempts: fenced after a waitlist",
+            Change::Offer => "waited attempts: fenced after an offer",
+            Change::Backlog => "waited attempts: fenced after a backlog",
             Change::CodeStart => "waited attempts: fenced after a code's start",
             Change::Opening => "waited attempts: fenced after an opening",
             Change::Command => "waited attempts: fenced after a command",
@@ -61,11 +72,11 @@ impl Change {
 }
 
 pub(super) async fn run(client: SimClient) {
-    // The checks of access lists model neither quotas nor codes.
+    // The checks of access lists model no quotas, codes or backlogs.
     let further_changes: &[Change] = if client.env.access_sales.is_empty() {
-        &[Change::Quota, Change::CodeUse, Change::CodeStart]
+        &[Change::Quota, Change::CodeUse, Change::CodeStart, Change::Backlog]
     } else {
-        &[Change::Admission, Change::Waitlist]
+        &[Change::Admission, Change::Offer]
     };
     let changes = [Change::None, Change::Stock, Change::BuyerLimit, Change::Opening, Change::Command];
     let changes = [&changes, further_changes].concat();
@@ -86,10 +97,11 @@ struct Round<'a> {
 
 impl<'a> Round<'a> {
     fn new(client: &'a SimClient, change: Change) -> Round<'a> {
-        let group = format!("twin{}", client.rng.next_u64());
+        let prefix = if change == Change::Backlog { BACKLOG_GROUP_PREFIX } else { "twin" };
+        let group = format!("{prefix}{}", client.rng.next_u64());
         let product = random_product(&format!("{group}.a"), &client.rng, client.env.shard_count, false);
         let terms = SaleTerms {
-            stock: if matches!(change, Change::Stock | Change::Waitlist) { 2 } else { 9 },
+            stock: if matches!(change, Change::Stock | Change::Offer) { 2 } else { 9 },
             max_per_buyer: 2,
             payment_mode: PaymentMode::External,
             ..product.put_command.terms
@@ -106,12 +118,16 @@ impl<'a> Round<'a> {
         for command in set_up {
             self.submit(command).await?;
         }
+        if self.change == Change::Backlog {
+            self.start_backlog().await?;
+        }
         // The setup must look older than the attempt on every replica, or it alone would fence the attempt.
-        client.sleep_random_ms(100, 150).await;
+        client.sleep_random_ms(50, 150).await;
 
-        let (attempt, delay) = (self.attempt(), Duration::from_millis(client.rng.in_range(1_000..=3_000)));
-        let (result, has_happened) =
-            join(client.send_slowly(self.shard, &attempt, delay), self.refuse_and_change(changes)).await;
+        let (attempt, delay) = (self.attempt(), Duration::from_millis(client.rng.in_range(1_000..=4_000)));
+        let node = client.choose_node();
+        let waiting = client.send_slowly(node, self.shard, &attempt, delay);
+        let (result, has_happened) = join(waiting, self.refuse_and_change(changes, node)).await;
         has_happened?;
 
         let is_expected = match result {
@@ -123,30 +139,36 @@ impl<'a> Round<'a> {
         Some(())
     }
 
-    /// Gets a retry refused, and then has the `changes` and an election happen in either order.
-    async fn refuse_and_change(&self, changes: Vec<Command>) -> Option<()> {
+    /// Gets a retry refused, and then makes the `changes` before or after an election.
+    async fn refuse_and_change(&self, changes: Vec<Command>, waiting_at: u64) -> Option<()> {
         let client = self.client;
         client.sleep_random_ms(10, 30).await;
         if self.change != Change::None {
-            let ClientResult::Answered(CommandResult::Refused(_)) =
-                client.send_slowly(self.shard, &self.attempt(), Duration::ZERO).await
-            else {
+            let ClientResult::Answered(CommandResult::Refused(_)) = self.send(&self.attempt()).await else {
                 return None;
             };
         }
 
-        let contest = || client.env.layout.borrow_mut().contested_shard = Some(self.shard);
-        let is_election_first = client.rng.percent_chance(30);
-        if is_election_first {
-            contest();
+        if client.rng.percent_chance(25) {
+            self.request_fault(LeaderFault::Outage);
         }
         for command in changes {
             self.submit(command).await?;
         }
-        if !is_election_first {
-            client.sleep_random_ms(0, 200).await;
-            contest();
+        client.sleep_random_ms(0, 200).await;
+
+        if client.rng.percent_chance(75) {
+            self.request_fault(LeaderFault::Outage);
+            return Some(());
         }
+
+        // A leader that starts from a snapshot has never applied the change.
+        let shard = self.shard;
+        let take_snapshot = move |node: Arc<Node>, deadline| async move {
+            node.backups.take_backup_snapshot(shard, deadline).await.ok().map(drop)
+        };
+        join_all([(); 5].map(|()| client.call_random_node(take_snapshot))).await;
+        self.request_fault(LeaderFault::RestartAllBut(waiting_at));
         Some(())
     }
 
@@ -213,16 +235,20 @@ impl<'a> Round<'a> {
                 let join = AccessCommand::Join(self.buyer("late"), JoinRequest::Queue(group));
                 (vec![put(self.put.clone()), access(set_mode)], vec![access(join)])
             }
-            Change::Waitlist => {
-                let request = JoinRequest::Waitlist { product: product.clone(), quantity: 2 };
+            Change::Offer => {
                 let set_up = vec![
                     save(ProductDetails { has_waitlist: true, ..Default::default() }),
                     Command::Reserve(hold),
-                    access(AccessCommand::Join(self.buyer("waiting"), request)),
+                    self.join_waitlist("waiting", 2),
                 ];
-                let leave =
-                    AccessCommand::Leave(self.buyer("waiting"), AccessListName::Waitlist(product.clone()));
-                (set_up, vec![cancel, access(leave)])
+                (set_up, vec![cancel, self.leave_waitlist()])
+            }
+            Change::Backlog => {
+                let terms = SaleTerms { stock: 0, max_per_buyer: 3, ..self.put.terms.clone() };
+                let details = ProductDetails { has_waitlist: true, ..Default::default() };
+                let save =
+                    SaveProduct { put: PutProduct { terms, ..self.put.clone() }, details, paused: None };
+                (vec![Command::SaveProduct(Box::new(save))], vec![self.leave_waitlist()])
             }
             Change::Opening => {
                 let terms = SaleTerms { opens_at: start, ..self.put.terms.clone() };
@@ -235,8 +261,44 @@ impl<'a> Round<'a> {
         }
     }
 
+    /// Restocks enough for the attempt and for every entry but the last, which wants the attempt's units and one more.
+    async fn start_backlog(&self) -> Option<()> {
+        let joins =
+            (0..BACKLOG_ENTRY_COUNT).map(|number| self.submit(self.join_waitlist(&number.to_string(), 1)));
+        join_all(joins).await.into_iter().collect::<Option<()>>()?;
+        self.submit(self.join_waitlist("waiting", 3)).await?;
+
+        self.request_fault(LeaderFault::SlowApply);
+        self.submit(Command::AdjustStock(AdjustStock {
+            id: AdjustmentId::new(self.shard, self.client.unix_millis(), self.client.rng.next_u64()),
+            product: self.put.product.clone(),
+            delta: i64::try_from(BACKLOG_ENTRY_COUNT + 2).expect("the count is small"),
+            reason: "delivery".parse().expect("valid reason"),
+        }))
+        .await
+    }
+
+    fn join_waitlist(&self, name: &str, quantity: u32) -> Command {
+        let request = JoinRequest::Waitlist { product: self.put.product.clone(), quantity };
+        Command::Access(Box::new(AccessCommand::Join(self.buyer(name), request)))
+    }
+
+    fn leave_waitlist(&self) -> Command {
+        let list = AccessListName::Waitlist(self.put.product.clone());
+        Command::Access(Box::new(AccessCommand::Leave(self.buyer("waiting"), list)))
+    }
+
+    fn request_fault(&self, fault: LeaderFault) {
+        self.client.env.layout.borrow_mut().leader_fault = Some((self.shard, fault));
+    }
+
+    /// Sends `op` once, without the random delays of other clients' attempts.
+    async fn send(&self, op: &ShardOp) -> ClientResult {
+        self.client.send_slowly(self.client.choose_node(), self.shard, op, Duration::ZERO).await
+    }
+
     async fn submit(&self, command: Command) -> Option<()> {
-        match self.client.send_slowly(self.shard, &ShardOp::Command(command, None), Duration::ZERO).await {
+        match self.send(&ShardOp::Command(command, None)).await {
             ClientResult::Answered(CommandResult::Done { .. }) => Some(()),
             _ => None,
         }

@@ -30,6 +30,7 @@ pub(crate) use carts::{CART_GROUP, CartSale, HIDDEN_PRODUCT};
 pub(crate) use catalog::{SimCatalog, unit_price};
 pub(crate) use client::ClientEnv;
 use client::SimClient;
+pub(crate) use delayed_duplicates::BACKLOG_GROUP_PREFIX;
 use engine::ShardId;
 pub(crate) use stock_lanes::LaneSale;
 use webhook_sender::WebhookSender;

@@ -14,7 +14,10 @@ use crate::clients::HIDDEN_PRODUCT;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 52] = [
+const COMMON_COUNTERS: [&str; 55] = [
+    "waited attempts: fenced after freed stock",
+    "waited attempts: fenced after a freed limit",
+    "waited attempts: fenced after a command",
     "lines refunded",
     "gate commands",
     "late confirmations",
@@ -69,7 +72,9 @@ const COMMON_COUNTERS: [&str; 52] = [
     "lanes: last units reserved",
 ];
 /// Counters that must be incremented at least once per 200 runs.
-const RARE_COUNTERS: [&str; 10] = [
+const RARE_COUNTERS: [&str; 12] = [
+    "waited attempts: granted",
+    "waited attempts: fenced after an opening",
     "orders in review",
     "fraud warnings",
     "full refunds pending",

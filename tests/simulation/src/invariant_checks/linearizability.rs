@@ -22,6 +22,7 @@ use super::op_record::OpRecord;
 use super::reference_shard::ReferenceShard;
 use super::value_history::ValueHistory;
 use super::write_id::reservation_request_of_op;
+use crate::clients::BACKLOG_GROUP_PREFIX;
 
 /// The constraint that an operation's result places on its position in the log.
 enum Observation<'a> {
@@ -201,6 +202,10 @@ fn observation<'a>(reference: &'a ReferenceShard, record: &'a OpRecord) -> Obser
     }
     let Some(refusal) = record.refusal() else { return Observation::Unchecked };
     match (refusal, reservation_request_of_op(&record.op)) {
+        // Its free units may be owed to its waitlist.
+        (Refusal::SoldOut { .. }, Some(reserve)) if reserve.product.starts_with(BACKLOG_GROUP_PREFIX) => {
+            Observation::Unchecked
+        }
         (Refusal::SoldOut { .. }, Some(reserve)) => Observation::SoldOut(&reserve.product, reserve.quantity),
         // At worst, all earlier lines took room in the same quota.
         (Refusal::Line(line), Some(cart)) if matches!(line.refusal, Refusal::SoldOut { .. }) => {

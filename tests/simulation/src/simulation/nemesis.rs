@@ -10,6 +10,7 @@ use super::damaged_frame;
 use super::forgotten_vote::{self, ForgottenVote};
 use super::plan::{FaultKind, LAST_UPGRADED_NODE};
 use super::simulation::Simulation;
+use crate::cluster_layout::LeaderFault;
 use crate::fault_stats::FaultHandle;
 use crate::machine::{CrashKind, NodeState, SimProcess};
 use crate::network::{self, RETRANSMIT_DELAY_MS};
@@ -83,7 +84,7 @@ impl Nemesis {
             self.damage_last_frame(sim, &damage);
         }
         self.step_forgotten_vote(sim);
-        self.fail_contested_leader(sim);
+        self.inject_leader_fault(sim);
         if now >= self.next_fault_at {
             let fault = *self.rng.choose(&sim.plan.fault_kinds);
             self.inject(sim, fault, *self.rng.choose(&sim.node_ids()));
@@ -196,13 +197,24 @@ impl Nemesis {
         self.scheduled_repairs.push((due_at, repair));
     }
 
-    fn fail_contested_leader(&mut self, sim: &mut Simulation) {
-        let Some(shard) = sim.layout.borrow_mut().contested_shard.take() else { return };
+    fn inject_leader_fault(&mut self, sim: &mut Simulation) {
+        let Some((shard, request)) = sim.layout.borrow_mut().leader_fault.take() else { return };
         let leads = |&node: &u64| sim.raft_status(node, shard).is_some_and(|status| status.is_leader);
+        let Some(leader) = sim.node_ids().into_iter().find(leads) else { return };
 
-        if let Some(leader) = sim.node_ids().into_iter().find(leads) {
-            let fault = *self.rng.choose(&[FaultKind::Kill, FaultKind::Restart, FaultKind::ProcessPause]);
-            self.inject(sim, fault, leader);
+        match request {
+            LeaderFault::Outage => {
+                let fault = *self.rng.choose(&[FaultKind::Kill, FaultKind::Restart, FaultKind::ProcessPause]);
+                self.inject(sim, fault, leader);
+            }
+            LeaderFault::RestartAllBut(spared) => {
+                self.inject(sim, FaultKind::ProcessPause, spared);
+                for node in sim.node_ids().into_iter().filter(|&node| node != spared) {
+                    sim.slot(node).start_at = Some(sim.clock.now_ms() + self.rng.in_range(20..=200));
+                    self.inject(sim, FaultKind::Kill, node);
+                }
+            }
+            LeaderFault::SlowApply => self.inject(sim, FaultKind::SlowApply, leader),
         }
     }
 

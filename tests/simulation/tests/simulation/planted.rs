@@ -23,6 +23,7 @@ fn find_violations(node_count: u64, bug: &str, seeds_max: u64) -> Vec<String> {
         | "survey-of-newest-voters"
         | "evacuate-without-room" => "membership",
         "lane-gains-ignored" => "lanes",
+        _ if bug.starts_with("missed-") => "duplicates",
         _ => "basic",
     };
     let output = Command::new(env!("CARGO_BIN_EXE_simulation"))
@@ -117,6 +118,16 @@ fn detects_proposals_timed_by_wall_clock() {
 #[ignore = "run by .ci/slow-tests"]
 fn detects_delayed_duplicate_after_refusal() {
     assert_detected(3, "late-twin", 100, &["idempotency"]);
+}
+
+#[test]
+#[ignore = "run by .ci/slow-tests"]
+fn detects_each_kind_of_change_that_a_new_leader_overlooks() {
+    for change in
+        ["stock", "quota", "code-use", "buyer", "waitlist", "code-start", "opening", "command", "snapshot"]
+    {
+        assert_detected(3, &format!("missed-{change}"), 200, &["idempotency"]);
+    }
 }
 
 #[test]
