@@ -103,6 +103,8 @@ impl<'a> Round<'a> {
         let terms = SaleTerms {
             stock: if matches!(change, Change::Stock | Change::Offer) { 2 } else { 9 },
             max_per_buyer: 2,
+            // A hold and the offer that follows it must both end within the final checks' time limit.
+            hold_duration: DurationMillis::from_secs(5),
             payment_mode: PaymentMode::External,
             ..product.put_command.terms
         };
