@@ -172,7 +172,10 @@ impl Payer<'_> {
         }
         let outcome = if self.client.rng.percent_chance(80) { "succeed" } else { "fail" };
         let status = self.provider.post(None, url, format!("outcome={outcome}")).await;
-        if status.is_some_and(|status| status.is_success() || status.is_redirection()) {
+
+        // After a failure, a confirmation that takes effect late starts a second challenge, which this buyer ignores.
+        let is_final = outcome == "succeed" || !self.provider.plan.fault_script.contains("error_late");
+        if is_final && status.is_some_and(|status| status.is_success() || status.is_redirection()) {
             self.client.env.history.record_authentication(reservation, attempt);
         }
         status.is_some()
