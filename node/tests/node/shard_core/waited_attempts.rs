@@ -1,7 +1,7 @@
 //! Attempts that arrived before the leader's term.
 
-use engine::command::{Cancel, UpgradeStateMachine};
-use engine::{Command, DurationMillis, Feature, PaymentMode, ReservationId};
+use engine::command::{Cancel, PutProduct, UpgradeStateMachine};
+use engine::{Command, DurationMillis, Feature, PaymentMode, Query, ReservationId, SaleTerms, ShardResponse};
 use node::replica::shard::message::ShardMessage;
 use node::replica::shard::request::{LeaderReply, LeaderRequest, NotExecutedReason, ShardOp};
 
@@ -115,6 +115,19 @@ fn attempt_is_rejected_after_a_snapshot_or_a_correction_of_time() {
 
         assert!(is_fenced(deliver(&mut shard, waiting)));
     }
+}
+
+#[test]
+fn sale_that_opened_during_the_outage_is_not_refused_as_not_started() {
+    let (mut shard, _) = leader(RULES, 9);
+    let product = shard.core.engine().query(&Query::Product("shoe".parse().unwrap()));
+    let Ok(ShardResponse::Product(view, _)) = product else { panic!("{product:?}") };
+    let terms = SaleTerms { opens_at: shard.now().after(DurationMillis(100)), ..view.terms };
+    run(&mut shard, Command::PutProduct(Box::new(PutProduct { product: view.id, terms, if_revision: None })));
+    elect_again(&mut shard);
+
+    shard.reserve("bob", "bob", "k");
+    assert!(is_not_executed(shard.replies.get("bob"), NotExecutedReason::Expired), "{:?}", shard.replies);
 }
 
 #[test]

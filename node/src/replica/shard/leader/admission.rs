@@ -55,7 +55,7 @@ impl<R> LeaderState<R> {
         let backlog_before = self.backlog_len();
         let now = self.now(ctx.clock_reading);
         self.current_arrived_at_us = arrival.at_us;
-        self.refusals.check_overdue_holds(engine, now);
+        self.refusals.check_overdue_timers(engine, now);
 
         // Ignore the confirmation just after Raft failed to commit a batch, because this node may have been
         // deposed without knowing it. The `duplicates` module says why the keys of that batch need no tracking.
@@ -119,7 +119,7 @@ impl<R> LeaderState<R> {
         let waiter = Waiter { reply_to, deadline: request.not_after, is_minimal: *request.is_minimal };
         let proposal = match request.op {
             // The other lanes would take this lane's stock as proof that the product is sold out.
-            ShardOp::Query(engine::Query::Lane(_)) if self.refusals.has_overdue_holds() => {
+            ShardOp::Query(engine::Query::Lane(_)) if self.refusals.has_overdue_timers() => {
                 return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Expired));
             }
             ShardOp::Query(query) => {

@@ -184,7 +184,7 @@ impl<R> LeaderState<R> {
         reading: ClockReading,
     ) -> Option<RefusalContext<'a, R>> {
         let now = self.now(reading);
-        if self.refusals.check_overdue_holds(engine, now) || !self.pipeline.tracks_all_attempts() {
+        if self.refusals.check_overdue_timers(engine, now) || !self.pipeline.tracks_all_attempts() {
             return None;
         }
 

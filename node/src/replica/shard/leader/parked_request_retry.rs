@@ -27,7 +27,7 @@ impl<R> LeaderState<R> {
             return;
         }
 
-        self.refusals.check_overdue_holds(engine, self.now(ctx.clock_reading));
+        self.refusals.check_overdue_timers(engine, self.now(ctx.clock_reading));
         let mut decided_arrival_times = Vec::new();
 
         // Deciding a request needs the rest of `self`, so the queues are taken out meanwhile. Nothing here parks.

@@ -3,8 +3,8 @@
 //!
 //! Each way meets the same four conditions:
 //!
-//! 1. **The leader's applied state refuses the attempt**, and that state has no overdue hold whose expiry could
-//!    change the answer.
+//! 1. **The leader's applied state refuses the attempt**, and that state has no overdue expiry or opening that
+//!    could change the answer.
 //! 2. **No copy of the attempt was or may be granted.** Its key is neither stored nor in flight.
 //! 3. **The key is fenced** in the same step, so that no delayed copy is granted later ([`super::duplicates`]).
 //! 4. **A quorum confirms the leader** after the attempt arrived. A deposed leader could otherwise say "sold out"
@@ -27,7 +27,7 @@ mod unconfirmed_replies;
 
 use std::time::Duration;
 
-use engine::{IdempotencyFingerprint, Shard, UnixMillis};
+use engine::{IdempotencyFingerprint, Refusal, Shard, UnixMillis};
 
 use self::round::{LastRounds, Obstacle};
 use self::unconfirmed_replies::{PendingReply, UnconfirmedReplies};
@@ -44,8 +44,8 @@ pub(super) struct RefusalGuard<R> {
     /// set only during their admission, because it says nothing about other requests.
     pub(super) is_leadership_confirmed: bool,
     unconfirmed_replies: UnconfirmedReplies<R>,
-    /// The result of the last [`RefusalGuard::check_overdue_holds`].
-    has_overdue_holds: bool,
+    /// The result of the last [`RefusalGuard::check_overdue_timers`].
+    has_overdue_timers: bool,
     /// The time of this leader's first decision.
     first_decided_at: Option<UnixMillis>,
     last_rounds: LastRounds,
@@ -67,7 +67,7 @@ impl<R> RefusalGuard<R> {
             key_fence: IdempotencyKeyFence::default(),
             is_leadership_confirmed: false,
             unconfirmed_replies: UnconfirmedReplies::default(),
-            has_overdue_holds: false,
+            has_overdue_timers: false,
             first_decided_at: None,
             last_rounds: LastRounds::default(),
         }
@@ -80,7 +80,7 @@ impl<R> RefusalGuard<R> {
         now: UnixMillis,
         inflight_keys: &'a InflightKeys<R>,
     ) -> RefusalContext<'a, R> {
-        debug_assert!(!self.has_overdue_holds, "units that are about to be free are not refused");
+        debug_assert!(!self.has_overdue_timers, "units that are about to be free are not refused");
         RefusalContext {
             engine,
             now,
@@ -90,25 +90,33 @@ impl<R> RefusalGuard<R> {
         }
     }
 
-    /// Returns whether holds are past their deadline but not yet expired, and remembers that for the decisions that
+    /// Returns whether timers are due but have yet to fire, and remembers that for the decisions that
     /// follow. Call it whenever the state may have changed.
-    pub(super) fn check_overdue_holds(&mut self, engine: &Shard, now: Option<UnixMillis>) -> bool {
+    pub(super) fn check_overdue_timers(&mut self, engine: &Shard, now: Option<UnixMillis>) -> bool {
         // After an outage, the state's own time is still that of the last batch before it. Holds that ran out
-        // meanwhile are overdue already, before this leader's first batch shows it.
+        // and sales that opened meanwhile are overdue already, before this leader's first batch shows it.
         self.first_decided_at = self.first_decided_at.or(now);
         let time = self.first_decided_at.map_or(engine.now(), |first| first.max(engine.now()));
 
-        self.has_overdue_holds = engine.has_holds_due_by(time);
-        self.has_overdue_holds
+        self.has_overdue_timers = if time > engine.now() {
+            engine.next_deadline().is_some_and(|deadline| deadline <= time)
+        } else {
+            engine.has_holds_due_by(time)
+        };
+        self.has_overdue_timers
     }
 
-    pub(super) fn has_overdue_holds(&self) -> bool {
-        self.has_overdue_holds
+    pub(super) fn has_overdue_timers(&self) -> bool {
+        self.has_overdue_timers
     }
 
-    /// Returns whether an overdue hold may have caused `reply`. The request's node must then send it again.
-    fn awaits_expiry(&self, reply: &LeaderReply) -> bool {
-        self.has_overdue_holds && matches!(reply, LeaderReply::Refused(refusal) if refusal.depends_on_holds())
+    /// Returns whether an overdue timer may have caused `reply`. The request's node must then send it again.
+    fn awaits_timer(&self, reply: &LeaderReply) -> bool {
+        let may_be_lifted = |refusal: &Refusal| {
+            let cause = if let Refusal::Line(line) = refusal { &line.refusal } else { refusal };
+            cause.depends_on_holds() || matches!(cause, Refusal::SaleNotStarted { .. })
+        };
+        self.has_overdue_timers && matches!(reply, LeaderReply::Refused(refusal) if may_be_lifted(refusal))
     }
 
     /// Records `key` as refused, so that requests with this key that were sent before `now` are rejected too.
@@ -121,9 +129,9 @@ impl<R> RefusalGuard<R> {
         waiters: Waiters<R>,
         reply: &LeaderReply,
     ) {
-        // A request that awaits an expiry is sent again with its original time, so the fence would reject it.
+        // A request that awaits a timer is sent again with its original time, so the fence would reject it.
         if let (Some(key), Some(now)) = (key, now)
-            && !self.awaits_expiry(reply)
+            && !self.awaits_timer(reply)
         {
             self.key_fence.record_refusal(key.scope_hash, now);
         }
@@ -140,7 +148,7 @@ impl<R> RefusalGuard<R> {
         waiter: Waiter<R>,
         reply: LeaderReply,
     ) {
-        if self.awaits_expiry(&reply) {
+        if self.awaits_timer(&reply) {
             return ctx.reply(waiter.reply_to, LeaderReply::NotExecuted(NotExecutedReason::Expired));
         }
 
