@@ -221,6 +221,7 @@ impl Replica {
         let inventory_deps = InventoryDeps {
             shard,
             heartbeat: deps.config.timing.heartbeat,
+            peers: deps.peers.clone(),
             inbox: Arc::clone(&inbox),
             raft: Arc::clone(&raft_cell),
             clock_poller: ClockPoller::new(deps.peers.clone(), shard, deps.config.node, membership.clone()),

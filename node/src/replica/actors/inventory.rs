@@ -12,6 +12,7 @@ use engine::lanes::LaneDemand;
 use engine::limits::COMMANDS_PER_BATCH;
 use engine::saga::SagaTasks;
 use engine::{ProductId, ReservationId, ShardId};
+use raft::peer::PeerPool;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tracing::{debug, error, warn};
@@ -56,6 +57,7 @@ const ACTIONS_CAPACITY: usize = 2 * COMMANDS_PER_BATCH;
 pub(crate) struct InventoryDeps {
     pub(crate) shard: ShardId,
     pub(crate) heartbeat: Duration,
+    pub(crate) peers: PeerPool,
     pub(crate) inbox: Arc<ShardInbox>,
     /// The shard's Raft handle, set once the Raft group is running.
     pub(crate) raft: Arc<OnceLock<Raft>>,

@@ -66,8 +66,13 @@ impl InventoryActor {
         }
 
         let reading = ClockReading::now();
-        self.lineup =
-            Some(Lineup::start(self.core.log_time(reading), reading.since_boot_us, self.deps.heartbeat));
+        let round_trip = self.deps.peers.round_trips().into_values().max().unwrap_or_default();
+        self.lineup = Some(Lineup::start(
+            self.core.log_time(reading),
+            reading.since_boot_us,
+            self.deps.heartbeat,
+            round_trip,
+        ));
         ctx.run_later(Duration::ZERO, InventoryActor::end_lineup_when_due);
     }
 
