@@ -63,7 +63,8 @@ pub(super) async fn kill_and_restart(
 /// Returns whether the sale has reached the moment to kill the leader.
 ///
 /// At full speed without a queue or draw, a third of the stock must have been reserved, more than a fifth
-/// must be available, and some but not all holds must be in payment. In a slowed-down demo without a draw,
+/// must be available, and some but not all holds must be in payment. If a busy machine has missed that moment,
+/// any unpaid hold will do, because its units can still be granted again. In a slowed-down demo without a draw,
 /// half of the stock must have been reserved.
 fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
     if plan.watch_pace.is_some() && plan.access_mode != Some(AccessMode::Draw) {
@@ -77,10 +78,8 @@ fn should_kill(plan: &DemoPlan, progress: &LoadProgress) -> bool {
     let stock = i64::from(plan.stock);
     let granted = progress.granted_holds.get();
     let paying = progress.units_in_payment.get();
-    granted * 3 >= stock
-        && progress.available_units(plan.stock.into()) * 5 > stock
-        && paying > 0
-        && progress.held_units.get() > paying
+    let has_missed_moment = progress.available_units(plan.stock.into()) * 5 <= stock;
+    granted * 3 >= stock && progress.held_units.get() > paying && (paying > 0 || has_missed_moment)
 }
 
 /// Returns whether `condition` held within `timeout`.
