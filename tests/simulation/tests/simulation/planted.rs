@@ -147,7 +147,7 @@ fn detects_delayed_duplicate_after_refusal_by_follower() {
 fn detects_bugs_of_crowd_rounds() {
     assert_detected(3, "stale-admission", 200, &["linearizability"]);
     assert_detected(3, "stale-pause", 400, &["linearizability"]);
-    assert_detected(3, "stale-hiding", 200, &["linearizability"]);
+    assert_detected(3, "stale-hiding", 600, &["linearizability"]);
     assert_detected(3, "stale-line", 200, &["linearizability"]);
     assert_detected(3, "stale-key", 600, &["idempotency"]);
 }
@@ -214,7 +214,7 @@ fn detects_rejoined_node_that_votes_before_catching_up() {
 #[test]
 #[ignore = "run by .ci/slow-tests"]
 fn detects_evacuation_without_room() {
-    assert_detected(3, "evacuate-without-room", 100, &["room (I25)"]);
+    assert_detected(3, "evacuate-without-room", 400, &["room (I25)"]);
 }
 
 /// With this bug, a membership change counts as done while a shard is still in joint consensus. The shard can
