@@ -65,7 +65,9 @@ pub(crate) async fn run(
             note_silence(&replicas, leader);
         }
         if needs_pings {
-            detector.leaders_to_ping().for_each(|leader| peers.ping(leader));
+            for leader in detector.leaders_to_ping() {
+                peers.ping(leader);
+            }
         }
     }
 }

@@ -126,7 +126,8 @@ impl<'a> Round<'a> {
         // The setup must look older than the attempt on every replica, or it alone would fence the attempt.
         client.sleep_random_ms(50, 150).await;
 
-        let (attempt, delay) = (self.attempt(), Duration::from_millis(client.rng.in_range(1_000..=4_000)));
+        let attempt = self.attempt();
+        let delay = Duration::from_millis(client.rng.in_range(1_000..=4_000));
         let node = client.choose_node();
         let waiting = client.send_slowly(node, self.shard, &attempt, delay);
         let (result, has_happened) = join(waiting, self.refuse_and_change(changes, node)).await;
@@ -181,7 +182,8 @@ impl<'a> Round<'a> {
             Command::SaveProduct(Box::new(SaveProduct { put: self.put.clone(), details, paused: None }))
         };
         let access = |command| Command::Access(Box::new(command));
-        let (product, group) = (&self.put.product, self.group.clone());
+        let product = &self.put.product;
+        let group = self.group.clone();
         let start = UnixMillis(self.client.unix_millis()).after(START_DELAY);
 
         // The attempt is for two units, so one held unit is in its way although another is free.
@@ -317,7 +319,8 @@ impl<'a> Round<'a> {
     }
 
     fn reserve(&self, buyer: BuyerId) -> Reserve {
-        let (millis, random) = (self.client.unix_millis(), self.client.rng.next_u64());
+        let millis = self.client.unix_millis();
+        let random = self.client.rng.next_u64();
         let has_code = matches!(self.change, Change::CodeUse | Change::CodeStart);
         let extras = has_code.then(|| Box::new(ReserveExtras { code: Some(CODE), ..Default::default() }));
 
