@@ -101,10 +101,20 @@ struct ServeArgs {
     /// The exit code if the node was removed or replaced. Choose one after which the node's supervisor does not
     /// restart it.
     #[arg(long, value_name = "CODE", env = "FLASHSALE_RETIRED_EXIT_CODE", default_value_t = EXIT_FAILURE)]
+    #[arg(value_parser = parse_retired_exit_code)]
     retired_exit_code: u8,
     /// Stop when stdin is closed, so that the node does not outlive its parent process.
     #[arg(long = "leashed", hide = true)]
     stop_with_parent: bool,
+}
+
+/// An environment file unsets a variable by leaving it empty. clap's error would name only the flag.
+fn parse_retired_exit_code(text: &str) -> Result<u8, &'static str> {
+    if text.is_empty() {
+        return Ok(EXIT_FAILURE);
+    }
+
+    text.parse().map_err(|_| "set this flag or FLASHSALE_RETIRED_EXIT_CODE to a number from 0 to 255")
 }
 
 #[derive(Debug, Subcommand)]
