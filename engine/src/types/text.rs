@@ -52,6 +52,7 @@ macro_rules! sensitive_string {
         impl $name {
             /// A human-readable description of the valid values.
             pub const EXPECTED: &'static str = $expected;
+            pub const CHARS_MAX: usize = *($length).end();
 
             /// Validates `text`.
             ///
