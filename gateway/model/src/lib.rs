@@ -1,5 +1,6 @@
 //! The bodies and status words of the HTTP API, with their conversions from the engine's views. The gateway writes
-//! these types, and the command line, the load generator, imports and exports read them.
+//! the responses, and the command line, the load generator, imports and exports read them. The bodies in [`request`]
+//! travel the other way.
 //!
 //! A client may be older or newer than its server. It ignores unknown fields, and keeps unknown [`Word`]s. A field that
 //! an older server omits needs `#[serde(default)]`, with `#[schema(required)]` if this server always sends it.
@@ -23,6 +24,7 @@ mod payment_audit;
 mod product;
 mod quota;
 mod report;
+pub mod request;
 mod reservation;
 mod sale_page;
 pub mod schemas;

@@ -13,6 +13,9 @@ pub const SINGLE_LINE_PATTERN: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
 /// Like [`SINGLE_LINE_PATTERN`], but allows line breaks and tabs.
 pub const MULTILINE_PATTERN: &str = r"^[^\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]*$";
 pub const VISIBLE_ASCII_PATTERN: &str = r"^[!-~]*$";
+/// `.` and `..` are excluded because clients remove them from URL paths.
+pub const PRODUCT_ID_PATTERN: &str = r"^(?!\.{1,2}$)[A-Za-z0-9_.-]*$";
+pub const NAME_PATTERN: &str = "^[A-Za-z0-9_-]*$";
 
 pub fn string() -> ObjectBuilder {
     ObjectBuilder::new().schema_type(Type::String)

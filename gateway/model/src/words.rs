@@ -40,6 +40,10 @@ pub trait ApiEnum: Copy + 'static {
 pub struct Word<T>(Cow<'static, str>, PhantomData<T>);
 
 impl<T: ApiEnum> Word<T> {
+    pub fn new(name: String) -> Word<T> {
+        Word(name.into(), PhantomData)
+    }
+
     pub fn known(&self) -> Option<T> {
         T::from_api_name(&self.0)
     }

@@ -56,6 +56,7 @@ mod queue_status;
 mod rate_and_load_limits;
 mod raw_http;
 mod refunds;
+mod request_bodies;
 mod request_dates;
 mod request_ids;
 mod reservation_edits;

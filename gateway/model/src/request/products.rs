@@ -1,0 +1,99 @@
+//! The bodies that create, change and schedule products, and that adjust their stock.
+
+use engine::limits::{
+    EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX, LANES_MAX, PHOTOS_PER_ARTICLE, UNIT_PRICE_MAX,
+};
+use engine::storefront::ImageId;
+use engine::{AdjustmentReason, Currency, ImageUrl, LongText, Metadata, PaymentMode, ProductName, Sku};
+
+use super::body::{Nested, bodies};
+use super::numbers::{Delta, Integer, NonNegative, OrDefault, Positive, Seconds, Units};
+use super::rule::{Flag, Ignored, List, Omittable, ReadOnly, Required};
+use super::texts::{Clearable, EndTime, StartTime};
+use crate::Word;
+
+/// The limit of a product with another `payment` than `external` is lower.
+pub(super) type HoldSeconds = Seconds<1, { EXTERNAL_HOLD_DURATION_MAX.0 / 1_000 }>;
+pub(super) type UnitPrice = Integer<u64, 0, UNIT_PRICE_MAX>;
+
+const OPENS_AT: &str = "{}, or null to open immediately";
+const CLOSES_AT: &str = "{}, after `opens_at`, or null to never close";
+
+fn hold_seconds_wording() -> String {
+    let max = HOLD_DURATION_MAX.0 / 1_000;
+    let external_max = EXTERNAL_HOLD_DURATION_MAX.0 / 1_000;
+    format!("an integer from 1 to {max} ({external_max} if `payment` is \"external\")")
+}
+
+// A patch of a product is a `ProductBody` with only some of its fields.
+bodies! {
+    /// Parameters for creating or replacing a product.
+    pub struct ProductBody as "ProductDescription" {
+        name: Required<ProductName>,
+        price: Required<Nested<PriceBody>>,
+        stock: Required<Units>,
+        max_per_buyer: OrDefault<Positive, 1>,
+        max_per_buyer_in_group: Omittable<Option<Positive>> => "{}, or null for no limit",
+        hold_seconds: OrDefault<HoldSeconds, 600> => hold_seconds_wording(),
+        opens_at: Omittable<Option<StartTime>> => OPENS_AT,
+        closes_at: Omittable<Option<EndTime>> => CLOSES_AT,
+        payment: Option<Word<PaymentMode>> => "{}, or null for the default of \"provider\"",
+        /// The number of shards that share the stock, at most the cluster's number of shards. It cannot be changed.
+        lanes: OrDefault<Integer<u16, 1, { LANES_MAX as u64 }>, 1> => "{} and at most the cluster's number of shards",
+        sku: Omittable<Clearable<Sku>>,
+        description: Omittable<Clearable<LongText>>,
+        image_url: Omittable<Clearable<ImageUrl>>,
+        metadata: Omittable<Option<Metadata>>,
+        paused: Option<bool> => "true to pause the sale or false to resume it",
+        buyer_can_edit: Omittable<Flag> => "true to let buyers change their own reservations, or false",
+        require_charges: Omittable<Flag> => "true to refuse payment until a reservation's `charges` are set, or false",
+        waitlist: Omittable<Flag> => "true to let buyers join a waitlist, or false",
+        offer_seconds: Omittable<Option<HoldSeconds>> => hold_seconds_wording() + ", or null to use `hold_seconds`",
+        article: Omittable<Clearable<ProductName>>,
+        position: Omittable<Option<Integer<u32, 0, { u32::MAX as u64 }>>> => "{} by which the sale page sorts",
+        requires_code: Omittable<Flag> => "true to hide the product from buyers without an access code, or false",
+        id: ReadOnly<String>,
+        status: ReadOnly<Ignored>,
+        current_stock: ReadOnly<Ignored>,
+        stream_url: ReadOnly<Ignored>,
+        revision: ReadOnly<u64>,
+        created_at: ReadOnly<Ignored>,
+    }
+
+    /// The gross price of one unit.
+    pub struct PriceBody as "PriceDescription" {
+        amount: Required<UnitPrice> => "{}, in the smallest currency unit",
+        currency: Required<Currency>,
+    }
+
+    /// The times at which the sale of a product group opens and closes. If a field is omitted, each product keeps
+    /// its current value.
+    pub struct ScheduleBody as "Schedule" {
+        opens_at: Omittable<Option<StartTime>> => OPENS_AT,
+        closes_at: Omittable<Option<EndTime>> => CLOSES_AT,
+    }
+
+    /// A stock change. Provide exactly one of `delta`, `total` and `on_hand`.
+    pub struct StockAdjustmentBody as "StockAdjustment" {
+        delta: Option<Delta>,
+        total: Option<Units> => "{} (available + held + sold)",
+        on_hand: Option<Units> => "{} (available + held)",
+        expected_sold: Option<NonNegative> => "{} (the `sold` value that the new quantity is based on)",
+        allow_shortfall: Flag => "true to accept fewer units than are held and sold, or false",
+        deduct_sales: Flag => "true to deduct the sales since `expected_sold` from `on_hand`, which it needs, or false",
+        protect_payments: Flag => "true to start a payment only while a real unit is left for it, or false",
+        reason: AdjustmentReason,
+    }
+
+    /// An article's photos, in the order in which the sale page shows them.
+    pub struct PhotosBody as "PhotosRequest" {
+        /// The ids of uploaded images. A repeated one counts once.
+        photos: List<ImageId, 0, PHOTOS_PER_ARTICLE> => "{} ids from POST /v1/images",
+    }
+}
+
+impl PriceBody {
+    pub fn new(amount: u64, currency: &str) -> PriceBody {
+        PriceBody { amount: Some(amount), currency: Some(currency.to_owned()) }
+    }
+}
