@@ -22,6 +22,7 @@ mod reservations;
 mod sale_page;
 mod storefront;
 
+pub use api_model::request::parse_color;
 pub use app::App;
 pub use app::accept::{DrainReport, serve};
 pub use backend_api::backend::Backend;
@@ -46,4 +47,3 @@ pub use http::request_id::RequestId;
 pub use http::server::{ConnectionConfig, HttpsAcceptor};
 pub use products::import_preview::{ImportPreview, ImportRow, ImportWarning, InvalidImportRow};
 pub use reservations::attempt_counters::ReservationAttemptCounters;
-pub use storefront::brand::parse_color;

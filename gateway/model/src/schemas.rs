@@ -1,9 +1,7 @@
-//! OpenAPI schemas of individual API fields. Their limits match the validation in the `engine` crate's types.
+//! OpenAPI schemas of parameters and of the fields of responses. Those of request bodies come from [`crate::request`].
 
-use engine::limits;
-use utoipa::openapi::schema::{
-    AdditionalProperties, Array, ArrayBuilder, ObjectBuilder, SchemaFormat, SchemaType, Type,
-};
+use engine::{ActivityText, BuyerId, GroupId, ProductId, QuotaName};
+use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder, SchemaFormat, SchemaType, Type};
 use utoipa::openapi::{KnownFormat, Object};
 
 use crate::ApiEnum;
@@ -48,32 +46,17 @@ pub fn time_or_null() -> Object {
     or_null(time())
 }
 
-pub fn opens_at() -> Object {
-    time_input("2026-11-27T18:00:00Z")
-}
-
-pub fn closes_at() -> Object {
-    time_input("2026-11-29T18:00:00Z")
-}
-
-/// An RFC 3339 time with any offset, or null.
-pub fn time_input(example: &str) -> Object {
-    let pattern = r"^\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])T([01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{1,9})?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$";
-    or_null(string().pattern(Some(pattern)).examples([example]).build())
-}
-
-/// A product id. `.` and `..` are excluded because clients remove them from URL paths.
 pub fn product_id() -> Object {
-    bounded_string(r"^(?!\.{1,2}$)[A-Za-z0-9_.-]*$", 64).examples(["sample"]).build()
+    bounded_string(PRODUCT_ID_PATTERN, ProductId::CHARS_MAX).examples(["sample"]).build()
 }
 
 pub fn buyer_id() -> Object {
-    bounded_string(VISIBLE_ASCII_PATTERN, 255).examples(["alice"]).build()
+    bounded_string(VISIBLE_ASCII_PATTERN, BuyerId::CHARS_MAX).examples(["alice"]).build()
 }
 
 /// A buyer id in a URL path. Excludes `.` and `..`, as [`product_id`] does.
 pub fn buyer_id_in_path() -> Object {
-    bounded_string(r"^(?!\.{1,2}$)[!-~]*$", 255).examples(["alice"]).build()
+    bounded_string(r"^(?!\.{1,2}$)[!-~]*$", BuyerId::CHARS_MAX).examples(["alice"]).build()
 }
 
 /// The name of an event destination: a webhook, a PostgreSQL database or a Kafka cluster.
@@ -85,39 +68,12 @@ pub fn currency() -> Object {
     string().pattern(Some("^[a-z]{3}$")).examples(["usd"]).build()
 }
 
-pub fn currency_input() -> Object {
-    string().pattern(Some("^[A-Za-z]{3}$")).examples(["usd"]).build()
-}
-
 pub fn product_group_id() -> Object {
-    bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["sample"]).build()
+    bounded_string(NAME_PATTERN, GroupId::CHARS_MAX).examples(["sample"]).build()
 }
 
 pub fn name_in_group() -> Object {
-    bounded_string("^[A-Za-z0-9_-]*$", 64).examples(["early"]).build()
-}
-
-pub fn product_ids() -> Array {
-    ArrayBuilder::new()
-        .items(product_id())
-        .max_items(Some(limits::LISTED_PRODUCTS_PER_GROUP))
-        .unique_items(true)
-        .build()
-}
-
-pub fn access_code() -> Object {
-    string().min_length(Some(1)).examples(["K7QM-2XWD-9HTB"]).build()
-}
-
-pub fn title_or_null() -> Object {
-    clearable_string(SINGLE_LINE_PATTERN, 200)
-}
-
-pub fn by_country(value_types: impl IntoIterator<Item = Type>) -> Object {
-    ObjectBuilder::new()
-        .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
-        .additional_properties(Some(ObjectBuilder::new().schema_type(SchemaType::from_iter(value_types))))
-        .build()
+    bounded_string(NAME_PATTERN, QuotaName::CHARS_MAX).examples(["early"]).build()
 }
 
 /// An id from the merchant's own systems: a SKU or a reservation's `reference`.
@@ -125,53 +81,12 @@ pub fn external_id() -> Object {
     bounded_string(SINGLE_LINE_PATTERN, 255).build()
 }
 
-/// A text field that a client clears by sending `null` or an empty string.
-pub fn clearable_string(pattern: &str, length_max: usize) -> Object {
-    or_null(string().pattern(Some(pattern)).max_length(Some(length_max)).build())
-}
-
-pub fn long_text_or_null() -> Object {
-    clearable_string(MULTILINE_PATTERN, 20_000)
-}
-
-pub fn image_url_or_null() -> Object {
-    clearable_string("^(https?://.+)?$", 2_048)
-}
-
 pub fn metadata() -> Object {
     ObjectBuilder::new().additional_properties(Some(string())).build()
 }
 
-pub fn metadata_input() -> Object {
-    let value = clearable_string(r"^[^\x00]*$", limits::METADATA_VALUE_CHARS_MAX);
-    ObjectBuilder::new()
-        .schema_type(SchemaType::from_iter([Type::Object, Type::Null]))
-        .property_names(Some(bounded_string(SINGLE_LINE_PATTERN, limits::METADATA_KEY_CHARS_MAX).build()))
-        .additional_properties(Some(ObjectBuilder::from(value)))
-        .build()
-}
-
-/// One line of text, such as a product name or the reason for a stock adjustment.
 pub fn activity_text() -> Object {
-    bounded_string(SINGLE_LINE_PATTERN, 100).build()
-}
-
-pub fn single_line_text() -> Object {
-    bounded_string(SINGLE_LINE_PATTERN, 200).build()
-}
-
-/// The merchant's own id for a reservation.
-pub fn reference_or_null() -> Object {
-    or_null(bounded_string(SINGLE_LINE_PATTERN, 255).examples(["cart-77"]).build())
-}
-
-pub fn payment_method_or_null() -> Object {
-    or_null(bounded_string(VISIBLE_ASCII_PATTERN, 255).examples(["pm_card_visa"]).build())
-}
-
-/// The payment provider's id of an object.
-pub fn provider_object_id_or_null() -> Object {
-    or_null(bounded_string(VISIBLE_ASCII_PATTERN, 255).build())
+    bounded_string(SINGLE_LINE_PATTERN, ActivityText::CHARS_MAX).build()
 }
 
 /// The payment provider's `next_action` object. Lists only the fields that clients need, and allows others.
@@ -191,21 +106,6 @@ pub fn next_action_or_null() -> Object {
         )
         .property("redirect_to_url", open_object().property("url", text("The page to send the buyer to.")))
         .build()
-}
-
-pub fn return_url_or_null() -> Object {
-    let pattern = r"^[A-Za-z][A-Za-z0-9+.-]*:/[!-~]*$";
-    or_null(bounded_string(pattern, 2_048).examples(["https://shop.example/back"]).build())
-}
-
-pub fn email_or_null() -> Object {
-    or_null(string().max_length(Some(254)).examples(["alice@shop.example"]).build())
-}
-
-/// A `host:port` address.
-pub fn host_and_port() -> Object {
-    let pattern = r"^[!-~]+:[1-9]\d{0,4}$";
-    string().pattern(Some(pattern)).max_length(Some(300)).examples(["10.0.0.4:9080"]).build()
 }
 
 pub fn stream_url() -> Object {

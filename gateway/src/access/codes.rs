@@ -1,13 +1,16 @@
 //! Routes that manage and check a group's access codes. Codes travel only in bodies, which proxies do not log.
 
+use api_model::request::{Body, CodeCheckBody, CodeListBody, CodeSetBody, Valid};
 use api_model::{CodeChangeJson, CodeJson, CodeSetJson, CodeSetListJson};
 use axum::http::StatusCode;
 use axum::response::Response;
+use engine::OmittedIfDefault;
+use engine::access_code::CodeTerms;
 use engine::access_code::{CodeAction, CodeChange, CodeCommand, CodeHash, CodeProblem};
 use engine::{CodeSetName, Command, GroupId, ProductId, ProductStatus, Query, ShardResponse};
 
-use super::code_body::{CodeCheckBody, CodeListBody, CodeSetBody};
 use crate::groups::changes::{explain_group_not_found, submit_group_command};
+use crate::groups::quotas::check_group_products;
 use crate::groups::quotas::{LIST_BODY_BYTES_MAX, name_missing_product};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
@@ -99,7 +102,7 @@ async fn put_set(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.raise_body_limit(LIST_BODY_BYTES_MAX);
-    let terms = request.parse_body::<CodeSetBody>().await?.validate(&group)?;
+    let terms = to_terms(request.parse_body::<CodeSetBody>().await?, &group)?;
     let listed = terms.unlocks.clone();
     submit(group, CodeAction::PutSet(name, terms), request)
         .await
@@ -131,7 +134,7 @@ async fn check_code(
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let code = request.parse_body::<CodeCheckBody>().await?.validate()?;
+    let code = request.parse_body::<CodeCheckBody>().await?.access_code;
     // A link shows its products before the buyer has signed in.
     let has_api_token = match context.authenticator.authorize_catalog_read(&request.headers) {
         Err(_) if context.check_group_has_page(&group).is_ok() => false,
@@ -157,9 +160,33 @@ async fn check_code(
     Ok(json_response(StatusCode::OK, &code))
 }
 
+fn to_terms(body: Valid<CodeSetBody>, group: &GroupId) -> Result<CodeTerms, Problem> {
+    let unlocks = body.unlocks.unwrap_or_default();
+    check_group_products(group, &unlocks, |index| format!("unlocks[{index}]"))?;
+
+    let valid_from = body.valid_from.flatten();
+    let valid_until = body.valid_until.flatten();
+    CodeSetBody::check_field("valid_until", valid_until.is_none() || valid_until > valid_from)?;
+
+    if !body.skips_queue && unlocks.is_empty() {
+        return Err(Problem::invalid_request(
+            "the codes would do nothing; set `skips_queue`, `unlocks` or both",
+        ));
+    }
+
+    Ok(CodeTerms {
+        max_uses: body.max_uses.unwrap_or(Some(1)),
+        valid_from,
+        valid_until,
+        is_reusable_after_refund: OmittedIfDefault(body.reusable_after_refund),
+        skips_queue: body.skips_queue,
+        unlocks,
+    })
+}
+
 async fn read_hashes(group: &GroupId, request: &mut ApiRequest) -> Result<Vec<CodeHash>, Problem> {
     request.raise_body_limit(LIST_BODY_BYTES_MAX);
-    let codes = request.parse_body::<CodeListBody>().await?.validate()?;
+    let codes = request.parse_body::<CodeListBody>().await?.codes;
     let context = request.authorize()?;
     Ok(codes.iter().map(context.code_hasher(&ProductId::from(group))?).collect())
 }

@@ -4,6 +4,7 @@
 //! public randomness beacon later publishes a signature that decides the winners. Anyone can then download a
 //! proof document and recompute the result.
 
+use api_model::request::{BeaconSignatureBody, Valid};
 use api_model::{AccessModeJson, ApiEnum, DrawJson};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -11,7 +12,6 @@ use engine::access::{AccessCommand, DrawPhase, DrawView};
 use engine::{Command, GroupId, ProductId};
 use utoipa::openapi::Response as ResponseDescription;
 
-use super::draw_body::BeaconSignatureBody;
 use crate::backend_api::{BeaconError, SubmitError};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::{HandlerContext, with_deadline};
@@ -131,7 +131,8 @@ async fn submit_beacon_signature(
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (signature, round) = request.parse_body::<BeaconSignatureBody>().await?.validate()?;
+    let Valid::<BeaconSignatureBody> { signature, round, .. } =
+        request.parse_body::<BeaconSignatureBody>().await?;
     let context = request.authorize()?;
 
     let mut access =

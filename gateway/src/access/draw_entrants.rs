@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_model::request::ExclusionBody;
 use api_model::{AccessModeJson, DrawClustersJson, EntryClusterJson};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -12,7 +13,7 @@ use engine::{BuyerId, Command, Feature, GroupId, ProductId, Query};
 
 use super::entry_lists::{EXPORT_PAGE_SIZE, read_page};
 use super::mode::{BUYER_LIST_BYTES_MAX, access_command_response};
-use super::mode_body::{Exclusion, ExclusionBody};
+use super::mode_body::Exclusion;
 use crate::groups::changes::{group_command_key, reject_preconditions};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::download::page_deadline;
@@ -55,8 +56,9 @@ async fn exclude_entrants(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.raise_body_limit(BUYER_LIST_BYTES_MAX);
+    let body = request.parse_body::<ExclusionBody>().await?;
     let Exclusion { buyers, other_spellings, domains } =
-        request.parse_body::<ExclusionBody>().await?.validate(&request.unchecked_context().authenticator)?;
+        Exclusion::new(body, &request.unchecked_context().authenticator)?;
     let context = request.authorize()?;
     reject_preconditions(&request.headers)?;
     let key = group_command_key(&group, &request.headers, "exclude")?;

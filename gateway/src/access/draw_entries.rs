@@ -1,13 +1,13 @@
 //! Routes with which a buyer enters a product group's draw, reads the entry or withdraws it.
 
 use api_model::DrawEntryJson;
+use api_model::request::{Body, DrawEntryBody};
 use axum::response::Response;
 use engine::access::{AccessListName, JoinRequest};
 use engine::{GroupId, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
 use super::entries::{self, AcceptedJoinRequest, entry_response, join_operation};
-use super::entry_body::DrawEntryBody;
 use super::polls;
 use crate::backend_api::ids;
 use crate::handler::api_request::ApiRequest;
@@ -43,12 +43,13 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 async fn enter_draw(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
     let context = request.unchecked_context();
     let join = AcceptedJoinRequest::admit(&context, context.shard_of(&ProductId::from(&group)), &request)?;
-    let product_and_quantity =
-        request.parse_body::<DrawEntryBody>().await.and_then(|body| body.validate(&group));
-    let join_request = product_and_quantity.map(|(product, quantity)| JoinRequest::Draw {
-        product,
-        quantity,
-        ticket: ids::new_draw_ticket(),
+    let join_request = request.parse_body::<DrawEntryBody>().await.and_then(|body| {
+        DrawEntryBody::check_field("product_id", body.product_id.group() == &*group)?;
+        Ok(JoinRequest::Draw {
+            product: body.product_id,
+            quantity: body.quantity,
+            ticket: ids::new_draw_ticket(),
+        })
     });
     Ok(join
         .submit_and_respond(join_request, &mut request, |entry| entry_response(DrawEntryJson::new(entry)))

@@ -1,16 +1,13 @@
 //! Fair access: queues, waitlists, draws and access codes.
 
-mod code_body;
 pub(crate) mod codes;
 pub(crate) mod draw;
-mod draw_body;
 pub(crate) mod draw_entrants;
 pub(crate) mod draw_entries;
 mod entries;
-mod entry_body;
 pub(crate) mod entry_lists;
 pub(crate) mod mode;
-pub(crate) mod mode_body;
+mod mode_body;
 pub(crate) mod polls;
 pub(crate) mod queue;
 pub(crate) mod queue_status;

@@ -2,15 +2,17 @@
 //! how buyers get units: `open`, `queue` or `draw`.
 
 use api_model::AccessModeJson;
+use api_model::request::{AccessModeBody, AdmissionBody, QueuePatchBody};
 use axum::http::StatusCode;
 use axum::response::Response;
+use engine::access::QueuePatch;
 use engine::access::{AccessCommand, AccessListName, AccessModeKind, AccessView, QueueView};
 use engine::limits::PRODUCTS_PER_SHARD;
 use engine::{BuyerId, Command, GroupId, ProductFilter, ProductId, Query, ShardResponse};
 use utoipa::openapi::Response as OpenApiResponse;
 
 use super::entries;
-use super::mode_body::{AccessModeBody, AdmissionBody, QueuePatchBody};
+use super::mode_body::{name_buyers, to_mode};
 use crate::groups::changes::{explain_group_not_found, submit_group_command};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::{CommandOutput, HandlerContext};
@@ -86,10 +88,8 @@ async fn set_access_mode(
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (mode, force) = request
-        .parse_body::<AccessModeBody>()
-        .await?
-        .validate(&*request.unchecked_context().backend.access)?;
+    let body = request.parse_unchecked_body::<AccessModeBody>().await?;
+    let (mode, force) = to_mode(body, &*request.unchecked_context().backend.access)?;
     submit_access_command(
         &group,
         request,
@@ -100,22 +100,31 @@ async fn set_access_mode(
 }
 
 async fn update_queue(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
-    let patch = request.parse_body::<QueuePatchBody>().await?.validate()?;
+    let body = request.parse_body::<QueuePatchBody>().await?;
+    let patch = QueuePatch {
+        max_active: body.max_active,
+        admit_per_minute: body.admit_per_minute,
+        admission_duration: body.admission_seconds,
+        max_waiting: body.max_waiting,
+        paused: body.paused,
+        message: body.message,
+    };
+
     submit_access_command(&group, request, "change queue", AccessCommand::ChangeQueue(group.clone(), patch))
         .await
 }
 
 async fn admit_buyers(PathId(group): PathId<GroupId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.raise_body_limit(BUYER_LIST_BYTES_MAX);
-    let (buyers, expires_at) =
-        request.parse_body::<AdmissionBody>().await?.validate(&request.unchecked_context().authenticator)?;
+    let body = request.parse_body::<AdmissionBody>().await?;
+    let buyers = name_buyers(&body.buyer_ids, &request.unchecked_context().authenticator)?;
     let context = request.authorize()?;
     let buyers = context.resolve_buyers(buyers, request.deadline).await?;
     submit_access_command(
         &group,
         request,
         "admit",
-        AccessCommand::Admit { group: group.clone(), buyers, expires_at },
+        AccessCommand::Admit { group: group.clone(), buyers, expires_at: body.expires_at },
     )
     .await
 }

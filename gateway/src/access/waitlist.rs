@@ -1,13 +1,13 @@
 //! Routes for a product's waitlist, on which buyers wait in order for units to become available.
 
 use api_model::WaitlistEntryJson;
+use api_model::request::WaitlistBody;
 use axum::response::Response;
 use engine::access::{AccessCommand, AccessListName, JoinRequest};
 use engine::{Command, ProductId};
 use utoipa::openapi::Response as OpenApiResponse;
 
 use super::entries::{self, AcceptedJoinRequest, entry_response, join_operation};
-use super::entry_body::WaitlistBody;
 use super::polls;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, delete, get};
@@ -56,8 +56,8 @@ async fn join_waitlist(
 ) -> Result<Response, Problem> {
     let context = api_request.unchecked_context();
     let join = AcceptedJoinRequest::admit(&context, context.shard_of(&product), &api_request)?;
-    let quantity = api_request.parse_optional_body().await.and_then(WaitlistBody::validate);
-    let join_request = quantity.map(|quantity| JoinRequest::Waitlist { product, quantity });
+    let body = api_request.parse_optional_body::<WaitlistBody>().await;
+    let join_request = body.map(|body| JoinRequest::Waitlist { product, quantity: body.quantity });
     Ok(join
         .submit_and_respond(join_request, &mut api_request, |entry| {
             entry_response(WaitlistEntryJson::new(entry))

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use api_model::schemas;
+use api_model::request::{Body, ErasureBody};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{BuyerId, Feature, Query, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa::openapi::{Object, Type};
 
@@ -19,7 +19,6 @@ use crate::handler::openapi::{AuthRequirement, ResponseObject, parameters, post}
 use crate::handler::operator_change;
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::http::body::{FieldSpec, JsonBody};
 use crate::http::identity::{NamedBuyer, Role};
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
@@ -76,8 +75,10 @@ async fn erase_by_path(PathId(buyer): PathId<BuyerId>, mut request: ApiRequest) 
 }
 
 async fn erase_by_body(mut request: ApiRequest) -> Result<Response, Problem> {
-    let (buyer, force) = request.parse_body::<ErasureBody>().await?.validate()?;
-    erase(&buyer, force, request).await
+    let body = request.parse_body::<ErasureBody>().await?;
+    let id = catalog::buyers::parse_id(&body.buyer_id).unwrap_or(body.buyer_id);
+    let buyer = id.parse().map_err(|_| ErasureBody::invalid_field("buyer_id"))?;
+    erase(&buyer, body.force, request).await
 }
 
 async fn erase(buyer: &BuyerId, force: bool, request: ApiRequest) -> Result<Response, Problem> {
@@ -146,28 +147,5 @@ impl HandlerContext {
             known.extend(buyers);
         }
         Ok(known)
-    }
-}
-
-/// Parameters for erasing a buyer.
-#[derive(Deserialize, ToSchema)]
-#[schema(as = ErasureRequest)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct ErasureBody {
-    #[schema(schema_with = schemas::buyer_id)]
-    buyer_id: String,
-    /// Also erases a buyer whose orders count against a limit, who can then buy again.
-    force: Option<bool>,
-}
-
-impl JsonBody for ErasureBody {
-    const FIELDS: &'static [FieldSpec] = &[("buyer_id", BuyerId::EXPECTED), ("force", "true or false")];
-}
-
-impl ErasureBody {
-    /// Returns the buyer and `force`.
-    pub(crate) fn validate(self) -> Result<(BuyerId, bool), Problem> {
-        let id = catalog::buyers::parse_id(&self.buyer_id).unwrap_or(self.buyer_id);
-        Ok((Self::parse_field("buyer_id", &id)?, self.force.unwrap_or(false)))
     }
 }

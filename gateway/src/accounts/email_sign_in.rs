@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use api_model::request::{Body, EmailSignInBody, Valid, VerificationBody};
 use api_model::schemas;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -11,7 +12,6 @@ use engine::{Command, DurationMillis, ProductId, ShardResponse, SignInId, UnixMi
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::sign_in_body::{EmailSignInBody, VerificationBody};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::bot_challenge::{ChallengeEnforcer, ChallengeScope};
 use crate::handler::context::HandlerContext;
@@ -102,9 +102,8 @@ impl ResponseObject for BuyerTokenJson<'_> {}
 impl ResponseObject for RevocationJson {}
 
 async fn start(context: HandlerContext, mut request: ApiRequest) -> Result<Response, Problem> {
-    let body = request.parse_body::<EmailSignInBody>().await?;
-    let state = body.state()?;
-    let (address, group) = body.validate()?;
+    let Valid::<EmailSignInBody> { email, group, state } = request.parse_body::<EmailSignInBody>().await?;
+    let address = BuyerAddress::parse(&email).ok_or_else(|| EmailSignInBody::invalid_field("email"))?;
     let key = IdempotencyKey::from_optional_header(&request.headers)?;
     let config = config(&context)?;
     let is_allowed = config.allowed_domains.is_empty() || address.is_at(&config.allowed_domains);
@@ -170,7 +169,8 @@ async fn start(context: HandlerContext, mut request: ApiRequest) -> Result<Respo
 }
 
 async fn verify(context: HandlerContext, mut request: ApiRequest) -> Result<Response, Problem> {
-    let (id, secret) = request.parse_body::<VerificationBody>().await?.validate()?;
+    let Valid::<VerificationBody> { sign_in_id: id, code: secret } =
+        request.parse_body::<VerificationBody>().await?;
     let key = IdempotencyKey::from_optional_header(&request.headers)?;
     let config = config(&context)?;
     let (nonce, _) = config.tokens.keyed_hash(&key_or_random(key.as_ref()))?;

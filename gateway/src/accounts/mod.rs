@@ -4,5 +4,4 @@ pub(crate) mod activity;
 pub(crate) mod buyers;
 pub(crate) mod email_sign_in;
 pub(crate) mod session;
-mod sign_in_body;
 pub(crate) mod tokens;

@@ -1,5 +1,6 @@
 //! Routes for signing in to and out of the operators' web console.
 
+use api_model::request::SignInBody;
 use api_model::{role_schema, schemas};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{AppendHeaders, IntoResponse, Response};
@@ -9,7 +10,6 @@ use serde::Serialize;
 use utoipa::ToSchema;
 use utoipa::openapi::{self, ObjectBuilder, Type};
 
-use super::sign_in_body::SignInBody;
 use crate::backend_api::OPERATOR_SHARD;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
@@ -83,15 +83,14 @@ impl ResponseObject for SessionJson<'_> {}
 
 async fn sign_in(context: HandlerContext, mut request: ApiRequest) -> Result<Response, Problem> {
     check_origin(&request.headers)?;
-    let body = request.parse_body::<SignInBody>().await?;
+    let token = request.parse_body::<SignInBody>().await?.token;
     // Another node may just have created it.
-    if body.token().starts_with(STAFF_TOKEN_PREFIX) && context.admit_anonymous_read() {
+    if token.starts_with(STAFF_TOKEN_PREFIX) && context.admit_anonymous_read() {
         context.refresh_staff_tokens().await;
     }
-    let Some((session, cookies)) =
-        context.authenticator.api_tokens().start_session(body.token(), &request.headers)
+    let Some((session, cookies)) = context.authenticator.api_tokens().start_session(&token, &request.headers)
     else {
-        context.authenticator.api_tokens().staff().check_loaded(body.token().as_bytes())?;
+        context.authenticator.api_tokens().staff().check_loaded(token.as_bytes())?;
         let detail = "unknown token, or it was revoked; ask an admin, or use one from the configuration";
         return Err(Problem::new(ErrorCode::Unauthenticated, detail));
     };

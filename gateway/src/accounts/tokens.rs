@@ -2,14 +2,13 @@
 
 use std::time::Instant;
 
-use api_model::{ApiEnum, TokenJson, TokenListJson, schemas, time_text};
+use api_model::request::{Body, TokenBody, Valid};
+use api_model::{TokenJson, TokenListJson, time_text};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::limits::STAFF_TOKENS_PER_PAGE;
-use engine::operator::{Revocation, StaffRole};
+use engine::operator::Revocation;
 use engine::{ActivityText, Command, ConflictingStatus, Feature, Query, Refusal, ShardResponse, UnixMillis};
-use serde::Deserialize;
-use utoipa::ToSchema;
 
 use crate::backend_api::OPERATOR_SHARD;
 use crate::handler::api_request::ApiRequest;
@@ -18,7 +17,6 @@ use crate::handler::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::handler::operator_change::OPERATOR_SHARD_TIMEOUT;
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::http::body::{FieldSpec, JsonBody};
 use crate::http::identity::{ApiToken, Role, StaffTokens};
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
@@ -50,24 +48,6 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 
 impl ResponseObject for TokenJson {}
 impl ResponseObject for TokenListJson {}
-
-/// Parameters for creating a staff token.
-#[derive(Deserialize, ToSchema)]
-#[schema(as = TokenRequest)]
-#[serde(deny_unknown_fields)]
-struct TokenBody {
-    #[schema(schema_with = schemas::activity_text)]
-    name: String,
-    #[schema(schema_with = schemas::enum_of::<StaffRole>)]
-    role: String,
-}
-
-impl JsonBody for TokenBody {
-    const FIELDS: &'static [FieldSpec] = &[
-        ("name", "a person's name of up to 100 characters, with a letter or digit"),
-        ("role", "\"viewer\", \"support\", \"stock\" or \"admin\"; a service token belongs in `auth.tokens`"),
-    ];
-}
 
 impl HandlerContext {
     /// Learns of the staff tokens that a replica has.
@@ -129,11 +109,10 @@ async fn list_tokens(request: ApiRequest) -> Result<Response, Problem> {
 }
 
 async fn create_token(mut request: ApiRequest) -> Result<Response, Problem> {
-    let body = request.parse_body::<TokenBody>().await?;
-    let name: ActivityText = TokenBody::parse_field("name", body.name.trim())?;
+    let Valid::<TokenBody> { name, role } = request.parse_body::<TokenBody>().await?;
     // A URL cannot name `..`, so such a token could not be revoked.
     TokenBody::check_field("name", name.contains(char::is_alphanumeric))?;
-    let role = StaffRole::from_api_name(&body.role).ok_or_else(|| TokenBody::invalid_field("role"))?;
+
     let context = request.authorize()?;
     let creator = context
         .authenticator

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use api_model::request::{ClusterChangeBody, NodeReplacementBody, Valid};
 use api_model::{
     AuditReport, ClusterChange, ClusterChangeStatus, ClusterStatus, ConsistentCut, ReplacementStatus, schemas,
 };
@@ -16,8 +17,7 @@ use prometheus_client::registry::Registry;
 use utoipa::openapi::Object;
 
 use super::activity_details;
-use super::change_body::ClusterChangeBody;
-use super::replacement_body::NodeReplacementBody;
+use super::change_body::to_change;
 use crate::backend_api::{
     ClusterChangeError, NodeReplacement, ReplacementError, ShardSnapshot, SnapshotExportError, SubmitError,
 };
@@ -235,7 +235,9 @@ async fn respond_with_status(
 }
 
 async fn change_cluster(mut request: ApiRequest) -> Result<Response, Problem> {
-    let (change, is_dry_run) = request.parse_body::<ClusterChangeBody>().await?.validate()?;
+    let body = request.parse_body::<ClusterChangeBody>().await?;
+    let is_dry_run = body.dry_run;
+    let change = to_change(body)?;
     if is_dry_run {
         operator_change::skip_record();
     }
@@ -262,7 +264,8 @@ async fn replace_node(
     PathId(old_node_id): PathId<NodeId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let (new_node, peer_address) = request.parse_body::<NodeReplacementBody>().await?.validate()?;
+    let Valid::<NodeReplacementBody> { new: new_node, peer: peer_address } =
+        request.parse_body::<NodeReplacementBody>().await?;
     let context = request.authorize()?;
     if context.backend.cluster_admin.check_ready().is_err() {
         return Err(SubmitError::Unavailable.into());

@@ -9,6 +9,5 @@ pub(crate) mod client_address;
 pub(crate) mod compaction;
 pub(crate) mod log_time;
 pub(crate) mod probes_and_error_pages;
-mod replacement_body;
 pub(crate) mod stats;
 mod stats_json;

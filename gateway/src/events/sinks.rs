@@ -1,12 +1,11 @@
 //! Routes that show the delivery status of webhooks and sinks, and that replay events to them. A sink is a
 //! PostgreSQL database or Kafka cluster that receives events.
 
+use api_model::request::{Body, EventReplayBody, parse_rfc3339};
 use api_model::{ReplayJson, SinkList};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{ConsumerName, UnixMillis};
-use serde::Deserialize;
-use utoipa::ToSchema;
 
 use crate::backend_api::{ReplayError, ReplayFrom, SubmitError};
 use crate::handler::api_request::ApiRequest;
@@ -14,7 +13,6 @@ use crate::handler::context::with_deadline;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, get, post};
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::http::body::{FieldSpec, JsonBody};
 use crate::http::identity::Role;
 use crate::http::path_id::PathId;
 use crate::http::problem::Problem;
@@ -52,7 +50,9 @@ async fn replay_events(
     PathId(sink_name): PathId<ConsumerName>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let replay_start = request.parse_body::<EventReplayBody>().await?.validate(time::now())?;
+    let body = request.parse_body::<EventReplayBody>().await?;
+    let replay_start =
+        parse_replay_start(&body.from).ok_or_else(|| EventReplayBody::invalid_field("from"))?;
     let context = request.authorize()?;
     let result = with_deadline(
         request.deadline,
@@ -79,32 +79,14 @@ async fn replay_events(
     }
 }
 
-/// Parameters for replaying events.
-#[derive(Deserialize, ToSchema)]
-#[schema(as = ReplayRequest)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct EventReplayBody {
-    #[schema(example = "oldest")]
-    from: String,
-}
-
-impl JsonBody for EventReplayBody {
-    const FIELDS: &'static [FieldSpec] =
-        &[("from", "`oldest`, `now`, or an RFC 3339 time in the past, like 2026-11-27T18:00:00Z")];
-}
-
-impl EventReplayBody {
-    /// Parses `from`. Rejects a future time, which most likely comes from a wrong time zone and would skip
-    /// all undelivered events.
-    pub(crate) fn validate(self, now: UnixMillis) -> Result<ReplayFrom, Problem> {
-        match self.from.as_str() {
-            "oldest" => Ok(ReplayFrom::Oldest),
-            "now" => Ok(ReplayFrom::Now),
-            text => {
-                let time =
-                    time::parse_rfc3339(text).filter(|time| time.0 <= now.0.saturating_add(CLOCK_SKEW_MS));
-                time.map(ReplayFrom::Time).ok_or_else(|| Self::invalid_field("from"))
-            }
+/// Rejects a future time, which most likely comes from a wrong time zone and would skip all undelivered events.
+fn parse_replay_start(text: &str) -> Option<ReplayFrom> {
+    match text {
+        "oldest" => Some(ReplayFrom::Oldest),
+        "now" => Some(ReplayFrom::Now),
+        _ => {
+            let latest = UnixMillis(time::now().0.saturating_add(CLOCK_SKEW_MS));
+            parse_rfc3339(text).filter(|&time| time <= latest).map(ReplayFrom::Time)
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use api_model::request::{Body, EvictionBody, GateBody};
 use api_model::{GateHistoryJson, GateJson, GateListJson};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -9,17 +10,14 @@ use engine::access::AccessCommand;
 use engine::types::gate::GateAction;
 use engine::{Command, GroupId, ProductId, Query, ShardId, ShardResponse};
 use futures_util::future::try_join_all;
-use serde::Deserialize;
-use utoipa::ToSchema;
 
 use super::local::{LocalGates, no_such_gate};
-use super::settings_body::{GateBody, parse_network};
+use super::settings_body::{parse_network, setting_for_addresses, to_action};
 use crate::groups::changes::submit_group_command;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, delete, get, post, put};
 use crate::handler::responses::{json_response, with_replayed_header};
 use crate::handler::route_table::{RouteCategory, RouteTable, with_state};
-use crate::http::body::json_body::{FieldSpec, JsonBody};
 use crate::http::identity::Role;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
@@ -71,19 +69,6 @@ impl ResponseObject for GateJson {}
 impl ResponseObject for GateListJson {}
 impl ResponseObject for GateHistoryJson {}
 
-/// Parameters for evicting an address.
-#[derive(Deserialize, ToSchema)]
-#[schema(as = GateEviction)]
-#[serde(deny_unknown_fields)]
-struct EvictionBody {
-    address: String,
-}
-
-impl JsonBody for EvictionBody {
-    const FIELDS: &'static [FieldSpec] =
-        &[("address", "one IPv4 address or IPv6 /48, as in `status.largest_addresses`")];
-}
-
 async fn list_gates(request: ApiRequest) -> Result<Response, Problem> {
     let context = request.authorize()?;
     let deadline = request.deadline;
@@ -119,8 +104,8 @@ async fn put_gate(
 ) -> Result<Response, Problem> {
     request.raise_body_limit(BODY_BYTES_MAX);
     let body = request.parse_body::<GateBody>().await?;
-    let setting_for_addresses = body.setting_for_addresses();
-    let mut action = body.validate()?;
+    let setting_for_addresses = setting_for_addresses(&body);
+    let mut action = to_action(body)?;
     let context = request.authorize()?;
 
     if let Some(setting) = setting_for_addresses.filter(|_| !context.limiter.trusts_any_proxy()) {
@@ -134,7 +119,11 @@ async fn put_gate(
     {
         let shard = context.shard_of(&ProductId::from(&group));
         context.query(shard, Query::Sale(group), request.deadline).await.map_err(|problem| {
-            if problem.code() == ErrorCode::NotFound { GateBody::invalid_field("group") } else { problem }
+            if problem.code() == ErrorCode::NotFound {
+                GateBody::invalid_field("group").into()
+            } else {
+                problem
+            }
         })?;
     }
 
@@ -170,7 +159,7 @@ async fn evict(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let body = request.parse_body::<EvictionBody>().await?;
-    let network = parse_network(body.address.trim())
+    let network = parse_network(&body.address)
         .filter(|network| network.prefix_len() >= network.max_prefix_len().min(48))
         .ok_or_else(|| EvictionBody::invalid_field("address"))?;
     change(&gates, name, GateAction::Evict(network.addr().into()), request).await

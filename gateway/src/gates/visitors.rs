@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use api_model::request::GateJoinBody;
 use api_model::{Word, schemas, time_text};
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, RawQuery};
@@ -10,11 +11,10 @@ use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use engine::access::{AccessCommand, EntryStatus, QueueState};
 use engine::storefront::ImageId;
-use engine::types::access_code::EXPECTED_CODE;
 use engine::types::gate::{Entrance, GateAction, GatePlace};
 use engine::{BuyerId, Command, Feature, GroupId, ProductId, Query, ShardResponse};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use utoipa::{ToSchema, openapi};
 
 use super::check::{NO_STORE, blocked, redirect, refuse_prefetch, waiting_url};
@@ -33,7 +33,6 @@ use crate::handler::openapi::{ResponseObject, get, parameters, post};
 use crate::handler::queue_progress::poll_after_secs;
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteTable, with_state};
-use crate::http::body::json_body::{FieldSpec, JsonBody};
 use crate::http::html::HtmlPage;
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::limits::Guesser;
@@ -89,7 +88,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable, gates: &Arc<LocalGates>) {
     post(PLACE_PATH, "join_gate", "Join a gate's queue")
         .description("Requires a solved challenge. A visitor who has a place keeps it.")
         .parameters([challenge_solution_header()])
-        .optional_request_body::<JoinBody>()
+        .optional_request_body::<GateJoinBody>()
         .json_response::<PlaceJson>(200, "Returns the place.")
         .error_codes(&[
             ErrorCode::Forbidden,
@@ -235,8 +234,7 @@ async fn join(
     (context, PathId(name)): (HandlerContext, PathId<GroupId>),
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let code = request.parse_optional_body::<JoinBody>().await?.access_code;
-    let code = JoinBody::parse_optional_field("access_code", code.as_deref())?;
+    let code = request.parse_optional_body::<GateJoinBody>().await?.access_code;
     let mut visitor = VisitorRequest::new(context.clone(), &gates, &name, request).await?;
     if let Some(response) = visitor.answer_without_shard() {
         return Ok(response);
@@ -461,18 +459,6 @@ impl VisitorRequest {
         };
         self.with_pass(pass, json_response(StatusCode::OK, &json))
     }
-}
-
-/// Parameters for joining a gate's queue.
-#[derive(Default, Deserialize, ToSchema)]
-#[schema(as = GateJoinRequest)]
-#[serde(deny_unknown_fields)]
-struct JoinBody {
-    access_code: Option<String>,
-}
-
-impl JsonBody for JoinBody {
-    const FIELDS: &'static [FieldSpec] = &[("access_code", EXPECTED_CODE)];
 }
 
 /// A visitor's place at a gate.

@@ -1,6 +1,7 @@
 //! Routes that pause, resume or schedule all products of a product group at once. A product's group is the
 //! part of its id before the first dot.
 
+use api_model::request::ScheduleBody;
 use api_model::{AccessModeJson, ProductGroupChangeJson, time_text};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
@@ -20,7 +21,6 @@ use crate::http::identity::Role;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
 use crate::http::time;
-use crate::products::product_body::ScheduleBody;
 
 pub(crate) fn declare_routes(table: &mut RouteTable) {
     let group_operation = |path, id, summary| {
@@ -59,7 +59,13 @@ async fn schedule_group(
     PathId(group): PathId<GroupId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let change = request.parse_body::<ScheduleBody>().await?.validate()?;
+    let body = request.parse_body::<ScheduleBody>().await?;
+    if body.opens_at.is_none() && body.closes_at.is_none() {
+        return Err(Problem::invalid_request("provide `opens_at`, `closes_at` or both"));
+    }
+
+    let opens_at = body.opens_at.map(Option::unwrap_or_default);
+    let change = GroupChange { paused: None, opens_at, closes_at: body.closes_at };
     submit_group_change(group, request, "schedule", change).await
 }
 

@@ -2,7 +2,6 @@
 
 pub(crate) mod cancellation;
 pub(crate) mod changes;
-pub(crate) mod quota_body;
 pub(crate) mod quotas;
 pub(crate) mod report;
 pub(crate) mod settings;

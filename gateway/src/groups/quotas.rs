@@ -1,5 +1,6 @@
 //! Routes that read and change a group's quotas.
 
+use api_model::request::QuotaBody;
 use api_model::{QuotaJson, QuotaListJson};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -7,7 +8,6 @@ use engine::quota::{QuotaTerms, QuotaView, SetQuota};
 use engine::{Command, GroupId, InvalidField, ProductId, Query, QuotaName, Refusal, ShardResponse};
 
 use super::changes::{explain_group_not_found, submit_group_command};
-use super::quota_body::QuotaBody;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, delete, get, put};
 use crate::handler::responses::{json_response, with_replayed_header};
@@ -64,7 +64,10 @@ async fn put_quota(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.raise_body_limit(LIST_BODY_BYTES_MAX);
-    let terms = request.parse_body::<QuotaBody>().await?.validate(&group)?;
+    let body = request.parse_body::<QuotaBody>().await?;
+    check_group_products(&group, &body.products, |index| format!("products[{index}]"))?;
+    let terms = QuotaTerms { capacity: body.capacity, products: body.products };
+
     set_quota(group, name, Some(terms), request).await.map_err(|problem| match problem.code() {
         ErrorCode::StockCommitted => {
             let detail =
@@ -134,4 +137,23 @@ fn quota_response(quotas: &[QuotaView], name: &QuotaName) -> Result<Response, Pr
 
 fn no_such_quota() -> Problem {
     Problem::not_found().with_detail("the group has no quota with this name")
+}
+
+/// Checks that `ids` are different products of `group`. `field` names a position of the list in errors.
+pub(crate) fn check_group_products(
+    group: &GroupId,
+    ids: &[ProductId],
+    field: impl Fn(usize) -> String,
+) -> Result<(), Problem> {
+    for (index, id) in ids.iter().enumerate() {
+        let fault = if id.group() != &**group {
+            format!("is not in the group {group}, whose ids start with `{group}.`")
+        } else if ids[..index].contains(id) {
+            "is listed twice; list each product once".to_owned()
+        } else {
+            continue;
+        };
+        return Err(Problem::invalid_request(format!("`{}`: {id} {fault}", field(index))));
+    }
+    Ok(())
 }

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use api_model::SaleJson;
+use api_model::request::SalePatch;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::limits::PRODUCTS_PER_SHARD;
@@ -10,7 +11,7 @@ use engine::sale::{SaleView, SetSale};
 use engine::{Command, Currency, GroupId, ProductFilter, ProductId, ProductStatus, Query};
 
 use super::changes::{explain_group_not_found, reject_preconditions};
-use super::settings_body::{SaleContext, SalePatch};
+use super::settings_body::{self, SaleContext};
 use crate::backend_api::SubmitError;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
@@ -54,7 +55,7 @@ async fn update_settings(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     request.raise_body_limit(BODY_BYTES_MAX);
-    let patch = request.parse_body::<SalePatch>().await?;
+    let patch = request.parse_unchecked_body::<SalePatch>().await?;
     reject_preconditions(&request.headers)?;
     let context = request.authorize()?;
 
@@ -68,8 +69,11 @@ async fn update_settings(
         let currency = currency_of(&context, &group)?;
         let amount_step =
             context.backend.payment_provider.amount_limits(currency).map_or(1, |limits| limits.step);
-        let settings =
-            patch.apply(settings, &SaleContext { languages: &context.languages, currency, amount_step })?;
+        let settings = settings_body::apply(
+            patch.clone(),
+            settings,
+            &SaleContext { languages: &context.languages, currency, amount_step },
+        )?;
 
         let command =
             Command::SetSale(Box::new(SetSale { group: group.clone(), settings, if_revision: revision }));
@@ -77,7 +81,7 @@ async fn update_settings(
             Err(problem) if problem.code() == ErrorCode::PreconditionFailed => {}
             result => {
                 let mut new = settings_json(&context, &expect_sale(result?.response)?);
-                new.warnings = patch.warnings(&old, &new);
+                new.warnings = settings_body::warnings(&patch, &old, &new);
                 return Ok(json_response(StatusCode::OK, &new));
             }
         }

@@ -1,27 +1,15 @@
 //! Access codes as buyers and operators send them. Only their keyed hashes leave the gateway.
 
-use std::str::FromStr;
-
 use api_model::ApiEnum;
+use api_model::request::AccessCode;
 use engine::ProductId;
-use engine::access_code::{CodeHash, CodeProblem, normalize};
+use engine::access_code::{CodeHash, CodeProblem};
 use ring::hmac;
 
 use super::context::HandlerContext;
 use crate::backend_api::SubmitError;
 use crate::http::limits::Guesser;
 use crate::http::problem::{ErrorCode, Problem};
-
-/// A normalized code. It is a secret, so it has neither `Debug` nor `Display`.
-pub(crate) struct AccessCode(Box<str>);
-
-impl FromStr for AccessCode {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<AccessCode, ()> {
-        normalize(text).map(|code| AccessCode(code.into())).ok_or(())
-    }
-}
 
 impl HandlerContext {
     /// Returns the function that hashes the codes of the group of `product`.

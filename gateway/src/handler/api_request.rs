@@ -6,6 +6,7 @@ use std::convert::Infallible;
 use std::net::IpAddr;
 use std::time::Instant;
 
+use api_model::request::{self, EmptyBody};
 use axum::body::Body;
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::request::Parts;
@@ -14,11 +15,10 @@ use bytes::Bytes;
 use engine::{BuyerId, UnixMillis};
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
-use serde::de::DeserializeOwned;
 
 use super::context::HandlerContext;
 use super::openapi::AuthRequirement;
-use crate::http::body::{self, BodyLimits, EmptyBody, JsonBody};
+use crate::http::body::{self, BodyLimits};
 use crate::http::identity::{ApiTokenCaller, ReadPermission, Role};
 use crate::http::limits::ClientAddr;
 use crate::http::list_query::QueryParams;
@@ -155,21 +155,28 @@ impl ApiRequest {
     }
 
     /// Reads the body and deserializes it from JSON.
-    pub(crate) async fn parse_body<T: JsonBody + DeserializeOwned>(&mut self) -> Result<T, Problem> {
+    pub(crate) async fn parse_body<B: request::Body>(&mut self) -> Result<B::Valid, Problem> {
+        Ok(self.parse_unchecked_body::<B>().await?.check()?)
+    }
+
+    /// Like [`ApiRequest::parse_body`], for a handler that checks the values later, or must see which fields were sent.
+    pub(crate) async fn parse_unchecked_body<B: request::Body>(&mut self) -> Result<B, Problem> {
+        body::parse(&self.read_json_body().await?)
+    }
+
+    pub(crate) async fn read_json_body(&mut self) -> Result<Bytes, Problem> {
         body::check_json_content_type(&self.headers)?;
-        body::parse(&body::read(&mut std::mem::take(&mut self.body), self.body_limits()).await?)
+        body::read(&mut std::mem::take(&mut self.body), self.body_limits()).await
     }
 
     /// Like [`ApiRequest::parse_body`], but returns the default if there is no body.
-    pub(crate) async fn parse_optional_body<T: JsonBody + DeserializeOwned + Default>(
-        &mut self,
-    ) -> Result<T, Problem> {
+    pub(crate) async fn parse_optional_body<B: request::Body>(&mut self) -> Result<B::Valid, Problem> {
         let bytes = body::read(&mut std::mem::take(&mut self.body), self.body_limits()).await?;
         if bytes.is_empty() {
-            return Ok(T::default());
+            return Ok(B::default().check()?);
         }
         body::check_json_content_type(&self.headers)?;
-        body::parse(&bytes)
+        Ok(body::parse::<B>(&bytes)?.check()?)
     }
 
     /// Reads the body without parsing it. Fails if it exceeds `bytes_max`.
@@ -202,7 +209,7 @@ impl ApiRequest {
 
     /// Checks that the body is absent or an empty JSON object.
     pub(crate) async fn expect_empty_body(&mut self) -> Result<(), Problem> {
-        self.parse_optional_body().await.map(|EmptyBody {}| ())
+        self.parse_optional_body::<EmptyBody>().await.map(drop)
     }
 
     /// Parses the query string, rejecting any parameter not in `allowed_names`.

@@ -21,7 +21,6 @@ pub(crate) mod responses;
 pub(crate) mod route_table;
 pub(crate) mod sale_page_config;
 pub(crate) mod search;
-pub(crate) mod shared_fields;
 pub(crate) mod storefront;
 pub(crate) mod stream_ticket;
 pub(crate) mod streams;

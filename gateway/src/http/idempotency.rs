@@ -1,5 +1,6 @@
 //! The `Idempotency-Key` header. A bare value and its quoted form (RFC 9651) are the same key.
 
+use api_model::request::EXPECTED_IDEMPOTENCY_KEY;
 use axum::http::HeaderMap;
 use engine::{AttemptKey, ScopedIdempotencyKey};
 use smol_str::SmolStr;
@@ -14,24 +15,21 @@ const KEY_LENGTH_MAX: usize = 255;
 pub(crate) struct IdempotencyKey(SmolStr);
 
 impl IdempotencyKey {
-    pub(crate) const EXPECTED_FORMAT: &str =
-        "1 to 255 visible ASCII characters or spaces, optionally in double quotes";
-
     pub(crate) fn from_required_header(headers: &impl Headers) -> Result<IdempotencyKey, Problem> {
         IdempotencyKey::from_optional_header(headers)?.ok_or_else(|| {
             Problem::new(
                 ErrorCode::IdempotencyKeyMissing,
-                format!("this request requires an `Idempotency-Key` header of {}", Self::EXPECTED_FORMAT),
+                format!("this request requires an `Idempotency-Key` header of {}", EXPECTED_IDEMPOTENCY_KEY),
             )
         })
     }
 
     pub(crate) fn from_optional_header(headers: &impl Headers) -> Result<Option<IdempotencyKey>, Problem> {
-        let Some(value) = headers.single(Known::IdempotencyKey, Self::EXPECTED_FORMAT)? else {
+        let Some(value) = headers.single(Known::IdempotencyKey, EXPECTED_IDEMPOTENCY_KEY)? else {
             return Ok(None);
         };
         let key = value.to_str().ok().and_then(IdempotencyKey::parse);
-        key.map(Some).ok_or_else(|| Problem::invalid_field("Idempotency-Key", Self::EXPECTED_FORMAT))
+        key.map(Some).ok_or_else(|| Problem::invalid_field("Idempotency-Key", EXPECTED_IDEMPOTENCY_KEY))
     }
 
     /// Returns the request's key, if it has one, scoped to `principal` and `route`.
@@ -48,11 +46,11 @@ impl IdempotencyKey {
     /// value, so that the same text gives the same key in a batch and in the `Idempotency-Key` header.
     pub(crate) fn from_batch_field(text: Option<&str>) -> Result<IdempotencyKey, Problem> {
         let text = text.ok_or_else(|| {
-            let detail = format!("an attempt requires an `idempotency_key` of {}", Self::EXPECTED_FORMAT);
+            let detail = format!("an attempt requires an `idempotency_key` of {}", EXPECTED_IDEMPOTENCY_KEY);
             Problem::new(ErrorCode::IdempotencyKeyMissing, detail)
         })?;
         IdempotencyKey::parse(text.trim_matches([' ', '\t']))
-            .ok_or_else(|| Problem::invalid_field("idempotency_key", Self::EXPECTED_FORMAT))
+            .ok_or_else(|| Problem::invalid_field("idempotency_key", EXPECTED_IDEMPOTENCY_KEY))
     }
 
     #[inline]

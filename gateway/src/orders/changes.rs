@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use api_model::OrderJson;
+use api_model::request::{OrderPatch, Text};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::CancelFreeOrder;
@@ -21,8 +22,6 @@ use crate::http::idempotency::IdempotencyKey;
 use crate::http::identity::{ResponseAudience, Role};
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
-use crate::reservations::patch_body::OrderPatch;
-use crate::reservations::payment_body::is_email_address;
 use crate::reservations::requester::BuyerOrShop;
 use crate::reservations::steps::AdmittedBuyerRequest;
 
@@ -70,7 +69,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 
 async fn update_order(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.raise_body_limit(BODY_BYTES_MAX);
-    let patch = request.parse_body::<OrderPatch>().await?.validate()?;
+    let patch = request.parse_body::<OrderPatch>().await?.metadata;
     let (context, operator) = request.authorize_operator()?;
     let key = IdempotencyKey::scoped_from_optional_header(
         &request.headers,
@@ -141,8 +140,7 @@ fn check_new_value(key: &str, value: &str, is_from_page: bool) -> Result<String,
 
 /// Mail to an unusual address would be skipped without an error. A shop's own backend may be able to use it.
 fn is_acceptable_email(text: &str, is_from_page: bool) -> bool {
-    catalog::email::parse_address(text).is_some()
-        || (!is_from_page && text.parse::<EmailAddress>().is_ok() && is_email_address(text))
+    catalog::email::parse_address(text).is_some() || (!is_from_page && EmailAddress::parse(text).is_some())
 }
 
 async fn resend_confirmation(

@@ -1,18 +1,14 @@
 //! Routes that read and set the note that staff keep on an order.
 
-use api_model::schemas;
+use api_model::request::NoteBody;
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{Command, Feature, OrderId, OrderNote, Query, ShardResponse};
-use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
-use utoipa::openapi::Object;
 
 use crate::handler::api_request::ApiRequest;
 use crate::handler::openapi::{AuthRequirement, ResponseObject, get, put};
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::http::body::{FieldSpec, JsonBody};
 use crate::http::identity::Role;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
@@ -22,41 +18,21 @@ const PATH: &str = "/v1/orders/{id}/note";
 pub(crate) fn declare_routes(table: &mut RouteTable) {
     get(PATH, "get_order_note", "Retrieve an order's note")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<NoteJson>(200, "Returns the note.")
+        .json_response::<NoteBody>(200, "Returns the note.")
         .register(table, RouteCategory::Operator, get_note);
     put(PATH, "put_order_note", "Set an order's note")
         .requires_auth(AuthRequirement::Role(Role::Support))
         .description("No buyer, event, export or mail gets the note. Erasing the buyer removes it.")
-        .request_body::<NoteJson>()
-        .json_response::<NoteJson>(200, "Returns the new note.")
+        .request_body::<NoteBody>()
+        .json_response::<NoteBody>(200, "Returns the new note.")
         .error_codes(&[ErrorCode::Conflict])
         .register(table, RouteCategory::Operator, put_note);
 }
 
-/// A note that only staff can read.
-#[derive(Deserialize, Serialize, ToSchema)]
-#[schema(as = OrderNote)]
-#[serde(deny_unknown_fields)]
-struct NoteJson {
-    #[schema(schema_with = note_schema, required)]
-    #[serde(deserialize_with = "Option::deserialize")]
-    note: Option<String>,
-}
-
-impl ResponseObject for NoteJson {}
-
-impl JsonBody for NoteJson {
-    const FIELDS: &'static [FieldSpec] = &[("note", "up to 1000 characters of plain text, or null")];
-}
-
-fn note_schema() -> Object {
-    let mut schema = schemas::long_text_or_null();
-    schema.max_length = Some(1_000);
-    schema
-}
+impl ResponseObject for NoteBody {}
 
 fn note_response(note: Option<&OrderNote>) -> Response {
-    json_response(StatusCode::OK, &NoteJson { note: note.map(OrderNote::to_string) })
+    json_response(StatusCode::OK, &NoteBody { note: Some(note.map(OrderNote::to_string)) })
 }
 
 async fn get_note(PathId(id): PathId<OrderId>, request: ApiRequest) -> Result<Response, Problem> {
@@ -73,8 +49,7 @@ async fn get_note(PathId(id): PathId<OrderId>, request: ApiRequest) -> Result<Re
 }
 
 async fn put_note(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
-    let body = request.parse_body::<NoteJson>().await?;
-    let note = NoteJson::parse_optional_field("note", body.note.as_deref().filter(|text| !text.is_empty()))?;
+    let note = request.parse_body::<NoteBody>().await?.note;
     let context = request.authorize()?;
     let shard = context.check_shard_exists(id.shard())?;
     let response = note_response(note.as_ref());

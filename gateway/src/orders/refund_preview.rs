@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use api_model::request::RefundBody;
 use api_model::schemas;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -11,7 +12,7 @@ use engine::{Feature, InvalidField, OrderId, Query, Refusal, ShardResponse};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::bodies::RefundBody;
+use super::refund_body::to_refund;
 use super::routes::{read_changeable_order, set_amount_step};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
@@ -74,7 +75,7 @@ impl From<&LinePreview> for LinePreviewJson {
 impl ResponseObject for RefundPreviewJson {}
 
 async fn preview_refund(PathId(id): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
-    let mut refund = request.parse_body::<RefundBody>().await?.validate(id)?;
+    let mut refund = to_refund(request.parse_body::<RefundBody>().await?, id)?;
     let (context, operator) = request.authorize_operator()?;
     let shard = context.check_shard_exists(id.shard())?;
 

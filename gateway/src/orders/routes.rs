@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use api_model::request::{RefundBody, ReturnBody, Valid};
 use api_model::{ListPageJson, OrderJson, RefundJson, ReturnJson, schemas};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -9,7 +10,7 @@ use engine::command::{Refund, ReturnUnits};
 use engine::view::{CaptureStatus, OrderStatus, OrderView};
 use engine::{Command, OmittedIfDefault, OrderId, Query, RefundId, ShardResponse};
 
-use super::bodies::{RefundBody, ReturnBody};
+use super::refund_body::to_refund;
 use crate::backend_api::ids;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
@@ -108,7 +109,7 @@ async fn get_order(PathId(id): PathId<OrderId>, request: ApiRequest) -> Result<R
 }
 
 async fn create_refund(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
-    let mut refund = request.parse_body::<RefundBody>().await?.validate(order)?;
+    let mut refund = to_refund(request.parse_body::<RefundBody>().await?, order)?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let (context, operator) = request.authorize_operator()?;
     let shard = context.check_shard_exists(order.shard())?;
@@ -204,7 +205,7 @@ async fn read_refund(context: &HandlerContext, id: RefundId, deadline: Instant) 
 }
 
 async fn create_return(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
-    let (quantity, product) = request.parse_body::<ReturnBody>().await?.validate()?;
+    let Valid::<ReturnBody> { quantity, product_id: product } = request.parse_body::<ReturnBody>().await?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let (context, operator) = request.authorize_operator()?;
     let shard = context.check_shard_exists(order.shard())?;

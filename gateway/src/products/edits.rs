@@ -3,6 +3,7 @@
 
 use std::time::Instant;
 
+use api_model::request::ProductBody;
 use api_model::{ProductJson, schemas};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -11,8 +12,7 @@ use engine::view::ProductView;
 use engine::{Command, Feature, GroupId, Money, ProductId, ProductStatus, Query, SaleTerms, ShardResponse};
 use utoipa::openapi::Object;
 
-use super::patch_body::ProductPatch;
-use super::product_body::{ProductBody, ValidatedProduct};
+use super::product_body::{ProductPatch, ValidatedProduct, check_id};
 use super::reads::ETAG_HEADER_DOC;
 use crate::backend_api::SubmitError;
 use crate::handler::api_request::ApiRequest;
@@ -56,7 +56,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     patch("/v1/products/{id}", "update_product", "Update a product")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .parameters([parameters::if_match_header()])
-        .request_body::<ProductPatch>()
+        .derived_request_body(ProductPatch::SCHEMA_NAME, ProductPatch::schema())
         .json_response::<ProductJson>(200, "Returns the updated product. Fields that you omit are unchanged.")
         .response_headers(&[ETAG_HEADER_DOC])
         .error_codes(&[ErrorCode::PreconditionFailed, ErrorCode::Conflict])
@@ -98,9 +98,10 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 async fn put_product(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.raise_body_limit(PRODUCT_BODY_BYTES_MAX);
     check_id_usable_in_url(&id)?;
-    let body = request.parse_body::<ProductBody>().await?.check_id(&id)?;
+    let body = request.parse_unchecked_body::<ProductBody>().await?;
+    check_id(&body, &id)?;
     let revision = body.revision;
-    let mut validated_product = body.validate()?;
+    let mut validated_product = ValidatedProduct::new(body)?;
     let precondition = match (Precondition::from_headers(&request.headers)?, revision) {
         // A body with a `revision` was copied from an earlier response. Require that revision, so that the
         // request cannot undo later edits.
@@ -175,7 +176,7 @@ pub(super) async fn allows_low_prices(
 /// Changes only the given fields.
 async fn update_product(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> Result<Response, Problem> {
     request.raise_body_limit(PRODUCT_BODY_BYTES_MAX);
-    let patch = request.parse_body::<ProductPatch>().await?;
+    let patch = ProductPatch::parse(&request.read_json_body().await?)?;
     let precondition = Precondition::from_headers(&request.headers)?;
     let context = request.authorize()?;
     let edit = |stored: Option<&ProductView>| {

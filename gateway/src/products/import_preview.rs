@@ -1,15 +1,14 @@
 //! The JSON form of the plan for an import.
 
 use api_model::ImportColumn;
+use api_model::request::{Body, ProductBody, StockAdjustmentBody};
 use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 use utoipa::openapi::schema::{OneOfBuilder, Schema};
 use utoipa::openapi::{Object, ObjectBuilder, Ref, Type};
 
-use super::patch_body::ProductPatch;
-use super::product_body::ProductBody;
-use super::stock_body::StockAdjustmentBody;
+use super::product_body::ProductPatch;
 
 /// The changes that importing a file would make.
 #[derive(Debug, Default, Serialize, ToSchema)]
@@ -86,18 +85,24 @@ fn action_schema() -> Object {
 }
 
 fn product_schema() -> Schema {
-    body_or_null::<ProductBody>("For `create`, the body to `PUT` with `If-None-Match: *`.")
+    body_or_null(ProductBody::declaration().name, "For `create`, the body to `PUT` with `If-None-Match: *`.")
 }
 
 fn patch_schema() -> Schema {
-    body_or_null::<ProductPatch>("For `update`, the body of a `PATCH`. Null if only the stock changes.")
+    body_or_null(
+        ProductPatch::SCHEMA_NAME,
+        "For `update`, the body of a `PATCH`. Null if only the stock changes.",
+    )
 }
 
 fn adjustment_schema() -> Schema {
-    body_or_null::<StockAdjustmentBody>("For `update`, the body of a stock adjustment to send after `patch`.")
+    body_or_null(
+        StockAdjustmentBody::declaration().name,
+        "For `update`, the body of a stock adjustment to send after `patch`.",
+    )
 }
 
-fn body_or_null<T: ToSchema>(description: &str) -> Schema {
-    let choices = OneOfBuilder::new().item(Ref::from_schema_name(T::name()));
+fn body_or_null(name: &str, description: &str) -> Schema {
+    let choices = OneOfBuilder::new().item(Ref::from_schema_name(name));
     Schema::OneOf(choices.item(Object::with_type(Type::Null)).description(Some(description)).build())
 }

@@ -1,5 +1,6 @@
 //! Routes that read, stream and adjust a product's stock.
 
+use api_model::request::{Body, StockAdjustmentBody, Valid};
 use api_model::{AdjustmentJson, StockJson};
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -8,7 +9,6 @@ use engine::{Command, ProductId, ShardResponse};
 
 use super::edits::required_revision;
 use super::reads;
-use super::stock_body::StockAdjustmentBody;
 use crate::backend_api::ids;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::etag_precondition::Precondition;
@@ -64,8 +64,14 @@ async fn adjust_stock(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let body = request.parse_body::<StockAdjustmentBody>().await?;
-    let options = body.options();
-    let (change, expected_sold, reason) = body.validate()?;
+    let change = to_stock_change(&body)?;
+    let Valid::<StockAdjustmentBody> { expected_sold, reason, .. } = body;
+    let options = RecountOptions {
+        allows_shortfall: body.allow_shortfall,
+        deducts_sales: body.deduct_sales,
+        protects_payments: body.protect_payments,
+    };
+
     let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     let precondition = Precondition::from_headers(&request.headers)?;
     let (context, operator) = request.authorize_operator()?;
@@ -117,4 +123,19 @@ async fn adjust_stock(
         ));
     }
     Ok(responses::with_replayed_header(json_response(StatusCode::CREATED, &json), output.replayed))
+}
+
+fn to_stock_change(body: &Valid<StockAdjustmentBody>) -> Result<StockChange, Problem> {
+    StockAdjustmentBody::check_field("deduct_sales", !body.deduct_sales || body.on_hand.is_some())?;
+
+    match (body.delta, body.total, body.on_hand) {
+        (Some(delta), None, None) => Ok(StockChange::Delta(delta)),
+        (None, Some(total), None) => Ok(StockChange::Total(total)),
+        (None, None, Some(_)) if body.expected_sold.is_none() => Err(Problem::invalid_request(
+            "`on_hand` requires `expected_sold`, the `sold` value at the time of the count; without it, units sold \
+             since the count would go on sale again",
+        )),
+        (None, None, Some(units)) => Ok(StockChange::OnHand(units)),
+        _ => Err(Problem::invalid_request("provide exactly one of `delta`, `total` and `on_hand`")),
+    }
 }

@@ -4,6 +4,7 @@
 
 use std::time::Instant;
 
+use api_model::request::BatchBody;
 use api_model::schemas;
 use axum::body::Bytes;
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
@@ -13,7 +14,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::coop::unconstrained;
 use utoipa::openapi::{Object, Type};
 
-use super::batch_body::{BatchAttempt, BatchAttempts, BatchBody, BatchItem};
+use super::batch_body::{BatchAttempt, BatchAttempts, BatchItem, split_attempts};
 use super::batch_json::BatchResultsJson;
 use super::batch_runner::{BatchRunner, Outcomes};
 use crate::handler::api_request::ApiRequest;
@@ -47,7 +48,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
             Object::with_type(Type::String),
             "With `return=minimal`, a granted attempt's result has only ids and the hold's deadline.",
         )])
-        .request_body::<BatchBody<'_>>()
+        .request_body::<BatchBody>()
         .json_response::<BatchResultsJson>(
             200,
             "Returns the result of each attempt, even if all of them failed.",
@@ -106,7 +107,7 @@ async fn parse_attempts<'a>(
         drop(permit.split(permit.num_permits().saturating_sub(attempts.len())));
         return Ok((attempts, permit));
     }
-    let BatchBody { attempts } = body::parse(bytes)?;
+    let attempts = split_attempts(bytes)?;
     let permit = context.batch_capacity.acquire_attempts(attempts.len(), deadline).await?;
     let parse = |item| BatchItem::Other(Box::new(BatchAttempt::parse(item, context.body_bytes_max)));
     Ok((attempts.into_iter().map(parse).collect(), permit))

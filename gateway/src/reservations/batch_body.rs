@@ -7,39 +7,36 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use api_model::schemas;
+use api_model::request::{
+    BATCH_ATTEMPTS_MAX, BatchAttemptBody, BatchBody, Body, MetadataInput, Quantity, ReservationBody, Rule,
+};
 use engine::{BuyerId, ProductId};
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
-use super::hold_body::{ACCESS_CODE_FIELD, REFERENCE_FIELD, ReservationBody, ReservationFields};
-use crate::handler::shared_fields::{METADATA_FIELD, MetadataInput, QUANTITY_FIELD, deserialize_integer};
-use crate::http::body::json_body::{FieldSpec, JsonBody, JsonObject, parse_str};
+use super::hold_body::ReservationFields;
+use crate::http::body::json_body::{JsonObject, parse_as, parse_part};
 use crate::http::body::reader::payload_too_large;
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::identity::parse_buyer_id_field;
 use crate::http::problem::Problem;
 
-const ATTEMPTS_MAX: usize = 1_000;
+const ATTEMPT_ERROR_SUBJECT: &str = "an attempt";
 /// Bytes by which an attempt may exceed the body size limit, for its ids, idempotency key and CAPTCHA token.
 /// The single-reservation endpoint receives those values in the path and headers, outside its body.
 const NON_BODY_BYTES_MAX: usize = 9_000;
 
-/// Parameters for creating several reservations.
-#[derive(Deserialize, ToSchema)]
-#[schema(as = Batch)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct BatchBody<'a> {
-    /// The attempts, which succeed or fail independently.
-    #[schema(value_type = Vec<AttemptBody>, max_items = 1_000)]
-    #[serde(borrow, deserialize_with = "deserialize_attempts")]
-    pub(crate) attempts: Vec<&'a RawValue>,
-}
+/// Splits a [`BatchBody`] into its unparsed attempts.
+pub(crate) fn split_attempts(body: &[u8]) -> Result<Vec<&RawValue>, Problem> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Batch<'a> {
+        #[serde(borrow, deserialize_with = "deserialize_attempts")]
+        attempts: Vec<&'a RawValue>,
+    }
 
-impl JsonBody for BatchBody<'_> {
-    const FIELDS: &'static [FieldSpec] = &[("attempts", "a list of at most 1000 attempts")];
+    parse_as(body, BatchBody::declaration()).map(|JsonObject(Batch { attempts })| attempts)
 }
 
 /// Stops at the first item beyond the limit, so that a body of tiny items cannot fill memory.
@@ -56,7 +53,7 @@ fn deserialize_attempts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Ve
         fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<&'de RawValue>, A::Error> {
             let mut items = Vec::new();
             while let Some(item) = list.next_element()? {
-                if items.len() == ATTEMPTS_MAX {
+                if items.len() == BATCH_ATTEMPTS_MAX {
                     return Err(A::Error::custom("too many attempts"));
                 }
                 items.push(item);
@@ -68,32 +65,23 @@ fn deserialize_attempts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Ve
     deserializer.deserialize_seq(ListVisitor)
 }
 
-/// One attempt of a batch: the path, headers and body of a request to create a reservation.
-#[derive(Deserialize, ToSchema)]
-#[schema(as = BatchAttempt)]
+/// A [`BatchAttemptBody`] that borrows its strings.
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct AttemptBody<'a> {
-    #[schema(schema_with = schemas::product_id)]
     #[serde(borrow)]
     product_id: StringOrInteger<'a>,
     // `buyer_id` and `idempotency_key` are required. They are `Option`s so that omitting one returns the same
     // error as the single-reservation endpoint.
-    #[schema(schema_with = schemas::buyer_id, required = true)]
     #[serde(borrow)]
     buyer_id: Option<StringOrInteger<'a>>,
-    #[schema(schema_with = schemas::idempotency_key, required = true)]
     #[serde(borrow)]
     idempotency_key: Option<StringOrInteger<'a>>,
-    #[schema(minimum = 1, maximum = 1_000_000)]
-    #[serde(deserialize_with = "deserialize_integer")]
+    #[serde(deserialize_with = "Quantity::read")]
     quantity: u32,
-    #[schema(schema_with = schemas::reference_or_null)]
     reference: Option<String>,
-    #[schema(schema_with = schemas::metadata_input)]
     metadata: Option<MetadataInput>,
     access_code: Option<String>,
-    /// The solution to the `challenge` from a `challenge_required` result.
-    #[schema(value_type = Option<String>)]
     #[serde(borrow)]
     challenge_solution: Option<StringOrInteger<'a>>,
 }
@@ -150,20 +138,6 @@ impl<'de: 'a, 'a> Deserialize<'de> for StringOrInteger<'a> {
 
         Ok(StringOrInteger(deserializer.deserialize_any(StringOrIntegerVisitor)?))
     }
-}
-
-impl JsonBody for AttemptBody<'_> {
-    const ERROR_SUBJECT: &'static str = "an attempt";
-    const FIELDS: &'static [FieldSpec] = &[
-        ("product_id", ProductId::EXPECTED),
-        ("buyer_id", BuyerId::EXPECTED),
-        ("idempotency_key", IdempotencyKey::EXPECTED_FORMAT),
-        QUANTITY_FIELD,
-        REFERENCE_FIELD,
-        METADATA_FIELD,
-        ACCESS_CODE_FIELD,
-        ("challenge_solution", "a solved challenge, or null"),
-    ];
 }
 
 /// An attempt with a valid product id. Errors in the other fields are stored, because the caller reports them
@@ -223,23 +197,25 @@ impl<'a> BatchItem<'a> {
 }
 
 impl<'a> BatchAttempt<'a> {
-    /// Parses an item of [`BatchBody::attempts`]. `body_bytes_max` is the body size limit of the
+    /// Parses an item of [`split_attempts`]. `body_bytes_max` is the body size limit of the
     /// single-reservation endpoint.
     pub(crate) fn parse(item: &'a RawValue, body_bytes_max: usize) -> Result<BatchAttempt<'a>, Problem> {
         let json = item.get();
         // Check the size roughly before parsing, because parsed metadata is many times larger than its JSON.
         if json.len() > body_bytes_max + NON_BODY_BYTES_MAX {
-            return Err(payload_too_large(AttemptBody::ERROR_SUBJECT, body_bytes_max));
+            return Err(payload_too_large(ATTEMPT_ERROR_SUBJECT, body_bytes_max));
         }
-        BatchAttempt::validate(parse_str(json)?, json.len(), body_bytes_max)
+
+        let JsonObject(body) = parse_part(json, BatchAttemptBody::declaration(), ATTEMPT_ERROR_SUBJECT)?;
+        BatchAttempt::validate(body, json.len(), body_bytes_max)
     }
 
     /// Returns an upper bound on the attempts that [`BatchAttempt::parse_well_formed`] finds in `body`.
     pub(crate) fn count_max(body: &[u8]) -> usize {
-        memchr::memchr_iter(b'{', body).count().saturating_sub(1).min(ATTEMPTS_MAX)
+        memchr::memchr_iter(b'{', body).count().saturating_sub(1).min(BATCH_ATTEMPTS_MAX)
     }
 
-    /// Parses a whole body in one pass. Returns `None` if that needs [`BatchBody`], for example for an error.
+    /// Parses a whole body in one pass. Returns `None` if that needs [`split_attempts`], for example for an error.
     ///
     /// It walks the list itself, because serde does not tell the size of an item.
     pub(crate) fn parse_well_formed(
@@ -273,22 +249,21 @@ impl<'a> BatchAttempt<'a> {
         body_bytes_max: usize,
     ) -> Result<BatchAttempt<'a>, Problem> {
         if json_bytes > body_bytes_max && json_bytes - body_bytes_max > body.non_body_bytes_min() {
-            return Err(payload_too_large(AttemptBody::ERROR_SUBJECT, body_bytes_max));
+            return Err(payload_too_large(ATTEMPT_ERROR_SUBJECT, body_bytes_max));
         }
         BatchAttempt::validate_fields(body)
     }
 
     fn validate_fields(body: AttemptBody<'a>) -> Result<BatchAttempt<'a>, Problem> {
         let AttemptBody { quantity, reference, metadata, access_code, .. } = body;
+        let fields = ReservationBody { quantity, reference, metadata, access_code }.check();
         let buyer = body.buyer_id.as_ref().map(|buyer| &*buyer.0);
         let key = body.idempotency_key.as_ref().map(|key| &*key.0);
         Ok(BatchAttempt {
-            product: AttemptBody::parse_field("product_id", &body.product_id.0)?,
+            product: body.product_id.0.parse().map_err(|_| BatchAttemptBody::invalid_field("product_id"))?,
             buyer: parse_buyer_id_field(buyer).map_err(Box::new),
             idempotency_key: IdempotencyKey::from_batch_field(key).map_err(Box::new),
-            fields: ReservationBody { quantity, reference, metadata, access_code }
-                .validate()
-                .map_err(Box::new),
+            fields: fields.map(ReservationFields::new).map_err(|error| Box::new(error.into())),
             challenge_solution: body.challenge_solution.map(|solution| solution.0),
         })
     }
@@ -413,7 +388,7 @@ mod tests {
     }
 
     fn in_two_passes(body: &[u8], bytes_max: usize) -> Option<Vec<String>> {
-        let BatchBody { attempts } = crate::http::body::parse(body).ok()?;
+        let attempts = split_attempts(body).ok()?;
         Some(attempts.into_iter().map(|item| describe(BatchAttempt::parse(item, bytes_max))).collect())
     }
 

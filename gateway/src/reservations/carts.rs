@@ -1,9 +1,10 @@
 //! The route that reserves several products of a group, all or none.
 
+use api_model::request::CartBody;
 use axum::response::{IntoResponse, Response};
 use engine::{BuyerId, GroupId, InvalidField, PaymentMode, ProductId, Refusal};
 
-use super::cart_body::CartBody;
+use super::hold_body::ReservationFields;
 use super::json::ReservationJson;
 use super::requester::shop_role;
 use super::steps::{
@@ -58,7 +59,7 @@ async fn submit_cart(
     request: &mut ApiRequest,
     admission: &AdmittedBuyerRequest<'_>,
 ) -> Result<CommandOutput, Problem> {
-    let (product, fields) = request.parse_body::<CartBody>().await?.validate(group)?;
+    let (product, fields) = ReservationFields::of_cart(request.parse_body::<CartBody>().await?, group)?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let buyer = buyer?;
     let more_lines = fields.extras.iter().flat_map(|extras| extras.more_lines.iter().flatten());

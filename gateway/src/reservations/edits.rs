@@ -1,12 +1,13 @@
 //! The route that changes an unpaid reservation's quantity, metadata, deadline or extra charges, such as
 //! shipping.
 
+use api_model::request::{Body, ChargeBody, ReservationPatch, Valid};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::{Command, EditReservation, Query, ReservationId};
+use engine::{ExtraChargeLine, OmittedIfDefault};
 
 use super::json::{ReservationJson, reservation_response};
-use super::patch_body::ReservationPatch;
 use super::requester::BuyerOrShop;
 use super::steps::{self, AdmittedBuyerRequest};
 use crate::handler::api_request::ApiRequest;
@@ -42,7 +43,7 @@ async fn update_reservation(
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let changes = request.parse_body::<ReservationPatch>().await?.validate()?;
+    let changes = to_edit(request.parse_body::<ReservationPatch>().await?)?;
     let client_idempotency_key = IdempotencyKey::from_optional_header(&request.headers)?;
     let (context, requester) = BuyerOrShop::authorize(&request)?;
     let shard = context.check_shard_exists(reservation.shard())?;
@@ -107,5 +108,36 @@ async fn update_reservation(
     match admission {
         Some(admission) => Ok(admission.respond_with_quota_headers(result)),
         None => result,
+    }
+}
+
+/// The caller must fill in which reservation to edit and who is editing it.
+fn to_edit(body: Valid<ReservationPatch>) -> Result<EditReservation, Problem> {
+    let has_charges = matches!(body.charges, Some(Some(_)));
+    ReservationPatch::check_field("included_tax_amount", body.included_tax_amount.is_none() || has_charges)?;
+
+    let edit = EditReservation {
+        quantity: body.quantity,
+        metadata: body.metadata,
+        expires_at: body.expires_at,
+        charges: body.charges.map(|list| list.as_deref().map(to_charges).transpose()).transpose()?,
+        included_tax: OmittedIfDefault(body.included_tax_amount),
+        ..EditReservation::default()
+    };
+    if edit == EditReservation::default() {
+        return Err(Problem::invalid_request(
+            "provide at least one of `quantity`, `metadata`, `expires_at` and `charges`",
+        ));
+    }
+    Ok(edit)
+}
+
+/// Checks that each amount has the sign of its type, and is within the limit.
+pub(super) fn to_charges(bodies: &[Valid<ChargeBody>]) -> Result<Vec<ExtraChargeLine>, Problem> {
+    let charges =
+        Vec::from_iter(bodies.iter().map(|body| ExtraChargeLine { kind: body.r#type, amount: body.amount }));
+    match charges.iter().position(|charge| !charge.is_valid()) {
+        Some(index) => Err(ReservationPatch::invalid_field(&format!("charges[{index}].amount")).into()),
+        None => Ok(charges),
     }
 }

@@ -1,19 +1,14 @@
 //! Routes for external payments, which the merchant's application collects itself. The application calls
 //! `checkout` when a payment starts, then `confirm` if the payment succeeds or `release` if it fails.
 
-use api_model::schemas;
+use api_model::request::{Body, PaymentConfirmationBody, Valid};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{AbandonCheckout, Checkout, Confirm, ConfirmOptions};
-use engine::{Command, Money, OmittedIfDefault, PaymentReference, ReservationId};
-use serde::Deserialize;
-use utoipa::ToSchema;
-use utoipa::openapi::Object;
+use engine::{Command, Money, OmittedIfDefault, ReservationId};
 
+use super::edits::to_charges;
 use super::json::{ReservationJson, reservation_response};
-use super::patch_body::{
-    CHARGE_AMOUNT_FIELD, CHARGE_TYPE_FIELD, ChargeInput, INCLUDED_TAX_FIELD, validate_charges,
-};
 use super::steps;
 use crate::backend_api::ids;
 use crate::handler::api_request::ApiRequest;
@@ -21,8 +16,6 @@ use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, parameters, post};
 use crate::handler::responses;
 use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::handler::shared_fields::{EXPECTED_CURRENCY, deserialize_integer, deserialize_integer_or_null};
-use crate::http::body::json_body::{FieldSpec, JsonBody, JsonObject};
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::identity::{ApiTokenCaller, ResponseAudience, Role};
 use crate::http::path_id::PathId;
@@ -87,67 +80,25 @@ async fn start_checkout(
     payment_request.submit(command).await
 }
 
-/// Parameters for confirming a payment that the shop collected itself.
-#[derive(Deserialize, ToSchema)]
-#[schema(as = Confirmation)]
-#[serde(deny_unknown_fields)]
-struct PaymentConfirmationBody {
-    #[schema(schema_with = payment_reference_schema)]
-    payment_reference: String,
-    #[serde(deserialize_with = "deserialize_integer")]
-    amount: u64,
-    #[schema(schema_with = schemas::currency_input)]
-    currency: String,
-    /// Replaces the reservation's charges. `amount` must include them.
-    #[schema(value_type = Option<Vec<ChargeInput>>, max_items = 20)]
-    charges: Option<Vec<JsonObject<ChargeInput>>>,
-    /// With `charges`: the tax within the total. The default follows from the group's `tax_rates`.
-    #[serde(default, deserialize_with = "deserialize_integer_or_null")]
-    included_tax_amount: Option<u64>,
-    /// Whether to order the units under a new reservation if this one has expired.
-    reserve_if_expired: Option<bool>,
-}
+/// The caller must fill in the buyer.
+fn to_confirm(body: Valid<PaymentConfirmationBody>, reservation: ReservationId) -> Result<Confirm, Problem> {
+    let is_tax_valid = body.included_tax_amount.is_none() || body.charges.is_some();
+    PaymentConfirmationBody::check_field("included_tax_amount", is_tax_valid)?;
 
-/// The id of a payment in an external system.
-fn payment_reference_schema() -> Object {
-    schemas::bounded_string(schemas::VISIBLE_ASCII_PATTERN, 255).build()
-}
-
-impl JsonBody for PaymentConfirmationBody {
-    const FIELDS: &'static [FieldSpec] = &[
-        ("payment_reference", PaymentReference::EXPECTED),
-        ("amount", "an integer in the smallest currency unit: the price of the units plus the charges"),
-        ("currency", EXPECTED_CURRENCY),
-        ("charges", "a list of up to 20 objects with `type` and `amount`, or null to keep the reservation's"),
-        CHARGE_TYPE_FIELD,
-        CHARGE_AMOUNT_FIELD,
-        INCLUDED_TAX_FIELD,
-        ("reserve_if_expired", "true to order the units again if the reservation has expired, or false"),
-    ];
-}
-
-impl PaymentConfirmationBody {
-    /// The caller must fill in the buyer.
-    fn validate(self, reservation: ReservationId) -> Result<Confirm, Problem> {
-        let shard = reservation.shard();
-        Self::check_field(
-            "included_tax_amount",
-            self.included_tax_amount.is_none() || self.charges.is_some(),
-        )?;
-        let options = ConfirmOptions {
-            charges: self.charges.as_deref().map(validate_charges).transpose()?,
-            included_tax: self.included_tax_amount,
-            replacement: (self.reserve_if_expired == Some(true)).then(|| ids::new_reservation_id(shard)),
-        };
-        Ok(Confirm {
-            reservation,
-            buyer: None,
-            order: ids::new_order_id(shard),
-            options: OmittedIfDefault((options != ConfirmOptions::default()).then(|| Box::new(options))),
-            payment: Self::parse_field("payment_reference", &self.payment_reference)?,
-            paid: Money { amount: self.amount, currency: Self::parse_field("currency", &self.currency)? },
-        })
-    }
+    let shard = reservation.shard();
+    let options = ConfirmOptions {
+        charges: body.charges.as_deref().map(to_charges).transpose()?,
+        included_tax: body.included_tax_amount,
+        replacement: body.reserve_if_expired.then(|| ids::new_reservation_id(shard)),
+    };
+    Ok(Confirm {
+        reservation,
+        buyer: None,
+        order: ids::new_order_id(shard),
+        options: OmittedIfDefault((options != ConfirmOptions::default()).then(|| Box::new(options))),
+        payment: body.payment_reference,
+        paid: Money { amount: body.amount, currency: body.currency },
+    })
 }
 
 /// Records a successful external payment and creates the order.
@@ -155,7 +106,7 @@ async fn confirm_payment(
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let confirm = request.parse_body::<PaymentConfirmationBody>().await?.validate(reservation)?;
+    let confirm = to_confirm(request.parse_body::<PaymentConfirmationBody>().await?, reservation)?;
     let payment_request = ExternalPaymentRequest::new(request, reservation, "confirm")?;
     let command = Command::Confirm(Confirm { buyer: payment_request.caller.buyer.clone(), ..confirm });
     payment_request.submit(command).await.map_err(|problem| match problem.expected_amount() {

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
+use api_model::request::ReservationBody;
 use api_model::schemas;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
@@ -11,7 +12,7 @@ use engine::view::{ReservationStatus, ReservationView};
 use engine::{Command, ProductId, Query, ReservationId};
 use utoipa::openapi::Response as OpenApiResponse;
 
-use super::hold_body::{ReservationBody, ReservationFields};
+use super::hold_body::ReservationFields;
 use super::json::{ReservationJson, reservation_response};
 use super::requester::shop_role;
 use super::steps::{

@@ -1,5 +1,6 @@
 //! Card payments through the payment provider.
 
+use api_model::request::{Body, PaymentDetailsBody};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use engine::command::{AbandonPayment, Pay};
@@ -10,7 +11,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::json::{ReservationJson, reservation_response};
-use super::payment_body::{PaymentDetails, PaymentDetailsBody};
+use super::payment_body::PaymentDetails;
 use super::requester::{BuyerOrShop, shop_role};
 use super::steps::add_reservation_id_to_span;
 use crate::backend_api::{PaymentAccount, ids};
@@ -19,7 +20,6 @@ use crate::handler::context::HandlerContext;
 use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, ResponseObject, delete, get, post};
 use crate::handler::responses::{self, json_response};
 use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::http::body::JsonBody;
 use crate::http::idempotency::IdempotencyKey;
 use crate::http::identity::ResponseAudience;
 use crate::http::limits::Payer;
@@ -94,7 +94,7 @@ async fn pay_reservation(
     PathId(reservation): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let payment_details = request.parse_body::<PaymentDetailsBody>().await?.validate()?;
+    let payment_details = PaymentDetails::required(request.parse_unchecked_body().await?)?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let (context, buyer) = request.authorize_buyer()?;
     let shard = context.check_shard_exists(reservation.shard())?;
@@ -174,7 +174,7 @@ pub(super) fn payment_params(
     let account = match account {
         None => account_for(context, buyer)?.name,
         Some(name) if context.backend.payment_provider.has_account(&name) => name,
-        Some(_) => return Err(PaymentDetailsBody::invalid_field("account")),
+        Some(_) => return Err(PaymentDetailsBody::invalid_field("account").into()),
     };
     Ok(PaymentParams { account, options: OmittedIfDefault(options), method, return_url })
 }

@@ -1,10 +1,11 @@
 //! Purchases: reserving and paying in one request.
 
+use api_model::request::PurchaseBody;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use engine::{BuyerId, PaymentMode, ProductId};
 
-use super::hold_body::PurchaseBody;
+use super::hold_body::ReservationFields;
 use super::json::ReservationJson;
 use super::payment_body::PaymentDetails;
 use super::payments::payment_params;
@@ -70,7 +71,9 @@ async fn submit_purchase(
     request: &mut ApiRequest,
     admission: &AdmittedBuyerRequest<'_>,
 ) -> Result<CommandOutput, Problem> {
-    let (reservation_fields, card) = request.parse_body::<PurchaseBody>().await?.validate()?;
+    let (reservation, payment) = request.parse_body::<PurchaseBody>().await?;
+    let reservation_fields = ReservationFields::new(reservation);
+    let card = PaymentDetails::new(payment)?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let buyer = buyer?;
     let kind = attempt_kind(context, &request.headers, &product, &buyer, card)?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use api_model::SalePageStockJson;
+use api_model::request::ContactBody;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use engine::sale::SaleView;
@@ -13,7 +14,7 @@ use engine::{BuyerId, Command, EditReservation, GroupId, Query, ReservationId};
 use utoipa::openapi::{Content, Object, ResponseBuilder, Type};
 
 use super::SalePageState;
-use super::contact_body::{Contact, ContactBody};
+use super::contact_body::Contact;
 use super::json::{FrontPageJson, SalePageJson};
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
@@ -167,7 +168,7 @@ async fn put_contact(
     PathId(reservation_id): PathId<ReservationId>,
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
-    let contact = request.parse_body::<ContactBody>().await?.validate()?;
+    let contact = Contact::new(request.parse_body::<ContactBody>().await?)?;
     let (context, buyer) = request.authorize_buyer()?;
     context.sale_page_config()?;
     let shard = context.check_shard_exists(reservation_id.shard())?;

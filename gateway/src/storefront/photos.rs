@@ -3,17 +3,16 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api_model::request::PhotosBody;
 use api_model::{ImageJson, ImageUsageJson, PhotosJson, SalePageProductJson, image_path};
 use axum::http::StatusCode;
 use axum::response::Response;
 use catalog::image::{InvalidImage, identify_image};
-use engine::limits::{ALL_IMAGES_BYTES_MAX, IMAGE_BYTES_MAX, IMAGE_PART_BYTES, PHOTOS_PER_ARTICLE};
+use engine::limits::{ALL_IMAGES_BYTES_MAX, IMAGE_BYTES_MAX, IMAGE_PART_BYTES};
 use engine::storefront::{Gallery, ImageId, ImagePart, StorefrontCommand};
 use engine::view::ProductView;
 use engine::{ProductFilter, ProductId, ProductStatus};
-use serde::Deserialize;
 use tokio::sync::Semaphore;
-use utoipa::ToSchema;
 
 use crate::backend_api::SubmitError;
 use crate::handler::api_request::ApiRequest;
@@ -22,7 +21,6 @@ use crate::handler::openapi::{AuthRequirement, ResponseObject, get, post, put};
 use crate::handler::operator_change;
 use crate::handler::responses::json_response;
 use crate::handler::route_table::{RouteCategory, RouteTable};
-use crate::http::body::{FieldSpec, JsonBody};
 use crate::http::identity::Role;
 use crate::http::path_id::PathId;
 use crate::http::problem::{ErrorCode, Problem};
@@ -78,34 +76,6 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 impl ResponseObject for ImageJson {}
 impl ResponseObject for ImageUsageJson {}
 impl ResponseObject for PhotosJson {}
-
-/// An article's photos, in the order in which the sale page shows them.
-#[derive(Deserialize, ToSchema)]
-#[schema(as = PhotosRequest)]
-#[serde(deny_unknown_fields)]
-struct PhotosBody {
-    /// The ids of uploaded images. A repeated one counts once.
-    #[schema(max_items = 8)]
-    photos: Vec<String>,
-}
-
-impl JsonBody for PhotosBody {
-    const FIELDS: &'static [FieldSpec] = &[("photos", "a list of up to 8 ids from POST /v1/images")];
-}
-
-impl PhotosBody {
-    fn validate(self) -> Result<Vec<ImageId>, Problem> {
-        Self::check_field("photos", self.photos.len() <= PHOTOS_PER_ARTICLE)?;
-        let mut photos = Vec::new();
-        for text in &self.photos {
-            let id = Self::parse_field("photos", text)?;
-            if !photos.contains(&id) {
-                photos.push(id);
-            }
-        }
-        Ok(photos)
-    }
-}
 
 /// The photos of one group's articles.
 pub(crate) struct GroupPhotos {
@@ -217,7 +187,13 @@ async fn get_photos(PathId(id): PathId<ProductId>, request: ApiRequest) -> Resul
 }
 
 async fn put_photos(PathId(id): PathId<ProductId>, mut request: ApiRequest) -> Result<Response, Problem> {
-    let photos = request.parse_body::<PhotosBody>().await?.validate()?;
+    let mut photos = Vec::new();
+    for id in request.parse_body::<PhotosBody>().await?.photos {
+        if !photos.contains(&id) {
+            photos.push(id);
+        }
+    }
+
     let context = request.authorize()?;
     let (product, group) = read_current(&context, &id, request.deadline).await?;
     let live = live_products(&context, id.group());

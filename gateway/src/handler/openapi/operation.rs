@@ -16,9 +16,9 @@ use super::auth_requirement::AuthRequirement;
 use super::links::ResponseObject;
 use super::parameters;
 use super::responses::{self, JSON_MEDIA_TYPE};
-use crate::http::body::JsonBody;
 use crate::http::identity::BuyerAuth;
 use crate::http::problem::ErrorCode;
+use api_model::request::Body;
 
 pub(crate) const EVENT_STREAM_MEDIA_TYPE: &str = "text/event-stream";
 /// The `Idempotent-Replayed` response header and its description.
@@ -133,14 +133,19 @@ impl ApiOperation {
             .error_codes(&[ErrorCode::IdempotencyKeyReused])
     }
 
-    pub(crate) fn request_body<T: JsonBody + ToSchema>(mut self) -> ApiOperation {
-        self.schemas.push((T::name().into(), describe_fields(T::schema(), T::describe_valid_values)));
-        T::schemas(&mut self.schemas);
-        self.json_body(Ref::from_schema_name(T::name()).into())
+    pub(crate) fn request_body<B: Body>(mut self) -> ApiOperation {
+        B::declaration().add_schemas(&mut self.schemas);
+        self.json_body(Ref::from_schema_name(B::declaration().name).into())
     }
 
-    pub(crate) fn optional_request_body<T: JsonBody + ToSchema>(self) -> ApiOperation {
-        let mut operation = self.request_body::<T>();
+    /// Declares a body whose schema is derived from that of another.
+    pub(crate) fn derived_request_body(mut self, name: &str, schema: Object) -> ApiOperation {
+        self.schemas.push((name.to_owned(), schema.into()));
+        self.json_body(Ref::from_schema_name(name).into())
+    }
+
+    pub(crate) fn optional_request_body<B: Body>(self) -> ApiOperation {
+        let mut operation = self.request_body::<B>();
         if let Some(body) = &mut operation.body {
             body.required = Some(Required::False);
         }
@@ -279,22 +284,4 @@ impl ApiOperation {
         paths.add_path_operation(self.path, vec![self.method], builder);
         (self.schemas, paths, handler)
     }
-}
-
-/// Adds a description to each request body field that has none. `describe_valid_values` takes a field's name
-/// and returns the text that the field's validation error also uses.
-fn describe_fields(
-    mut schema: RefOr<Schema>,
-    describe_valid_values: fn(&str) -> &'static str,
-) -> RefOr<Schema> {
-    if let RefOr::T(Schema::Object(object)) = &mut schema {
-        for (name, property) in &mut object.properties {
-            if let RefOr::T(Schema::Object(property)) = property {
-                property
-                    .description
-                    .get_or_insert_with(|| format!("Must be {}.", describe_valid_values(name)));
-            }
-        }
-    }
-    schema
 }

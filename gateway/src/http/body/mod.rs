@@ -5,5 +5,5 @@ pub(crate) mod json_body;
 pub(crate) mod reader;
 
 pub(crate) use drain::{QuietBody, RequestBody, SharedBody, drain};
-pub(crate) use json_body::{EmptyBody, FieldSpec, JsonBody, parse};
+pub(crate) use json_body::parse;
 pub(crate) use reader::{BodyLimits, check_json_content_type, exceeds, read};
