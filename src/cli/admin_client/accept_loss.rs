@@ -28,7 +28,7 @@ pub(super) async fn run(Args { yes, connection }: Args) -> Result<(), Error> {
         return connection.call_and_print(ApiRequest::get("/v1/cluster"), format_preview).await;
     }
 
-    let response = connection.api_client()?.call(ApiRequest::post("/v1/cluster/accept-loss", None)).await?;
+    let response = connection.api_client()?.call(ApiRequest::post_empty("/v1/cluster/accept-loss")).await?;
     let json = response.raw_body.clone();
     let AcceptedLoss { shards, not_answered } = response.json()?;
     let silent_nodes = unexplained_silence(&shards, &not_answered);

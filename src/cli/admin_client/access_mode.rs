@@ -9,14 +9,15 @@ pub(super) mod queue;
 mod queue_admit;
 pub(super) mod waitlist;
 
+use api_model::request::AccessModeBody;
 use api_model::{AccessModeJson, DrawJson, ListPageJson, ProductJson};
 use catalog::time::{parse_seconds, parse_zone};
 use clap::Subcommand;
 use engine::ProductStatus;
+use engine::access::AccessModeKind;
 use jiff::tz::TimeZone;
-use serde_json::{Value, json};
 
-use super::product::fields::{now, object_without_empty_members, parse_time};
+use super::product::fields::{now, parse_time};
 use super::time_flags::parse_time_flag;
 use super::url_path::encode_segment;
 use super::{ApiRequest, ConnectionArgs, Error};
@@ -108,15 +109,14 @@ pub struct QueueOrDrawArgs {
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Show(group) => group.call_and_print(ApiRequest::get(group.api_path("/access"))).await,
-        Command::Open(change) => change.send("open", json!({})).await,
+        Command::Open(change) => change.send(AccessModeKind::Open, AccessModeBody::default()).await,
         Command::Queue { limits, paused, opening, change } => {
-            let mut body = limits.into_request_body();
-            body["paused"] = paused.into();
+            let mut body = AccessModeBody { paused: paused.then_some(true), ..limits.into_mode_body() };
             opening.add_to_body(&mut body, &change.group, "queue").await?;
             if opening.opens_at.is_none() {
                 change.group.warn_if_products_open_later().await?;
             }
-            change.send("queue", body).await
+            change.send(AccessModeKind::Queue, body).await
         }
         Command::Draw {
             closes_at,
@@ -126,19 +126,20 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             opening,
             change,
         } => {
-            let mut body = object_without_empty_members([
-                ("closes_at", parse_time_flag("--closes-at", &closes_at, opening.timezone.as_ref())?),
-                ("draw_delay_seconds", json!(draw_delay_seconds)),
-                ("offer_seconds", json!(offer_seconds)),
+            let mut body = AccessModeBody {
+                closes_at: Some(parse_time_flag("--closes-at", &closes_at, opening.timezone.as_ref())?),
+                draw_delay_seconds,
+                offer_seconds,
                 // An older server refuses the field.
-                ("one_entry_per_mailbox", json!(one_entry_per_mailbox.then_some(true))),
-            ]);
+                one_entry_per_mailbox: one_entry_per_mailbox.then_some(true),
+                ..AccessModeBody::default()
+            };
             opening.add_to_body(&mut body, &change.group, "draw").await?;
             let products = change.group.unended_products().await?;
 
             let was_limited =
                 change.group.current_draw().await.is_some_and(|draw| draw.one_entry_per_mailbox);
-            change.send("draw", body).await?;
+            change.send(AccessModeKind::Draw, body).await?;
             if was_limited && !one_entry_per_mailbox {
                 output::print_note(
                     "warning: a mailbox can now enter several times; repeat with --one-entry-per-mailbox",
@@ -202,9 +203,8 @@ impl GroupArgs {
 }
 
 impl ModeChangeArgs {
-    async fn send(&self, mode: &str, mut body: Value) -> Result<(), Error> {
-        body["mode"] = mode.into();
-        body["force"] = self.force.into();
+    async fn send(&self, mode: AccessModeKind, settings: AccessModeBody) -> Result<(), Error> {
+        let body = AccessModeBody { mode: mode.into(), force: self.force.then_some(true), ..settings };
         match self.group.call_and_print(ApiRequest::put(self.group.api_path("/access"), body)).await {
             Err(Error::Refused { status, code, detail }) if code == "buyers_waiting" => {
                 Err(Error::Refused { status, code, detail: format!("{detail} (--force)") })
@@ -217,11 +217,16 @@ impl ModeChangeArgs {
 impl QueueOrDrawArgs {
     /// Adds the settings to `body`. Omitting --opens-at means "open now", which cannot be undone. This method
     /// therefore fails if the flag is omitted while the queue or draw is scheduled to open later.
-    async fn add_to_body(&self, body: &mut Value, group: &GroupArgs, mode: &str) -> Result<(), Error> {
-        body["message"] = json!(self.message);
+    async fn add_to_body(
+        &self,
+        body: &mut AccessModeBody,
+        group: &GroupArgs,
+        mode: &str,
+    ) -> Result<(), Error> {
+        body.message = self.message.clone();
         match &self.opens_at {
             Some(text) if text.eq_ignore_ascii_case("now") => {}
-            Some(text) => body["opens_at"] = parse_time_flag("--opens-at", text, self.timezone.as_ref())?,
+            Some(text) => body.opens_at = Some(parse_time_flag("--opens-at", text, self.timezone.as_ref())?),
             None => {
                 let current_access = group
                     .connection

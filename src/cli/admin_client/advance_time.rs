@@ -22,7 +22,7 @@ pub struct Args {
 
 pub(super) async fn run(Args { yes, connection }: Args) -> Result<(), Error> {
     let request = if yes {
-        ApiRequest::post("/v1/cluster/advance-time", None)
+        ApiRequest::post_empty("/v1/cluster/advance-time")
     } else {
         ApiRequest::get("/v1/cluster/log-time")
     };

@@ -12,7 +12,8 @@ use http::uri::InvalidUri;
 use http::{Method, Uri};
 use reqwest::{Request, Response};
 use rustls::ClientConfig;
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use super::Error;
@@ -79,11 +80,11 @@ impl ApiRequest {
         ApiRequest { timeout, ..self }
     }
 
-    pub fn put(path: impl Into<String>, body: Value) -> ApiRequest {
-        ApiRequest { method: Method::PUT, body: Some(body), ..ApiRequest::get(path) }
+    pub fn put(path: impl Into<String>, body: impl Serialize) -> ApiRequest {
+        ApiRequest { method: Method::PUT, body: Some(json!(body)), ..ApiRequest::get(path) }
     }
 
-    pub fn patch(path: impl Into<String>, body: Value) -> ApiRequest {
+    pub fn patch(path: impl Into<String>, body: impl Serialize) -> ApiRequest {
         ApiRequest { method: Method::PATCH, ..ApiRequest::put(path, body) }
     }
 
@@ -92,8 +93,13 @@ impl ApiRequest {
     }
 
     /// Creates a POST request with a fresh idempotency key, so that retries take effect at most once.
-    pub fn post(path: impl Into<String>, body: Option<Value>) -> ApiRequest {
-        let request = ApiRequest { method: Method::POST, body, ..ApiRequest::get(path) };
+    pub fn post(path: impl Into<String>, body: impl Serialize) -> ApiRequest {
+        ApiRequest { body: Some(json!(body)), ..ApiRequest::post_empty(path) }
+    }
+
+    /// Like [`ApiRequest::post`], without a body.
+    pub fn post_empty(path: impl Into<String>) -> ApiRequest {
+        let request = ApiRequest { method: Method::POST, ..ApiRequest::get(path) };
         request.header("Idempotency-Key", uuid::Uuid::now_v7().to_string())
     }
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use api_model::diagnosis::list;
+use api_model::request::ErasureBody;
 use clap::Subcommand;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde_json::json;
 
 use super::{ApiRequest, ConnectionArgs, Error, order};
 use crate::output;
@@ -50,9 +50,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             // Send the id in the body, not in the URL path. A path cannot carry the valid ids `.` and `..`, and
             // proxies would log the id.
             // Older servers reject `force`, so it is sent only if it is set.
-            let body =
-                if force { json!({ "buyer_id": id, "force": true }) } else { json!({ "buyer_id": id }) };
-            let request = ApiRequest::post("/v1/buyers/erase", Some(body));
+            let body = ErasureBody { buyer_id: id.clone(), force: force.then_some(true) };
+            let request = ApiRequest::post("/v1/buyers/erase", body);
             let reply = connection.api_client()?.call(request).await?;
             let json = reply.raw_body.clone();
             let erasure: Erasure = reply.json()?;
@@ -63,7 +62,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             Ok(())
         }
         Command::SignOutAll { connection } => {
-            let request = ApiRequest::post("/v1/sign-in/revoke", None);
+            let request = ApiRequest::post_empty("/v1/sign-in/revoke");
             connection.call_and_print(request, |IgnoredAny| "all buyers are signed out".to_owned()).await
         }
     }

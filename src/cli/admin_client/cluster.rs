@@ -62,7 +62,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Resume { connection } => {
             let describe = |cluster: ClusterStatus| format!("cluster {} has resumed", cluster.name);
-            connection.call_and_print(ApiRequest::post("/v1/cluster/resume", None), describe).await
+            connection.call_and_print(ApiRequest::post_empty("/v1/cluster/resume"), describe).await
         }
         Command::AddNode(args) => cluster_change::add_nodes(args).await,
         Command::RemoveNode(args) => cluster_change::remove_node(args).await,

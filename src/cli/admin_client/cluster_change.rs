@@ -3,12 +3,12 @@
 
 use std::time::{Duration, Instant};
 
+use api_model::request::{ClusterChangeBody, NewNodeBody};
 use api_model::{
     ClusterChangeStatus, ClusterChangeType, ClusterProblem, ClusterProblemCode, ClusterStatus, MoveStage,
     ShardMove,
 };
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use serde_json::{Value, json};
 
 use super::replace_node::parse_duration;
 use super::table::Table;
@@ -34,7 +34,7 @@ const SINGLE_REPLICA_WARNING: &str = "warning: each shard would have one replica
 pub struct AddNodeArgs {
     /// The id and peer address (`peer.advertise`) of each new node, such as 4=10.0.0.4:9080.
     #[arg(value_name = "ID=HOST:PORT", required = true, value_delimiter = ',', value_parser = parse_node_id_and_address)]
-    nodes: Vec<(u32, String)>,
+    nodes: Vec<NewNodeBody>,
     /// Also change the number of replicas per shard.
     #[arg(long, value_name = "COUNT", value_parser = replica_count_parser())]
     replicas: Option<u16>,
@@ -108,7 +108,7 @@ pub struct AbortArgs {
 pub struct SetAddressArgs {
     /// The node's id and its new peer address (`peer.advertise`), such as 3=10.0.1.3:9080.
     #[arg(value_name = "ID=HOST:PORT", value_parser = parse_node_id_and_address)]
-    node: (u32, String),
+    node: NewNodeBody,
     #[command(flatten)]
     options: ChangeOptions,
 }
@@ -125,12 +125,14 @@ struct ChangeOptions {
     connection: ConnectionArgs,
 }
 
-fn parse_node_id_and_address(text: &str) -> Result<(u32, String), &'static str> {
+fn parse_node_id_and_address(text: &str) -> Result<NewNodeBody, &'static str> {
     if text.contains('/') {
         return Err("expected the peer address as HOST:PORT, not a URL, such as 4=10.0.0.4:9080");
     }
-    let node =
-        text.split_once('=').and_then(|(id, peer)| Some((id.trim().parse().ok()?, peer.trim().to_owned())));
+    let node = text.split_once('=').and_then(|(id, peer)| {
+        let id: u32 = id.trim().parse().ok()?;
+        Some(NewNodeBody { id: id.into(), peer: peer.trim().to_owned() })
+    });
     node.ok_or("expected a node id and its peer address, such as 4=10.0.0.4:9080")
 }
 
@@ -139,37 +141,44 @@ fn replica_count_parser() -> impl TypedValueParser<Value = u16> {
 }
 
 pub(super) async fn add_nodes(args: AddNodeArgs) -> Result<(), Error> {
-    let nodes: Vec<Value> = args.nodes.iter().map(|(id, peer)| json!({ "id": id, "peer": peer })).collect();
-    run_change(json!({ "type": "add_nodes", "nodes": nodes, "replicas": args.replicas }), args.options).await
+    let body = ClusterChangeBody { nodes: Some(args.nodes), replicas: args.replicas, ..Default::default() };
+    run_change(ClusterChangeType::AddNodes, body, args.options).await
 }
 
 pub(super) async fn remove_node(args: RemoveNodeArgs) -> Result<(), Error> {
-    run_change(json!({ "type": "remove_node", "node": args.node }), args.options).await
+    let body = ClusterChangeBody { node: Some(args.node.into()), ..Default::default() };
+    run_change(ClusterChangeType::RemoveNode, body, args.options).await
 }
 
 pub(super) async fn rebalance(args: RebalanceArgs) -> Result<(), Error> {
-    run_change(json!({ "type": "rebalance", "replicas": args.replicas }), args.options).await
+    let body = ClusterChangeBody { replicas: args.replicas, ..Default::default() };
+    run_change(ClusterChangeType::Rebalance, body, args.options).await
 }
 
 pub(super) async fn rejoin(args: RejoinArgs) -> Result<(), Error> {
-    run_change(json!({ "type": "rejoin", "node": args.node }), args.options).await
+    let body = ClusterChangeBody { node: Some(args.node.into()), ..Default::default() };
+    run_change(ClusterChangeType::Rejoin, body, args.options).await
 }
 
 pub(super) async fn abort(args: AbortArgs) -> Result<(), Error> {
-    run_change(json!({ "type": "abort" }), args.options).await
+    run_change(ClusterChangeType::Abort, ClusterChangeBody::default(), args.options).await
 }
 
 pub(super) async fn set_address(args: SetAddressArgs) -> Result<(), Error> {
-    let (id, peer) = args.node;
-    run_change(json!({ "type": "set_address", "nodes": [{ "id": id, "peer": peer }] }), args.options).await
+    let body = ClusterChangeBody { nodes: Some(vec![args.node]), ..Default::default() };
+    run_change(ClusterChangeType::SetAddress, body, args.options).await
 }
 
 /// Starts the change that `body` describes, and prints its progress to stderr until it is done. Repeating the
 /// same request returns the progress, so this function polls by resending it.
-async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error> {
+async fn run_change(
+    kind: ClusterChangeType,
+    body: ClusterChangeBody,
+    options: ChangeOptions,
+) -> Result<(), Error> {
     let ChangeOptions { dry_run, within, connection } = options;
-    body["dry_run"] = dry_run.into();
-    let request = |body: &Value| ApiRequest::put("/v1/cluster/change", body.clone());
+    let mut body = ClusterChangeBody { r#type: Some(kind), dry_run: dry_run.then_some(true), ..body };
+    let request = |body: &ClusterChangeBody| ApiRequest::put("/v1/cluster/change", body);
     if dry_run {
         return connection
             .call_and_print(request(&body), |change: ClusterChangeStatus| format_plan(&change))
@@ -209,7 +218,7 @@ async fn run_change(mut body: Value, options: ChangeOptions) -> Result<(), Error
 
         match change.started {
             // A dry run also reports the progress, and cannot restart a change that was aborted meanwhile.
-            Some(true) => body["dry_run"] = true.into(),
+            Some(true) => body.dry_run = Some(true),
             Some(false) => return Err(Error::ChangeEnded),
             None => {}
         }
@@ -350,6 +359,8 @@ fn describe_stage(shard_move: &ShardMove) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -373,7 +384,8 @@ mod tests {
 
     #[test]
     fn url_is_rejected_as_peer_address() {
-        assert_eq!(parse_node_id_and_address("4 = [::1]:9080"), Ok((4, "[::1]:9080".to_owned())));
+        let node = parse_node_id_and_address("4 = [::1]:9080").expect("a node");
+        assert_eq!(json!(node), json!({"id": 4, "peer": "[::1]:9080"}));
         assert!(parse_node_id_and_address("4=http://10.0.0.4:9080").is_err());
     }
 }

@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::path::PathBuf;
 
+use api_model::request::{Body, CodeCheckBody, CodeListBody, CodeSetBody};
 use api_model::{CodeJson, CodeSetJson, CodeSetListJson};
 use catalog::buyers;
 use catalog::codes::CodeList;
@@ -14,7 +15,7 @@ use serde_json::{Value, json};
 use super::access_mode::GroupArgs;
 use super::table::{self, Table};
 use super::time_flags::parse_time_flag;
-use super::{ApiClient, ApiRequest, Error, input_file, product_path, url_path};
+use super::{ApiClient, ApiRequest, Error, Nullable, input_file, product_path, url_path};
 use crate::output;
 
 /// Without 0, O, 1 and I, which people confuse. Twelve of them have 60 bits.
@@ -76,7 +77,7 @@ pub struct SetArgs {
     unlock: Vec<String>,
     /// How many orders each code allows, or unlimited [default: 1].
     #[arg(long, value_name = "N", value_parser = parse_uses)]
-    max_uses: Option<Value>,
+    max_uses: Option<Nullable<u32>>,
     /// Return the use of an order that is refunded and restocked; `--reusable-after-refund=false` turns it off.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     reusable_after_refund: Option<bool>,
@@ -139,7 +140,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Check { group, code } => {
             let request =
-                ApiRequest::post(group.api_path("/codes/check"), Some(json!({"access_code": code})));
+                ApiRequest::post(group.api_path("/codes/check"), CodeCheckBody { access_code: code });
             group.connection.call_and_print(request, format_check).await
         }
         Command::Revoke { group, set: Some(name), .. } => {
@@ -162,18 +163,20 @@ impl SetArgs {
     /// Creates the set, or changes its terms if `may_change`. Returns its path.
     async fn save(&self, may_change: bool) -> Result<(ApiClient, String), Error> {
         let time = |flag, text: &Option<String>, unset: &str| match text {
-            Some(text) if text.eq_ignore_ascii_case(unset) => Ok(Some(Value::Null)),
-            text => text.as_ref().map(|text| parse_time_flag(flag, text, self.timezone.as_ref())).transpose(),
+            Some(text) if text.eq_ignore_ascii_case(unset) => Ok(Some(None)),
+            Some(text) => parse_time_flag(flag, text, self.timezone.as_ref()).map(|time| Some(Some(time))),
+            None => Ok(None),
         };
         let unlocks = self.unlock.iter().map(|id| id.trim()).filter(|id| !matches!(*id, "" | "none"));
-        let changes = [
-            ("skips_queue", self.skip_queue.map(Value::from)),
-            ("reusable_after_refund", self.reusable_after_refund.map(Value::from)),
-            ("unlocks", (!self.unlock.is_empty()).then(|| unlocks.collect())),
-            ("max_uses", self.max_uses.clone()),
-            ("valid_from", time("--valid-from", &self.valid_from, "now")?),
-            ("valid_until", time("--valid-until", &self.valid_until, "never")?),
-        ];
+        let changes = CodeSetBody {
+            skips_queue: self.skip_queue,
+            reusable_after_refund: self.reusable_after_refund,
+            unlocks: (!self.unlock.is_empty()).then(|| unlocks.map(String::from).collect()),
+            max_uses: self.max_uses,
+            valid_from: time("--valid-from", &self.valid_from, "now")?,
+            valid_until: time("--valid-until", &self.valid_until, "never")?,
+            ..CodeSetBody::default()
+        };
 
         let api = self.group.connection.api_client()?;
         let sets = api.call(ApiRequest::get(self.group.api_path("/code-sets"))).await?.body;
@@ -183,7 +186,7 @@ impl SetArgs {
         }
 
         let mut terms = stored.cloned().unwrap_or(json!({}));
-        for (name, value) in changes.into_iter().filter_map(|(name, value)| Some((name, value?))) {
+        for (name, value) in changes.to_json() {
             terms[name] = value;
         }
         let path = set_path(&self.group, &self.set);
@@ -255,12 +258,12 @@ fn set_path(group: &GroupArgs, name: &str) -> String {
     group.api_path(&format!("/code-sets/{}", url_path::encode_segment(name)))
 }
 
-fn parse_uses(text: &str) -> Result<Value, &'static str> {
+fn parse_uses(text: &str) -> Result<Nullable<u32>, &'static str> {
     match text.to_ascii_lowercase().as_str() {
-        "unlimited" | "none" => Ok(Value::Null),
+        "unlimited" | "none" => Ok(None),
         _ => text
             .parse::<std::num::NonZeroU32>()
-            .map(|n| n.get().into())
+            .map(|n| Some(n.get()))
             .map_err(|_| "expected a number from 1, or unlimited"),
     }
 }
@@ -276,7 +279,8 @@ fn generate() -> String {
 async fn send(api: &ApiClient, path: &str, codes: &[String]) -> Result<u64, Error> {
     let mut changed_count = 0;
     for (first, chunk) in (1..).step_by(CODES_PER_COMMAND).zip(codes.chunks(CODES_PER_COMMAND)) {
-        let reply = api.call_with_backoff(ApiRequest::post(path, Some(json!({"codes": chunk})))).await;
+        let reply =
+            api.call_with_backoff(ApiRequest::post(path, CodeListBody { codes: chunk.to_vec() })).await;
         let last = first + chunk.len() - 1;
         let reply = reply.map_err(|error| match first {
             1 => error,

@@ -25,7 +25,7 @@ pub(super) async fn run(Args { connection }: Args) -> Result<(), Error> {
     let api = connection.api_client()?;
     // Selects a node that responds, so that a hung one does not cost the long timeout.
     api.call(ApiRequest::get("/v1/cluster")).await?;
-    let response = api.call(ApiRequest::post("/v1/cluster/compactions", None).timeout(TIMEOUT)).await?;
+    let response = api.call(ApiRequest::post_empty("/v1/cluster/compactions").timeout(TIMEOUT)).await?;
     let json = response.raw_body.clone();
     let Compaction { done, nodes } = response.json()?;
     let lines = nodes.into_iter().map(|NodeCompaction { id, error }| match error {

@@ -6,19 +6,19 @@ mod proxy_config;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use api_model::request::{Body, EvictionBody, GateBody};
 use api_model::{GateJson, GateListJson, host_of, is_in_domain};
 use clap::Subcommand;
 use engine::GroupId;
 use engine::types::gate::VisitorAddress;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::access_mode::queue::parse_admission_rate;
 use super::table::{Table, render_labeled_values};
 use super::time_flags::parse_time_flag;
-use super::{ApiRequest, ConnectionArgs, Error, url_path};
+use super::{ApiRequest, ConnectionArgs, Error, Nullable, url_path};
 use crate::output;
 
 /// Subcommands of `flashsale gate`.
@@ -63,8 +63,7 @@ pub struct GateArgs {
     connection: ConnectionArgs,
 }
 
-/// The fields have the API's names.
-#[derive(Debug, Serialize, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub struct SettingArgs {
     /// Where visitors reach the site, such as https://shop.example. A new gate needs it.
     #[arg(long, visible_alias = "origin", value_name = "URLS", value_delimiter = ',')]
@@ -74,7 +73,7 @@ pub struct SettingArgs {
     max_active: Option<u32>,
     /// The most visitors admitted per minute, or `off`. A new gate has no limit.
     #[arg(long, value_name = "N", value_parser = parse_admission_rate)]
-    admit_per_minute: Option<Value>,
+    admit_per_minute: Option<Nullable<u32>>,
     /// How many visitors can wait, up to 2000000. A new gate uses the maximum.
     #[arg(long, value_name = "N")]
     max_waiting: Option<u32>,
@@ -86,7 +85,6 @@ pub struct SettingArgs {
     waiting_starts_at: Option<String>,
     /// The time zone of a time that has no offset, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
-    #[serde(skip)]
     timezone: Option<TimeZone>,
     /// A text for the waiting page.
     #[arg(long, value_name = "TEXT")]
@@ -123,7 +121,7 @@ pub struct SettingArgs {
     site_name: Option<String>,
     /// The rate on each node for crawlers and scripts without a pass, while there is room. A new gate uses 600.
     #[arg(long, value_name = "N", value_parser = parse_count_or_off)]
-    guest_requests_per_minute: Option<Value>,
+    guest_requests_per_minute: Option<Nullable<u32>>,
     /// Let everyone read /robots.txt and /.well-known/, as a new gate does.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     bypass_well_known: Option<bool>,
@@ -141,92 +139,113 @@ pub struct SettingArgs {
     link_origins: Option<bool>,
     /// How long an absent visitor keeps their position, or `off` to skip nobody. A new gate uses 1h.
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds_or_off)]
-    keep_place_seconds: Option<Value>,
+    keep_place_seconds: Option<Nullable<u64>>,
     /// The percentage of the slots that one address gets without a challenge, or `off`. A new gate uses 10.
     #[arg(long, value_name = "N", value_parser = |text: &str| parse_count_or_off(text.trim_end_matches('%')))]
-    challenge_percent: Option<Value>,
+    challenge_percent: Option<Nullable<u32>>,
     /// The most places and passes of one address, or `off`. A new gate has no limit.
     #[arg(long, value_name = "N", value_parser = parse_count_or_off)]
-    max_per_address: Option<Value>,
+    max_per_address: Option<Nullable<u32>>,
     /// Share one cookie among the origins at and below this domain, or `off`. Every other host below it gets the cookie too.
     #[arg(long, value_name = "DOMAIN")]
     cookie_domain: Option<String>,
     /// The most time that each visitor gains, once, when all fall silent together, or `off`, as at a new gate.
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds_or_off)]
-    silence_grace_seconds: Option<Value>,
+    silence_grace_seconds: Option<Nullable<u64>>,
     /// After how many missed turns a visitor loses their place, or `off`. A new gate has no limit.
     #[arg(long, value_name = "N", value_parser = parse_count_or_off)]
-    max_missed_turns: Option<Value>,
+    max_missed_turns: Option<Nullable<u32>>,
     /// Count absent visitors toward --max-waiting and --max-per-address. A new gate does not.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     count_absent: Option<bool>,
     /// The rate on each node for /robots.txt and /.well-known/, or `off`. A new gate has no limit.
     #[arg(long, value_name = "N", value_parser = parse_count_or_off)]
-    well_known_requests_per_minute: Option<Value>,
+    well_known_requests_per_minute: Option<Nullable<u32>>,
     /// How many newcomers a node without a quorum lets pass per minute, or `off`. A new gate has no limit.
     #[arg(long, value_name = "N", value_parser = parse_count_or_off)]
-    fail_open_per_minute: Option<Value>,
+    fail_open_per_minute: Option<Nullable<u32>>,
     /// End all places and passes if an open gate gets a new opening time.
     #[arg(long)]
     force: bool,
 }
 
-/// `off` becomes the empty text, which resets a setting.
-fn parse_or_off(text: &str, parse: fn(&str) -> Result<u64, String>) -> Result<Value, String> {
+fn parse_or_off<T>(text: &str, parse: fn(&str) -> Result<T, String>) -> Result<Nullable<T>, String> {
     let text = text.trim();
-    if text.is_empty() || text.eq_ignore_ascii_case("off") {
-        Ok(json!(""))
-    } else {
-        parse(text).map(Value::from)
-    }
+    if text.is_empty() || text.eq_ignore_ascii_case("off") { Ok(None) } else { parse(text).map(Some) }
 }
 
-fn parse_count_or_off(text: &str) -> Result<Value, String> {
-    parse_or_off(text, |text| text.parse().map_err(|_| "expected a whole number, or `off`".to_owned()))
+fn parse_count_or_off(text: &str) -> Result<Nullable<u32>, String> {
+    parse_or_off(text, |text| {
+        let count: u64 = text.parse().map_err(|_| "expected a whole number, or `off`")?;
+        // The server refuses this too, and its error has the range.
+        Ok(u32::try_from(count).unwrap_or(u32::MAX))
+    })
 }
 
-fn parse_seconds_or_off(text: &str) -> Result<Value, String> {
+fn parse_seconds_or_off(text: &str) -> Result<Nullable<u64>, String> {
     parse_or_off(text, |text| {
         catalog::time::parse_seconds(text).map_err(|error| format!("{error}, or `off`"))
     })
 }
 
 impl SettingArgs {
-    fn to_changes(&self) -> Result<Value, Error> {
-        let is_blank = |item: &Value| item.as_str().is_some_and(|text| text.trim().is_empty());
-        let mut changes = json!({});
-        for (field, value) in json!(self).as_object().into_iter().flatten() {
-            changes[field] = match value {
-                Value::Null => continue,
-                Value::String(text) if text.trim().is_empty() => Value::Null,
-                Value::String(text)
-                    if text == "off"
-                        && matches!(&**field, "waiting_starts_at" | "bypass_secret" | "cookie_domain") =>
-                {
-                    Value::Null
-                }
-                Value::String(time) if field.ends_with("_at") => {
-                    parse_time_flag(&format!("--{}", field.replace('_', "-")), time, self.timezone.as_ref())?
-                }
-                Value::Array(items) if items.iter().all(is_blank) => Value::Null,
-                Value::Array(items) => items.iter().filter(|&item| !is_blank(item)).cloned().collect(),
-                _ => value.clone(),
-            };
-        }
+    fn into_changes(self) -> Result<GateBody, Error> {
+        let text = |text: String| Some(text).filter(|text| !text.trim().is_empty());
+        let text_or_off = |given: String| text(given).filter(|text| text != "off");
+        let list = |items: Vec<String>| {
+            Some(Vec::from_iter(items.into_iter().filter_map(text))).filter(|it| !it.is_empty())
+        };
+        let time = |flag, text: Option<String>| {
+            text.map(|text| parse_time_flag(flag, &text, self.timezone.as_ref())).transpose()
+        };
 
-        // `off` is null, like a flag that is absent.
-        if let Some(rate) = &self.admit_per_minute {
-            changes["admit_per_minute"] = rate.clone();
-        }
-        Ok(changes)
+        Ok(GateBody {
+            origins: self.origins.map(|origins| list(origins).unwrap_or_default()),
+            max_active: self.max_active,
+            admit_per_minute: self.admit_per_minute,
+            max_waiting: self.max_waiting,
+            opens_at: self.opens_at.map(|it| time("--opens-at", text(it))).transpose()?,
+            waiting_starts_at: self
+                .waiting_starts_at
+                .map(|it| time("--waiting-starts-at", text_or_off(it)))
+                .transpose()?,
+            message: self.message.map(text),
+            protect: self.protect.map(list),
+            bypass: self.bypass.map(list),
+            exit: self.exit.map(list),
+            idle_seconds: self.idle_seconds,
+            max_age_seconds: self.max_age_seconds,
+            requests_per_minute: self.requests_per_minute,
+            group: self.group.map(text),
+            visitors_per_unit: self.visitors_per_unit,
+            fail_open: self.fail_open,
+            site_name: self.site_name.map(text),
+            guest_requests_per_minute: self.guest_requests_per_minute,
+            bypass_well_known: self.bypass_well_known,
+            bypass_networks: self.bypass_networks.map(list),
+            bypass_secret: self.bypass_secret.map(text_or_off),
+            block_networks: self.block_networks.map(list),
+            link_origins: self.link_origins,
+            keep_place_seconds: self.keep_place_seconds,
+            challenge_percent: self.challenge_percent,
+            max_per_address: self.max_per_address,
+            cookie_domain: self.cookie_domain.map(text_or_off),
+            silence_grace_seconds: self.silence_grace_seconds,
+            max_missed_turns: self.max_missed_turns,
+            count_absent: self.count_absent,
+            well_known_requests_per_minute: self.well_known_requests_per_minute,
+            fail_open_per_minute: self.fail_open_per_minute,
+            force: self.force.then_some(true),
+            ..GateBody::default()
+        })
     }
 }
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
-        Command::Set { gate, settings } => change(gate, settings.to_changes()?).await,
-        Command::Pause(gate) => change(gate, json!({ "paused": true })).await,
-        Command::Resume(gate) => change(gate, json!({ "paused": false })).await,
+        Command::Set { gate, settings } => change(gate, settings.into_changes()?).await,
+        Command::Pause(gate) => change(gate, GateBody { paused: Some(true), ..GateBody::default() }).await,
+        Command::Resume(gate) => change(gate, GateBody { paused: Some(false), ..GateBody::default() }).await,
         Command::Show(gate) => {
             gate.connection.call_and_print(ApiRequest::get(path(&gate.name)), format_gate).await
         }
@@ -265,7 +284,8 @@ async fn delete(GateArgs { name, connection }: GateArgs) -> Result<(), Error> {
 }
 
 async fn evict(GateArgs { name, connection }: GateArgs, address: &str, block: bool) -> Result<(), Error> {
-    let eviction = || ApiRequest::post(path(&name) + "/evictions", Some(json!({ "address": address })));
+    let eviction =
+        || ApiRequest::post(path(&name) + "/evictions", EvictionBody { address: address.to_owned() });
     if block {
         // The first eviction checks the address. The second removes those who joined before the block.
         let api = connection.api_client()?;
@@ -276,7 +296,7 @@ async fn evict(GateArgs { name, connection }: GateArgs, address: &str, block: bo
             .map_or_else(|_| address.to_owned(), |it| VisitorAddress::from(it).to_string());
         gate.block_networks.retain(|network| network.trim_end_matches("/32") != evicted);
         gate.block_networks.push(evicted);
-        api.call(ApiRequest::put(path(&name), json!(gate))).await?;
+        api.call(ApiRequest::put(path(&name), gate)).await?;
     }
     connection.call_and_print(eviction(), format_gate).await
 }
@@ -286,8 +306,8 @@ fn is_future(time: Option<&str>) -> bool {
 }
 
 /// The gate's `revision` keeps this from undoing a concurrent change.
-async fn change(GateArgs { name, connection }: GateArgs, changes: Value) -> Result<(), Error> {
-    let can_create = changes.get("origins").and(changes.get("max_active")).is_some();
+async fn change(GateArgs { name, connection }: GateArgs, changes: GateBody) -> Result<(), Error> {
+    let can_create = changes.origins.is_some() && changes.max_active.is_some();
     let old: Value = match connection.api_client()?.call(ApiRequest::get(path(&name))).await {
         Err(Error::Refused { status: 404, .. }) if can_create => json!({ "revision": 0 }),
         Err(Error::Refused { status: 404, .. }) => {
@@ -298,22 +318,24 @@ async fn change(GateArgs { name, connection }: GateArgs, changes: Value) -> Resu
         reply => reply?.json()?,
     };
 
+    // The gate stays JSON, so that the settings of a newer server are kept.
     let mut new = old.clone();
-    for (field, value) in changes.as_object().into_iter().flatten() {
-        new[field] = value.clone();
+    for (field, value) in changes.to_json() {
+        new[field] = value;
     }
+
     let is_proxy_outdated = old["revision"] != 0
         && ["origins", "fail_open", "cookie_domain"].iter().any(|field| old[field] != new[field]);
-    let is_scheduled = is_future(changes["opens_at"].as_str());
+    let is_scheduled = is_future(changes.opens_at.flatten().as_deref());
     let is_without_returns = old["revision"] != 0 && new["keep_place_seconds"].is_null();
-    connection.call_and_print(ApiRequest::put(path(&name), new.clone()), format_gate).await?;
+    connection.call_and_print(ApiRequest::put(path(&name), &new), format_gate).await?;
 
     if is_scheduled && !is_future(new["waiting_starts_at"].as_str()) {
         output::print_note(
             "visitors wait from now until the opening; --waiting-starts-at keeps the site open longer",
         );
     }
-    if changes["paused"] == true && is_future(new["waiting_starts_at"].as_str()) {
+    if changes.paused == Some(true) && is_future(new["waiting_starts_at"].as_str()) {
         output::print_note(
             "everyone passes until the waiting starts; to close the site now, set --waiting-starts-at off",
         );
@@ -321,15 +343,13 @@ async fn change(GateArgs { name, connection }: GateArgs, changes: Value) -> Resu
     if is_scheduled && new["admit_per_minute"].is_null() {
         output::print_note("all slots fill at once at the opening; --admit-per-minute spreads the entries");
     }
-    if ["origins", "cookie_domain"].iter().any(|field| changes.get(field).is_some())
-        && has_several_cookies(&new)
-    {
+    if (changes.origins.is_some() || changes.cookie_domain.is_some()) && has_several_cookies(&new) {
         output::print_note(
             "each host has its own cookie, so while the site is full, a pass holder's page cannot load images or \
              scripts from another of the origins; --cookie-domain shares one cookie among the hosts of a domain",
         );
     }
-    if changes["group"].is_string() && is_without_returns {
+    if changes.group.flatten().is_some() && is_without_returns {
         output::print_note(
             "a buyer who pays for longer than the idle time cannot return once the group is sold out; \
              --keep-place-seconds lets them",

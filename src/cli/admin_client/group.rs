@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use api_model::SaleJson;
+use api_model::request::{Body, Entries, PickupBody, SalePatch};
 use catalog::money::format_with_currency;
 use clap::Subcommand;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::product::fields::parse_minor_units;
-use super::{ApiRequest, ConnectionArgs, Error, table, url_path};
+use super::{ApiRequest, ConnectionArgs, Error, Nullable, table, url_path};
 use crate::output;
 
 /// Subcommands of `flashsale group`.
@@ -58,7 +59,7 @@ pub struct Changes {
     shipping: Vec<String>,
     /// The price of the units from which shipping is free, or none.
     #[arg(long, value_name = "AMOUNT", value_parser = parse_amount)]
-    free_shipping_from: Option<Value>,
+    free_shipping_from: Option<Nullable<u64>>,
     /// Offer pickup with these instructions, such as the address and opening hours.
     #[arg(long, value_name = "TEXT")]
     pickup: Option<String>,
@@ -79,7 +80,7 @@ pub struct Changes {
     tax_country: Option<String>,
     /// The most orders that one card can pay, or none.
     #[arg(long, value_name = "N", value_parser = parse_count)]
-    max_orders_per_card: Option<Value>,
+    max_orders_per_card: Option<Nullable<u32>>,
     /// Whether one order can have several products. Whatever ships your orders must read their `lines`, or it
     /// ships only the first.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
@@ -112,42 +113,37 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 }
 
 impl Changes {
-    fn into_patch(self) -> Result<Value, String> {
-        let pickup = match (self.pickup.as_deref(), self.pickup_country) {
+    fn into_patch(self) -> Result<SalePatch, String> {
+        let pickup = match (self.pickup, self.pickup_country) {
             (None, _) => None,
-            (Some("" | "none"), _) => Some(Value::Null),
+            (Some(text), _) if matches!(&*text, "" | "none") => Some(None),
             (Some(_), None) => return Err("--pickup needs --pickup-country, such as DE".to_owned()),
-            (Some(instructions), Some(country)) => {
-                Some(json!({"country": country, "instructions": instructions}))
-            }
+            (Some(instructions), Some(country)) => Some(Some(PickupBody { country, instructions })),
         };
 
-        let fields = [
-            ("title", self.title.map(Value::from)),
-            ("description", self.description.map(Value::from)),
-            ("image_url", self.image_url.map(Value::from)),
-            ("listed", self.listed.map(Value::from)),
-            ("language", self.language.map(Value::from)),
-            ("shipping", by_country("--shipping", &self.shipping, parse_amount)?),
-            ("free_shipping_from", self.free_shipping_from),
-            ("pickup", pickup),
-            ("tax_rates", by_country("--tax", &self.tax, |text| Ok(text.into()))?),
-            ("tax_included", self.tax_included.map(Value::from)),
-            ("no_delivery", self.no_delivery.map(Value::from)),
-            ("tax_country", self.tax_country.map(|code| json!((!is_none(&code)).then_some(code)))),
-            ("max_orders_per_card", self.max_orders_per_card),
-            ("carts", self.carts.map(Value::from)),
-            ("limit_per_article", self.limit_per_article.map(Value::from)),
-            ("buyers_cancel_free_orders", self.buyers_cancel_free_orders.map(Value::from)),
-        ];
+        let patch = SalePatch {
+            title: self.title.map(Some),
+            description: self.description.map(Some),
+            image_url: self.image_url.map(Some),
+            listed: self.listed.map(Some),
+            language: self.language.map(Some),
+            shipping: by_country("--shipping", &self.shipping, parse_shipping_rate)?,
+            free_shipping_from: self.free_shipping_from,
+            pickup,
+            tax_rates: by_country("--tax", &self.tax, |text| Ok(text.into()))?,
+            tax_included: self.tax_included,
+            no_delivery: self.no_delivery.map(Some),
+            tax_country: self.tax_country.map(|code| (!is_none(&code)).then_some(code)),
+            max_orders_per_card: self.max_orders_per_card,
+            carts: self.carts.map(Some),
+            limit_per_article: self.limit_per_article.map(Some),
+            buyers_cancel_free_orders: self.buyers_cancel_free_orders.map(Some),
+        };
 
-        let patch: Map<_, _> =
-            fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
-        if patch.is_empty() {
-            Err("give a setting to change, such as --title; see --help".to_owned())
-        } else {
-            Ok(patch.into())
+        if patch.to_json().is_empty() {
+            return Err("give a setting to change, such as --title; see --help".to_owned());
         }
+        Ok(patch)
     }
 }
 
@@ -155,15 +151,19 @@ fn is_none(text: &str) -> bool {
     text.is_empty() || text.eq_ignore_ascii_case("none")
 }
 
-fn parse_amount(text: &str) -> Result<Value, String> {
-    if is_none(text) { Ok(Value::Null) } else { parse_minor_units(text).map(Value::from) }
+fn parse_amount(text: &str) -> Result<Nullable<u64>, String> {
+    if is_none(text) { Ok(None) } else { parse_minor_units(text).map(Some) }
 }
 
-fn parse_count(text: &str) -> Result<Value, &'static str> {
+fn parse_shipping_rate(text: &str) -> Result<Value, String> {
+    parse_minor_units(text).map(Value::from)
+}
+
+fn parse_count(text: &str) -> Result<Nullable<u32>, &'static str> {
     if is_none(text) {
-        Ok(Value::Null)
+        Ok(None)
     } else {
-        text.parse::<u32>().map(Value::from).map_err(|_| "expected a whole number, or none")
+        text.parse().map(Some).map_err(|_| "expected a whole number, or none")
     }
 }
 
@@ -171,10 +171,10 @@ fn by_country(
     flag: &str,
     lists: &[String],
     parse: fn(&str) -> Result<Value, String>,
-) -> Result<Option<Value>, String> {
+) -> Result<Option<Nullable<Entries>>, String> {
     match lists {
         [] => return Ok(None),
-        [list] if is_none(list) => return Ok(Some(Value::Null)),
+        [list] if is_none(list) => return Ok(Some(None)),
         _ => {}
     }
 
@@ -200,7 +200,7 @@ fn by_country(
             return Err(invalid("the country is given twice"));
         }
     }
-    Ok(Some(values.into()))
+    Ok(Some(Some(Entries(values.into_iter().collect()))))
 }
 
 fn format_settings(settings: SaleJson) -> String {
@@ -266,15 +266,17 @@ fn group_countries<'a>(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
     fn lists_allow_decimal_commas_and_refuse_guesses() {
         let tax =
             by_country("--tax", &["ch=8,1, DE=19%".to_owned(), "AT=none".to_owned()], |text| Ok(text.into()));
-        assert_eq!(tax, Ok(Some(json!({"CH": "8,1", "DE": "19%", "AT": null}))));
+        assert_eq!(json!(tax.expect("valid")), json!({"CH": "8,1", "DE": "19%", "AT": null}));
         for list in ["DE=4,90", "DE=4.90", "DE", "DE=", "DE=1,de=2", "DE,AT=490"] {
-            assert!(by_country("--shipping", &[list.to_owned()], parse_amount).is_err(), "{list}");
+            assert!(by_country("--shipping", &[list.to_owned()], parse_shipping_rate).is_err(), "{list}");
         }
     }
 }

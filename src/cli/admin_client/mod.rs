@@ -46,6 +46,10 @@ pub use error::Error;
 pub use reconcile::Ledger;
 pub use url_path::product_path;
 
+/// The value of a flag that has a word such as `off` for null. clap would take a plain `Option<Option<T>>` for a flag
+/// whose value can be left out.
+type Nullable<T> = Option<T>;
+
 /// Commands that operate on a running cluster.
 #[derive(Debug, Subcommand)]
 pub enum Command {

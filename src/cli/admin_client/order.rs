@@ -5,6 +5,7 @@ mod query;
 
 use std::collections::BTreeMap;
 
+use api_model::request::{NoteBody, OrderPatch, RefundBody, RefundLineBody, ReturnBody};
 use api_model::{ChargeJson, DisputeJson, ListPageJson, OrderJson, OrderLineJson, RefundJson, ReturnJson};
 use catalog::money::format_with_currency;
 use clap::Subcommand;
@@ -14,7 +15,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::activity::format_activity;
-use super::product::fields::{object_without_empty_members, parse_minor_units};
+use super::product::fields::parse_minor_units;
 use super::table::{self, Table};
 use super::{ApiClient, ApiRequest, ConnectionArgs, Error, url_path};
 use crate::output;
@@ -173,16 +174,17 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let id = resolve_number(id, &connection).await?;
             let changes = set.into_iter().chain(unset.into_iter().map(|key| (key, String::new())));
             // `order show` prints the keys with this prefix.
-            let metadata: Value = changes
-                .map(|(key, value)| (key.trim().trim_start_matches("metadata.").to_owned(), value))
+            let metadata = changes
+                .map(|(key, value)| (key.trim().trim_start_matches("metadata.").to_owned(), Some(value)))
                 .collect();
-            let request = ApiRequest::patch(order_path(&id, ""), json!({ "metadata": metadata }))
-                .header("Idempotency-Key", uuid::Uuid::now_v7().to_string());
+            let request =
+                ApiRequest::patch(order_path(&id, ""), OrderPatch { metadata: Some(Some(metadata)) })
+                    .header("Idempotency-Key", uuid::Uuid::now_v7().to_string());
             connection.call_and_print(request, format_details).await
         }
         Command::Note { id, text, connection } => {
             let id = resolve_number(id, &connection).await?;
-            let request = ApiRequest::put(order_path(&id, "/note"), json!({ "note": text }));
+            let request = ApiRequest::put(order_path(&id, "/note"), NoteBody { note: Some(text.into()) });
             connection
                 .call_and_print(request, |body: Value| format_note(body["note"].as_str().unwrap_or("none")))
                 .await
@@ -190,22 +192,20 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::Resend { id, connection } => {
             let id = resolve_number(id, &connection).await?;
             let render = |OrderJson { id, .. }| format!("the confirmation of order {id} will be sent again");
-            connection.call_and_print(ApiRequest::post(order_path(&id, "/confirmation"), None), render).await
+            connection.call_and_print(ApiRequest::post_empty(order_path(&id, "/confirmation")), render).await
         }
         Command::Refund { id, lines, amount, restock, restocked_lines, connection } => {
             let id = resolve_number(id, &connection).await?;
-            let mut body = json!({"amount": amount});
-            if restocked_lines.is_empty() {
-                body["restock"] = json!(restock);
-            }
+            let mut body =
+                RefundBody { amount, restock: restocked_lines.is_empty().then_some(restock), lines: None };
             if !lines.is_empty() {
                 let order =
                     connection.api_client()?.call(ApiRequest::get(order_path(&id, ""))).await?.json()?;
-                body["lines"] = refund_lines(&lines, &restocked_lines, &order)?;
+                body.lines = Some(refund_lines(&lines, &restocked_lines, &order)?);
             }
 
             connection
-                .call_and_print(ApiRequest::post(order_path(&id, "/refunds"), Some(body)), format_refund)
+                .call_and_print(ApiRequest::post(order_path(&id, "/refunds"), body), format_refund)
                 .await?;
             // The refund is made, so an error here must not cause a second one.
             if !connection.json && (restock || !lines.is_empty()) {
@@ -216,7 +216,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         Command::AbandonRefund { id, refund, connection } => {
             let id = resolve_number(id, &connection).await?;
             let path = order_path(&id, &format!("/refunds/{}/abandon", url_path::encode_segment(&refund)));
-            let request = ApiRequest::post(path, None);
+            let request = ApiRequest::post_empty(path);
             connection.call_and_print(request, format_refund).await.map_err(|error| match error {
                 Error::Refused { status: 404, code, .. } => Error::Refused {
                     status: 404,
@@ -230,9 +230,8 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Return { id, quantity, product, connection } => {
             let id = resolve_number(id, &connection).await?;
-            let body =
-                object_without_empty_members([("quantity", json!(quantity)), ("product_id", json!(product))]);
-            let request = ApiRequest::post(order_path(&id, "/returns"), Some(body));
+            let body = ReturnBody { quantity, product_id: product };
+            let request = ApiRequest::post(order_path(&id, "/returns"), body);
             connection.call_and_print(request, format_return).await.map_err(|error| match error {
                 Error::Refused { detail, .. } if detail.starts_with("`product_id`") => Error::Usage(format!(
                     "--product must name one of the lines that `flashsale order show {id}` lists"
@@ -245,7 +244,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let render = |OrderJson { id, .. }| {
                 format!("sync requested; `flashsale order show {id}` shows the result")
             };
-            connection.call_and_print(ApiRequest::post(order_path(&id, "/sync"), None), render).await
+            connection.call_and_print(ApiRequest::post_empty(order_path(&id, "/sync")), render).await
         }
     }
 }
@@ -291,11 +290,15 @@ pub(super) async fn search(text: &str, connection: &ConnectionArgs) -> Result<Ve
     Ok(reply.json::<ListPageJson<OrderJson>>()?.data)
 }
 
-fn refund_lines(refunded: &[String], restocked: &[String], order: &OrderJson) -> Result<Value, Error> {
+fn refund_lines(
+    refunded: &[String],
+    restocked: &[String],
+    order: &OrderJson,
+) -> Result<Vec<RefundLineBody>, Error> {
     let mut lines = Vec::new();
     for text in refunded {
         let (product, quantity) = parse_line("--line", text, order)?;
-        lines.push(json!({"product_id": product, "quantity": quantity}));
+        lines.push(RefundLineBody { product_id: product.to_owned(), quantity, restock_quantity: None });
     }
 
     let mut restocked_units = BTreeMap::new();
@@ -303,7 +306,7 @@ fn refund_lines(refunded: &[String], restocked: &[String], order: &OrderJson) ->
         let (product, units) = parse_line("--restock-line", text, order)?;
         let problem = if !text.contains('=') {
             "has no number; add one, such as =1"
-        } else if !lines.iter().any(|line| line["product_id"] == product) {
+        } else if !lines.iter().any(|line| line.product_id == product) {
             "is not refunded; name its product with --line too"
         } else if restocked_units.insert(product, units).is_some() {
             "repeats a product; name it once"
@@ -315,11 +318,10 @@ fn refund_lines(refunded: &[String], restocked: &[String], order: &OrderJson) ->
 
     if !restocked.is_empty() {
         for line in &mut lines {
-            let units = line["product_id"].as_str().and_then(|product| restocked_units.get(product));
-            line["restock_quantity"] = json!(units.copied().unwrap_or(0));
+            line.restock_quantity = Some(restocked_units.get(&*line.product_id).copied().unwrap_or(0));
         }
     }
-    Ok(lines.into())
+    Ok(lines)
 }
 
 fn parse_line<'o>(flag: &str, text: &str, order: &'o OrderJson) -> Result<(&'o str, u32), Error> {

@@ -6,12 +6,12 @@ pub(super) mod fields;
 mod import;
 mod show;
 
+use api_model::request::{ScheduleBody, StockAdjustmentBody};
 use api_model::{AdjustmentJson, ListPageJson, ProductGroupChangeJson, ReservationSummary};
 use clap::{ArgGroup, Subcommand};
 use display::{format_list, format_product};
 use edit::{IfMatchArgs, PutArgs, UpdateArgs};
-use fields::{SaleScheduleArgs, object_without_empty_members};
-use serde_json::{Value, json};
+use fields::SaleScheduleArgs;
 
 use super::url_path::{encode_segment, product_path as path};
 use super::{ApiRequest, ConnectionArgs, Error};
@@ -145,7 +145,7 @@ impl ProductOrGroupArgs {
     /// Sends a POST to `action`, such as `/pause`, under the path of the product or product group. Only
     /// `/schedule` has a `body`, and that route exists only for product groups. To schedule a single product,
     /// this sends the `body` in a PATCH of the product.
-    async fn send(&self, action: &str, body: Option<Value>) -> Result<(), Error> {
+    async fn send(&self, action: &str, body: Option<ScheduleBody>) -> Result<(), Error> {
         let ProductOrGroupArgs { precondition, connection, .. } = self;
         let id = self.id.as_deref().unwrap_or_default();
         match (&self.group, body) {
@@ -158,7 +158,9 @@ impl ProductOrGroupArgs {
                         "{group}: {changed} of {products} products changed, {skipped} skipped (archived or frozen)"
                     )
                 };
-                let request = ApiRequest::post(format!("/v1/groups/{}{action}", encode_segment(group)), body);
+                let path = format!("/v1/groups/{}{action}", encode_segment(group));
+                let request =
+                    body.map_or_else(|| ApiRequest::post_empty(&path), |body| ApiRequest::post(&path, body));
                 connection.call_and_print(request, render).await
             }
             (None, Some(body)) => {
@@ -172,7 +174,7 @@ impl ProductOrGroupArgs {
             (None, None) => {
                 connection
                     .call_and_print(
-                        precondition.add_if_match_header(ApiRequest::post(path(id, action), None)),
+                        precondition.add_if_match_header(ApiRequest::post_empty(path(id, action))),
                         format_product,
                     )
                     .await
@@ -237,17 +239,17 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             precondition,
             connection,
         } => {
-            let body = object_without_empty_members([
-                ("delta", json!(delta)),
-                ("total", json!(total)),
-                ("on_hand", json!(on_hand)),
-                ("expected_sold", json!(expected_sold)),
-                ("deduct_sales", json!(deduct_sales.then_some(true))),
-                ("allow_shortfall", json!(allow_shortfall.then_some(true))),
-                ("protect_payments", json!(protect_payments.then_some(true))),
-                ("reason", json!(reason)),
-            ]);
-            let request = ApiRequest::post(path(&id, "/stock-adjustments"), Some(body));
+            let body = StockAdjustmentBody {
+                delta,
+                total,
+                on_hand,
+                expected_sold,
+                deduct_sales: deduct_sales.then_some(true),
+                allow_shortfall: allow_shortfall.then_some(true),
+                protect_payments: protect_payments.then_some(true),
+                reason,
+            };
+            let request = ApiRequest::post(path(&id, "/stock-adjustments"), body);
             let render = |adjustment: AdjustmentJson| {
                 for warning in &adjustment.warnings {
                     crate::output::print_note(format_args!("warning: {warning}"));
@@ -267,12 +269,10 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Resume(selection) => selection.send("/resume", None).await,
         Command::Schedule { schedule, selection } => {
-            let mut body = json!({});
-            schedule.apply_to_body(&mut body)?;
-            selection.send("/schedule", Some(body)).await
+            selection.send("/schedule", Some(schedule.to_request_body()?)).await
         }
         Command::Archive { id, precondition, connection } => {
-            let request = precondition.add_if_match_header(ApiRequest::post(path(&id, "/archive"), None));
+            let request = precondition.add_if_match_header(ApiRequest::post_empty(path(&id, "/archive")));
             let response = connection.api_client()?.call(request).await?;
             if let Some(held @ 1..) = response.body["current_stock"]["held"].as_u64() {
                 crate::output::print_note(format_args!(

@@ -1,8 +1,8 @@
 //! `flashsale quota`: capacity that products of a group share.
 
+use api_model::request::QuotaBody;
 use api_model::{QuotaJson, QuotaListJson};
 use clap::Subcommand;
-use serde_json::json;
 
 use super::access_mode::GroupArgs;
 use super::table::Table;
@@ -58,7 +58,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                     existing.ok_or_else(|| Error::Usage("a new quota needs --products".to_owned()))?.products;
             }
 
-            let body = json!({"capacity": capacity, "products": products});
+            let body = QuotaBody { capacity, products, ..QuotaBody::default() };
             let reply = api.call(ApiRequest::put(path(&group, &quota), body)).await?;
             output::print_line(if group.connection.json {
                 reply.raw_body

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use api_model::request::NodeReplacementBody;
 use api_model::{ReplacementStage, ReplacementStatus, ShardReplacementStatus};
-use serde_json::json;
 
 use super::{ApiRequest, ConnectionArgs, Error, cluster_change};
 use crate::output;
@@ -50,8 +50,10 @@ pub(super) fn parse_duration(text: &str) -> Result<Duration, humantime::Duration
 pub(super) async fn run(args: Args) -> Result<(), Error> {
     let Args { old, new, peer, within, connection } = args;
     let api = connection.api_client()?;
-    let request =
-        ApiRequest::put(format!("/v1/cluster/nodes/{old}/replacement"), json!({ "new": new, "peer": peer }));
+    let request = ApiRequest::put(
+        format!("/v1/cluster/nodes/{old}/replacement"),
+        NodeReplacementBody { new: new.into(), peer },
+    );
 
     let started_at = Instant::now();
     let mut last_progress_line = String::new();
@@ -120,6 +122,8 @@ fn describe_stage(shard: &ShardReplacementStatus) -> String {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn shard_status(id: u16, stage: &str) -> ShardReplacementStatus {

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use api_model::request::EventReplayBody;
 use api_model::{ReplayJson, SinkList, SinkShardStatus, SinkStatus};
 use clap::Subcommand;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use serde_json::json;
 
 use super::table::Table;
 use super::{ApiRequest, ConnectionArgs, Error, url_path};
@@ -62,7 +62,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             let render = |ReplayJson { name, events }| {
                 format!("{name} continues from {from}, {events} events behind; see `flashsale sink status`")
             };
-            connection.call_and_print(ApiRequest::post(path, Some(json!({ "from": from }))), render).await
+            connection
+                .call_and_print(ApiRequest::post(path, EventReplayBody { from: from.clone() }), render)
+                .await
         }
     }
 }

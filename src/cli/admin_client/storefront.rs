@@ -5,10 +5,10 @@ mod image_file;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use api_model::request::{Body, BrandPatch, PhotosBody};
 use api_model::{BrandJson, ImageJson, ImageUsageJson, PhotosJson};
 use clap::Subcommand;
 use engine::limits::PHOTOS_PER_ARTICLE;
-use serde_json::json;
 
 use self::image_file::{Image, Purpose, read_image};
 use super::table::{self, Table};
@@ -115,26 +115,26 @@ async fn set_photos(
         upload(&api, bytes).await?;
     }
     connection
-        .call_and_print(ApiRequest::put(path, json!({"photos": ids})), |new| format_photos(&[new]))
+        .call_and_print(ApiRequest::put(path, PhotosBody { photos: ids }), |new| format_photos(&[new]))
         .await
 }
 
 pub(super) async fn run_brand(BrandArgs { logo, color, connection }: BrandArgs) -> Result<(), Error> {
-    let mut patch = json!({});
-    if let Some(color) = color {
-        patch["color"] = json!((color != "none").then_some(color));
-    }
-    match logo {
-        Some(path) if path == Path::new("none") => patch["logo"] = json!(null),
+    let logo = match logo {
+        Some(path) if path == Path::new("none") => Some(None),
         Some(path) => {
             let bytes = read_image(&path, Purpose::Logo)?.bytes;
-            patch["logo"] = upload(&connection.api_client()?, bytes).await?.id.into();
+            Some(Some(upload(&connection.api_client()?, bytes).await?.id))
         }
-        None => {}
-    }
+        None => None,
+    };
+    let patch = BrandPatch { logo, color: color.map(|color| (color != "none").then_some(color)) };
 
-    let request =
-        if patch == json!({}) { ApiRequest::get("/v1/brand") } else { ApiRequest::patch("/v1/brand", patch) };
+    let request = if patch.to_json().is_empty() {
+        ApiRequest::get("/v1/brand")
+    } else {
+        ApiRequest::patch("/v1/brand", patch)
+    };
     let render = |brand: BrandJson| {
         let fields =
             [("logo", brand.logo.or(brand.default_logo_url)), ("color", brand.color.or(brand.default_color))];

@@ -6,7 +6,6 @@ use super::Error;
 use catalog::time::{self, parse_seconds};
 use config::product_input::{now, parse_time};
 use jiff::tz::TimeZone;
-use serde_json::Value;
 
 use crate::output;
 
@@ -21,7 +20,7 @@ pub(super) fn warn_if_surprising(flag: &str, text: &str, zone: Option<&TimeZone>
 
 /// Converts the value of `flag` to UTC. Accepts the same time formats as the product commands, and relative
 /// times such as `in 10m`.
-pub(super) fn parse_time_flag(flag: &str, text: &str, zone: Option<&TimeZone>) -> Result<Value, Error> {
+pub(super) fn parse_time_flag(flag: &str, text: &str, zone: Option<&TimeZone>) -> Result<String, Error> {
     warn_if_surprising(flag, text, zone);
     let time = match text.trim().to_lowercase().strip_prefix("in ") {
         Some(delay) => parse_seconds(delay).and_then(|seconds| {
@@ -30,5 +29,5 @@ pub(super) fn parse_time_flag(flag: &str, text: &str, zone: Option<&TimeZone>) -
         }),
         None => parse_time(text, zone),
     };
-    time.map(|time| format!("{time:.3}").into()).map_err(|error| Error::Usage(format!("{flag}: {error}")))
+    time.map(|time| format!("{time:.3}")).map_err(|error| Error::Usage(format!("{flag}: {error}")))
 }

@@ -1,8 +1,8 @@
 //! `flashsale token`: creates, lists and revokes API tokens.
 
-use api_model::{TokenJson, TokenListJson};
+use api_model::request::TokenBody;
+use api_model::{TokenJson, TokenListJson, Word};
 use clap::Subcommand;
-use serde_json::json;
 
 use super::table::Table;
 use super::{ApiRequest, ConnectionArgs, Error, url_path};
@@ -39,7 +39,7 @@ pub enum Command {
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
         Command::Create { name, role, connection } => {
-            let request = ApiRequest::post("/v1/tokens", Some(json!({"name": name, "role": role})));
+            let request = ApiRequest::post("/v1/tokens", TokenBody { name, role: Word::new(role) });
             connection
                 .call_and_print(request, |created: TokenJson| created.token.unwrap_or_default())
                 .await?;
@@ -53,7 +53,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Revoke { name, connection } => {
             let request =
-                ApiRequest::post(format!("/v1/tokens/{}/revoke", url_path::encode_segment(&name)), None);
+                ApiRequest::post_empty(format!("/v1/tokens/{}/revoke", url_path::encode_segment(&name)));
             connection.call_and_print(request, |token| format_tokens(vec![token])).await
         }
     }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use api_model::request::{PriceBody, ProductBody};
 use config::NO_FAILOVER_WARNING;
 use http::Uri;
 use platform::signals::ShutdownSignals;
@@ -188,7 +189,12 @@ async fn create_sample_product(cluster: &LocalCluster) -> Result<(), Error> {
         Err(admin_client::Error::Refused { status: 404, .. }) => {}
         result => return Ok(result.map(drop)?),
     }
-    let product = json!({"name": "A sample", "price": {"amount": 1999, "currency": "usd"}, "stock": 100});
+    let product = ProductBody {
+        name: Some("A sample".to_owned()),
+        price: Some(PriceBody::new(1999, "usd")),
+        stock: Some(100),
+        ..ProductBody::default()
+    };
     api.call(ApiRequest::put(path, product)).await?;
     Ok(())
 }

@@ -7,10 +7,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use api_model::DrawJson;
+use api_model::request::AccessModeBody;
 use cli::admin_client::{ApiClient, ApiRequest};
-use engine::access::DrawPhase;
+use engine::access::{AccessModeKind, DrawPhase};
 use jiff::Timestamp;
-use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -41,13 +41,19 @@ pub(super) async fn set_access_mode(plan: &DemoPlan, mode: AccessMode, api: &Api
     let access_settings = match mode {
         // An admitted buyer has `admission_seconds` to reserve, and waiting buyers poll three times in that
         // period. The period grows with the number of buyers, so that the total poll rate stays bounded.
-        AccessMode::Queue => json!({
-            "mode": mode, "opens_at": join_deadline, "max_active": max_admitted_buyers,
-            "admission_seconds": 3 + buyer_count / 500,
-        }),
-        AccessMode::Draw => {
-            json!({ "mode": mode, "closes_at": join_deadline, "draw_delay_seconds": DRAW_DELAY_SECONDS })
-        }
+        AccessMode::Queue => AccessModeBody {
+            mode: AccessModeKind::Queue.into(),
+            opens_at: Some(join_deadline),
+            max_active: Some(max_admitted_buyers),
+            admission_seconds: Some(3 + buyer_count / 500),
+            ..AccessModeBody::default()
+        },
+        AccessMode::Draw => AccessModeBody {
+            mode: AccessModeKind::Draw.into(),
+            closes_at: Some(join_deadline),
+            draw_delay_seconds: Some(DRAW_DELAY_SECONDS),
+            ..AccessModeBody::default()
+        },
     };
     api.call(ApiRequest::put(product_group_path("/access"), access_settings)).await?;
     Ok(())

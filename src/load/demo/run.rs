@@ -4,6 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use api_model::request::{PriceBody, ProductBody};
 use cli::admin_client::{ApiClient, ApiRequest};
 use cli::cluster_watch::check_leaders;
 use cli::output;
@@ -11,7 +12,6 @@ use cli::up::{ClusterDir, ClusterPorts, DEFAULT_NODE_COUNT, Fault, LocalCluster,
 use futures_util::future::join;
 use platform::signals::ShutdownSignals;
 use serde::Serialize;
-use serde_json::json;
 
 use super::fairness::{self, FairnessReport};
 use super::faults::{self, BuyerRation, FaultRunner, Step};
@@ -223,14 +223,14 @@ fn nodes_to_verify(cluster: &LocalCluster) -> Result<Vec<NodeToVerify>, Error> {
 }
 
 async fn create_product(plan: &DemoPlan, cluster: &LocalCluster) -> Result<(), Error> {
-    let product = json!({
-        "name": "A sneaker that everyone wants",
-        "price": {"amount": DemoPlan::PRICE, "currency": DemoPlan::CURRENCY},
-        "stock": plan.stock,
-        "hold_seconds": plan.hold_duration().as_secs(),
-        "payment": "provider",
-        "waitlist": plan.access_mode.is_some(),
-    });
+    let product = ProductBody {
+        name: Some("A sneaker that everyone wants".to_owned()),
+        price: Some(PriceBody::new(DemoPlan::PRICE, DemoPlan::CURRENCY)),
+        stock: Some(plan.stock.into()),
+        hold_seconds: Some(plan.hold_duration().as_secs()),
+        waitlist: Some(Some(plan.access_mode.is_some())),
+        ..ProductBody::default()
+    };
     cluster
         .api_client()?
         .call(ApiRequest::put(format!("/v1/products/{}", DemoPlan::PRODUCT_ID), product))

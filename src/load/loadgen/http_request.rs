@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use super::buyer::{BuyerAttempt, TestCard};
 use super::workload::Workload;
+use api_model::request::PaymentDetailsBody;
 
 /// A serialized HTTP/1.1 request without its `Host` header.
 #[derive(Clone, Debug)]
@@ -161,9 +162,12 @@ impl RequestFactory {
     ) -> RawRequest {
         let headers =
             format!("idempotency-key: pay-{}-{try_number}\r\n{JSON_CONTENT_TYPE}", attempt.idempotency_key());
-        let payment_method = card.payment_method();
-        let body =
-            format!("{{\"payment_method\":\"{payment_method}\",\"return_url\":\"http://localhost/thanks\"}}");
+        let body = PaymentDetailsBody {
+            payment_method: Some(card.payment_method().to_owned()),
+            return_url: Some("http://localhost/thanks".to_owned()),
+            ..PaymentDetailsBody::default()
+        };
+        let body = serde_json::json!(body).to_string();
         self.build("POST", &format!("/v1/reservations/{reservation}/payment"), buyer, &headers, &body)
     }
 

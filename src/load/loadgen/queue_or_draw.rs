@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use api_model::request::DrawEntryBody;
 use api_model::{DrawEntryJson, EntryWord, QueuePlaceJson, WaitlistEntryJson};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
@@ -91,7 +92,8 @@ impl QueueOrDrawBuyer {
     pub(crate) async fn buy_via_draw(mut self, draw_done: impl Future<Output = ()>) -> Option<()> {
         let product = &self.generator.workload.product;
         let path = format!("/v1/groups/{product}/draw/entries");
-        let mut entry: DrawEntryJson = self.join(&path, &format!("{{\"product_id\":\"{product}\"}}")).await?;
+        let body = serde_json::json!(DrawEntryBody { product_id: product.to_string(), quantity: None });
+        let mut entry: DrawEntryJson = self.join(&path, &body.to_string()).await?;
         self.record_join(Some(entry.ticket));
 
         draw_done.await;

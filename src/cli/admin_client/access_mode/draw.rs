@@ -8,10 +8,11 @@ use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
+use api_model::request::{BeaconSignatureBody, ExclusionBody};
 use clap::Subcommand;
 use draw::{SignedRound, parse_hex};
 use encoding_rs::UTF_8;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{GroupArgs, display, entries};
 use crate::admin_client::{ApiRequest, Error, input_file};
@@ -73,7 +74,7 @@ pub enum Command {
         group: GroupArgs,
         /// The signature in hexadecimal, or the relay's whole JSON response.
         #[arg(required_unless_present = "file", value_parser = parse_signature_body)]
-        signature: Option<Value>,
+        signature: Option<BeaconSignatureBody>,
         /// Read the signature or the relay's response from a file; - is stdin.
         #[arg(long, value_name = "FILE", conflicts_with = "signature")]
         file: Option<PathBuf>,
@@ -99,14 +100,14 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
             group.connection.call_and_print(request, display::format_clusters).await
         }
         Command::Exclude { group, buyers, domains } => {
-            let mut body = json!({ "buyer_ids": buyers });
-            // Servers up to 0.5.0 refuse this field.
-            if !domains.is_empty() {
-                body["domains"] = json!(domains);
-            }
+            // Servers up to 0.5.0 refuse `domains`.
+            let body = ExclusionBody {
+                buyer_ids: Some(buyers.clone()),
+                domains: (!domains.is_empty()).then_some(domains),
+            };
 
             let before = group.current_draw().await;
-            group.call_and_print(ApiRequest::post(group.api_path("/draw/exclusions"), Some(body))).await?;
+            group.call_and_print(ApiRequest::post(group.api_path("/draw/exclusions"), body)).await?;
 
             let added = before
                 .zip(group.current_draw().await)
@@ -165,7 +166,7 @@ async fn download_proof(group_args: &GroupArgs, out_path: Option<PathBuf>) -> Re
     Ok(())
 }
 
-fn read_signature_file(path: &Path) -> Result<Value, Error> {
+fn read_signature_file(path: &Path) -> Result<BeaconSignatureBody, Error> {
     let usage_error = |reason: String| Error::Usage(format!("--file {}: {reason}", path.display()));
     let bytes = input_file::read_file_or_stdin(path, SIGNATURE_FILE_BYTES_MAX)
         .map_err(|error| usage_error(error.to_string()))?;
@@ -175,12 +176,16 @@ fn read_signature_file(path: &Path) -> Result<Value, Error> {
 
 /// Builds the request body from a hexadecimal signature or a relay's JSON response. For a relay's response,
 /// the body includes the round number, so that the cluster can report a wrong round.
-fn parse_signature_body(text: &str) -> Result<Value, String> {
+fn parse_signature_body(text: &str) -> Result<BeaconSignatureBody, String> {
     if text.trim_start().starts_with('{') {
         let SignedRound { round, signature } =
             SignedRound::from_json(text.as_bytes()).map_err(|error| error.to_string())?;
-        return Ok(json!({ "round": round, "signature": hex::encode(signature) }));
+        return Ok(BeaconSignatureBody {
+            round: Some(round),
+            signature: hex::encode(signature),
+            ..Default::default()
+        });
     }
     let signature = parse_hex::<48>(text).map_err(|error| error.to_string())?;
-    Ok(json!({ "signature": hex::encode(signature) }))
+    Ok(BeaconSignatureBody { signature: hex::encode(signature), ..Default::default() })
 }

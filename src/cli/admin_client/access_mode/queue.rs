@@ -2,13 +2,13 @@
 
 use std::num::NonZeroU32;
 
+use api_model::request::{AccessModeBody, Body, QueuePatchBody};
 use clap::Subcommand;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{GroupArgs, display, entries, queue_admit};
-use crate::admin_client::product::fields::object_without_empty_members;
 use crate::admin_client::url_path::encode_segment;
-use crate::admin_client::{ApiRequest, Error};
+use crate::admin_client::{ApiRequest, Error, Nullable};
 use crate::output;
 
 /// Subcommands of `flashsale queue`.
@@ -72,7 +72,7 @@ pub struct QueueLimitArgs {
     max_active: Option<u32>,
     /// The most buyers admitted per minute, or `off`. A new queue has no limit.
     #[arg(long, value_name = "N", value_parser = parse_admission_rate)]
-    admit_per_minute: Option<Value>,
+    admit_per_minute: Option<Nullable<u32>>,
     /// How long an admitted buyer has to reserve, such as 300 or 5m, up to 24h. A new queue uses 5m.
     #[arg(long, value_name = "DURATION", value_parser = catalog::time::parse_seconds)]
     admission_seconds: Option<u64>,
@@ -82,33 +82,42 @@ pub struct QueueLimitArgs {
 }
 
 impl QueueLimitArgs {
-    /// Builds a request body with only the settings that were given.
-    pub(super) fn into_request_body(self) -> Value {
-        let mut body = object_without_empty_members([
-            ("max_active", json!(self.max_active)),
-            ("admission_seconds", json!(self.admission_seconds)),
-            ("max_waiting", json!(self.max_waiting)),
-        ]);
-        if let Some(rate) = self.admit_per_minute {
-            body["admit_per_minute"] = rate;
+    pub(super) fn into_mode_body(self) -> AccessModeBody {
+        AccessModeBody {
+            max_active: self.max_active,
+            admit_per_minute: self.admit_per_minute.flatten(),
+            admission_seconds: self.admission_seconds,
+            max_waiting: self.max_waiting,
+            ..AccessModeBody::default()
         }
-        body
+    }
+
+    fn into_patch(self) -> QueuePatchBody {
+        QueuePatchBody {
+            max_active: self.max_active,
+            admit_per_minute: self.admit_per_minute,
+            admission_seconds: self.admission_seconds.map(Some),
+            max_waiting: self.max_waiting.map(Some),
+            ..QueuePatchBody::default()
+        }
     }
 }
 
-pub(in crate::admin_client) fn parse_admission_rate(text: &str) -> Result<Value, &'static str> {
+pub(in crate::admin_client) fn parse_admission_rate(text: &str) -> Result<Nullable<u32>, &'static str> {
     if text.eq_ignore_ascii_case("off") {
-        return Ok(Value::Null);
+        return Ok(None);
     }
     let message =
         "expected a whole number of at least 1, or off; use `queue pause` or `gate pause` to admit nobody";
-    text.parse::<NonZeroU32>().map(|rate| json!(rate)).map_err(|_| message)
+    text.parse::<NonZeroU32>().map(|rate| Some(rate.get())).map_err(|_| message)
 }
 
 pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> {
-    let patch_queue_settings = async |group: GroupArgs, body| {
+    let patch_queue_settings = async |group: GroupArgs, body: QueuePatchBody| {
         group.call_and_print(ApiRequest::patch(group.api_path("/access"), body)).await
     };
+    let pausing = |paused| QueuePatchBody { paused: Some(Some(paused)), ..QueuePatchBody::default() };
+
     match command {
         Command::Status(group) => {
             group
@@ -123,16 +132,17 @@ pub(in crate::admin_client) async fn run(command: Command) -> Result<(), Error> 
         Command::Export { group, file } => {
             file.run(group.api_path("/queue/entries/export"), &group.connection).await
         }
-        Command::Set { limits, group } => match limits.into_request_body() {
-            body if body == json!({}) => {
+        Command::Set { limits, group } => match limits.into_patch() {
+            body if body.to_json().is_empty() => {
                 Err(Error::Usage("nothing to change; pass a setting, such as --max-active".to_owned()))
             }
             body => patch_queue_settings(group, body).await,
         },
-        Command::Pause(group) => patch_queue_settings(group, json!({ "paused": true })).await,
-        Command::Resume(group) => patch_queue_settings(group, json!({ "paused": false })).await,
+        Command::Pause(group) => patch_queue_settings(group, pausing(true)).await,
+        Command::Resume(group) => patch_queue_settings(group, pausing(false)).await,
         Command::Message { group, text, clear: _ } => {
-            patch_queue_settings(group, json!({ "message": text })).await
+            patch_queue_settings(group, QueuePatchBody { message: Some(text), ..QueuePatchBody::default() })
+                .await
         }
         Command::Remove { group, buyer } => {
             let path = group.api_path(&format!("/queue/buyers/{}", encode_segment(&buyer)));

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use api_model::request::AdmissionBody;
 use catalog::buyers;
 use engine::limits::ADMIT_BUYERS_MAX;
 use jiff::tz::TimeZone;
@@ -64,8 +65,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let api = group.connection.api_client()?;
     let mut admitted_count = 0;
     for chunk in buyer_ids.chunks(ADMIT_BUYERS_MAX) {
-        let body = json!({ "buyer_ids": chunk, "expires_at": expires_at });
-        match api.call_with_backoff(ApiRequest::post(group.api_path("/queue/admissions"), Some(body))).await {
+        let body = AdmissionBody { buyer_ids: chunk.to_vec(), expires_at: expires_at.clone() };
+        match api.call_with_backoff(ApiRequest::post(group.api_path("/queue/admissions"), body)).await {
             Ok(_) => admitted_count += chunk.len(),
             Err(error) if admitted_count == 0 => return Err(error),
             Err(error) => {

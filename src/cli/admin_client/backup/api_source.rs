@@ -45,7 +45,7 @@ impl ApiSource<'_> {
 
 impl Source for ApiSource<'_> {
     fn take_cut(&self) -> Result<Vec<(u16, String)>, Error> {
-        let reply = Handle::current().block_on(self.api.call(ApiRequest::post("/v1/cluster/cuts", None)));
+        let reply = Handle::current().block_on(self.api.call(ApiRequest::post_empty("/v1/cluster/cuts")));
         match reply.and_then(|reply| reply.json::<ConsistentCut>()) {
             Ok(cut) => Ok(cut.shards.into_iter().map(|shard| (shard.id, shard.capture)).collect()),
             // A server release without this route does not support lanes, so it needs no cut.

@@ -2,13 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use api_model::request::{Body, ProductBody};
 use api_model::{AccessModeJson, ListPageJson, ProductJson};
 use catalog::product::{self, FieldChange};
 use engine::{ProductId, ProductStatus};
 use serde_json::{Map, Value, json};
 
 use super::display;
-use super::fields::{self, ProductFieldArgs};
+use super::fields::{self, ProductFieldArgs, SaleScheduleArgs};
 use crate::admin_client::{ApiClient, ApiRequest, ConnectionArgs, Error, product_path};
 use crate::output;
 
@@ -86,19 +87,14 @@ impl IfMatchArgs {
 }
 
 pub(super) async fn put(args: PutArgs) -> Result<(), Error> {
-    let mut body = build_body(&args.fields, args.file.as_deref())?;
+    let flags = ProductBody { stock: args.stock, lanes: args.lanes, ..args.fields.to_request_body()? };
+    let mut body = build_body(&flags, &args.fields.schedule, args.file.as_deref())?;
     let input = body.clone();
     // Remove the read-only fields that `product show --json` prints, because older servers reject them.
     if let Some(fields) = body.as_object_mut() {
         fields.retain(|name, _| !product::READ_ONLY_FIELDS.contains(&name.as_str()));
     }
 
-    if let Some(stock) = args.stock {
-        body["stock"] = stock.into();
-    }
-    if let Some(lanes) = args.lanes {
-        body["lanes"] = lanes.into();
-    }
     if args.paused || (input["status"] == "paused" && body.get("paused").is_none()) {
         body["paused"] = true.into();
     }
@@ -176,7 +172,7 @@ pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
                 .to_owned(),
         ));
     }
-    let body = build_body(&args.fields, args.file.as_deref())?;
+    let body = build_body(&args.fields.to_request_body()?, &args.fields.schedule, args.file.as_deref())?;
     if body == json!({}) {
         return Err(Error::Usage("nothing to update; pass a field, such as --price".to_owned()));
     }
@@ -184,10 +180,10 @@ pub(super) async fn update(args: UpdateArgs) -> Result<(), Error> {
     write_and_print(&args.connection, &args.id, args.precondition.add_if_match_header(request)).await
 }
 
-fn build_body(fields: &ProductFieldArgs, file: Option<&Path>) -> Result<Value, Error> {
-    let body_from_flags = fields.to_request_body()?;
-    let Some(path) = file else { return Ok(body_from_flags) };
-    if body_from_flags != json!({}) {
+/// A file is sent as it is, apart from its times, so that it can have the fields of a newer server.
+fn build_body(flags: &ProductBody, schedule: &SaleScheduleArgs, file: Option<&Path>) -> Result<Value, Error> {
+    let Some(path) = file else { return Ok(flags.to_json().into()) };
+    if !flags.to_json().is_empty() {
         return Err(Error::Usage(
             "--file cannot be used with field flags; put the fields in the file".to_owned(),
         ));
@@ -196,7 +192,7 @@ fn build_body(fields: &ProductFieldArgs, file: Option<&Path>) -> Result<Value, E
     let text = catalog::text::read(path).map_err(|error| invalid(error.to_string()))?;
     let mut body =
         serde_json::from_str::<Map<_, _>>(&text).map_err(|error| invalid(error.to_string()))?.into();
-    fields.schedule.apply_to_body(&mut body)?;
+    schedule.convert_times(&mut body)?;
     Ok(body)
 }
 

@@ -1,9 +1,11 @@
 //! The flags that set product fields, shared by `product put`, `update` and `schedule`.
 
+use api_model::Word;
+use api_model::request::{PriceBody, ProductBody, ScheduleBody};
 use clap::ValueEnum;
 use clap::builder::BoolishValueParser;
 use jiff::tz::TimeZone;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::admin_client::{Error, time_flags};
 pub(in crate::admin_client) use config::product_input::{now, parse_time};
@@ -113,36 +115,39 @@ pub struct SaleScheduleArgs {
 
 impl ProductFieldArgs {
     /// Builds a request body with only the fields that were given.
-    pub(super) fn to_request_body(&self) -> Result<Value, Error> {
-        let price = object_without_empty_members([
-            ("amount", json!(self.price)),
-            ("currency", json!(self.currency.as_deref().map(str::to_lowercase))),
-        ]);
-        let mut body = object_without_empty_members([
-            ("name", json!(self.name)),
-            ("price", price),
-            ("sku", json!(self.sku)),
-            ("description", json!(self.description)),
-            ("image_url", json!(self.image_url)),
-            ("metadata", self.metadata.iter().cloned().collect()),
-            ("max_per_buyer", json!(self.max_per_buyer)),
-            ("max_per_buyer_in_group", json!(self.max_per_buyer_in_group)),
-            ("hold_seconds", json!(self.hold_seconds)),
-            ("payment", json!(self.payment.as_deref().map(str::to_lowercase))),
-            ("buyer_can_edit", json!(self.buyer_can_edit)),
-            ("require_charges", json!(self.require_charges)),
-            ("waitlist", json!(self.waitlist)),
-            ("offer_seconds", json!(self.offer_seconds)),
-            ("article", json!(self.article)),
-            ("position", json!(self.position)),
-            ("requires_code", json!(self.requires_code)),
-        ]);
-        self.schedule.apply_to_body(&mut body)?;
+    pub(super) fn to_request_body(&self) -> Result<ProductBody, Error> {
+        let currency = self.currency.as_deref().map(str::to_lowercase);
+        let has_price = self.price.is_some() || currency.is_some();
+        let metadata = self.metadata.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
+        let ScheduleBody { opens_at, closes_at } = self.schedule.to_request_body()?;
 
-        for field in self.clear.iter().filter_map(ClearableField::to_possible_value) {
-            let flag = field.get_name();
-            // Indexing `body` mutably inserts a null for a missing key. The API clears a field that is null.
-            if !body[flag.replace('-', "_")].take().is_null() {
+        let mut body = ProductBody {
+            name: self.name.clone(),
+            price: has_price.then_some(PriceBody { amount: self.price, currency }),
+            sku: self.sku.clone().map(Some),
+            description: self.description.clone().map(Some),
+            image_url: self.image_url.clone().map(Some),
+            metadata: (!self.metadata.is_empty()).then(|| Some(metadata.collect())),
+            max_per_buyer: self.max_per_buyer,
+            max_per_buyer_in_group: self.max_per_buyer_in_group.map(Some),
+            hold_seconds: self.hold_seconds,
+            payment: self.payment.as_deref().map(|mode| Word::new(mode.to_lowercase())),
+            buyer_can_edit: self.buyer_can_edit.map(Some),
+            require_charges: self.require_charges.map(Some),
+            waitlist: self.waitlist.map(Some),
+            offer_seconds: self.offer_seconds.map(Some),
+            article: self.article.clone().map(Some),
+            position: self.position.map(Some),
+            requires_code: self.requires_code.map(Some),
+            opens_at,
+            closes_at,
+            ..ProductBody::default()
+        };
+
+        for field in &self.clear {
+            if field.clear_in(&mut body) {
+                let value = field.to_possible_value().expect("no field is skipped");
+                let flag = value.get_name();
                 return Err(Error::Usage(format!(
                     "--{flag} conflicts with --clear {flag}; pass one of them"
                 )));
@@ -152,33 +157,60 @@ impl ProductFieldArgs {
     }
 }
 
-impl SaleScheduleArgs {
-    /// Sets `opens_at` and `closes_at` in `body` to UTC times. A flag overrides a time that is already in
-    /// `body`.
-    pub(super) fn apply_to_body(&self, body: &mut Value) -> Result<(), Error> {
-        for (field, flag_value, unset_keyword) in
-            [("opens_at", &self.opens_at, "now"), ("closes_at", &self.closes_at, "never")]
-        {
-            let Some(text) = flag_value.as_deref().or(body[field].as_str()) else { continue };
-            time_flags::warn_if_surprising(field, text, self.timezone.as_ref());
-            body[field] = match parse_time(text, self.timezone.as_ref()) {
-                _ if text.eq_ignore_ascii_case(unset_keyword) => Value::Null,
-                Ok(time) => time.to_string().into(),
-                // Pass the text on unchanged if only jiff rejects it. The API accepts the last day of the
-                // year 9999, which is beyond jiff's range.
-                Err(_) if humantime::parse_rfc3339(text).is_ok() => text.into(),
-                Err(error) => return Err(Error::Usage(format!("{field}: {error}"))),
-            };
+impl ClearableField {
+    /// Sets the field to null, and returns whether it had a value.
+    fn clear_in(self, body: &mut ProductBody) -> bool {
+        fn clear<T>(field: &mut Option<Option<T>>) -> bool {
+            field.replace(None).flatten().is_some()
         }
-        Ok(())
+
+        match self {
+            ClearableField::Sku => clear(&mut body.sku),
+            ClearableField::Description => clear(&mut body.description),
+            ClearableField::ImageUrl => clear(&mut body.image_url),
+            ClearableField::Metadata => clear(&mut body.metadata),
+            ClearableField::Position => clear(&mut body.position),
+            ClearableField::MaxPerBuyerInGroup => clear(&mut body.max_per_buyer_in_group),
+            ClearableField::OpensAt => clear(&mut body.opens_at),
+            ClearableField::ClosesAt => clear(&mut body.closes_at),
+            ClearableField::OfferSeconds => clear(&mut body.offer_seconds),
+            ClearableField::Article => clear(&mut body.article),
+        }
     }
 }
 
-/// Builds an object from the members that are neither null nor an empty object.
-pub(in crate::admin_client) fn object_without_empty_members<const N: usize>(
-    members: [(&str, Value); N],
-) -> Value {
-    members.into_iter().filter(|(_, value)| !value.is_null() && *value != json!({})).collect()
+impl SaleScheduleArgs {
+    pub(super) fn to_request_body(&self) -> Result<ScheduleBody, Error> {
+        Ok(ScheduleBody {
+            opens_at: self.opens_at.as_deref().map(|text| self.to_utc("opens_at", text)).transpose()?,
+            closes_at: self.closes_at.as_deref().map(|text| self.to_utc("closes_at", text)).transpose()?,
+        })
+    }
+
+    /// Reads the times in a file's `body` like those of the flags.
+    pub(super) fn convert_times(&self, body: &mut Value) -> Result<(), Error> {
+        for field in ["opens_at", "closes_at"] {
+            if let Some(text) = body[field].as_str() {
+                body[field] = self.to_utc(field, text)?.into();
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `None` for the word that unsets `field`.
+    fn to_utc(&self, field: &str, text: &str) -> Result<Option<String>, Error> {
+        time_flags::warn_if_surprising(field, text, self.timezone.as_ref());
+
+        let unset_keyword = if field == "opens_at" { "now" } else { "never" };
+        match parse_time(text, self.timezone.as_ref()) {
+            _ if text.eq_ignore_ascii_case(unset_keyword) => Ok(None),
+            Ok(time) => Ok(Some(time.to_string())),
+            // Pass the text on unchanged if only jiff rejects it. The API accepts the last day of the
+            // year 9999, which is beyond jiff's range.
+            Err(_) if humantime::parse_rfc3339(text).is_ok() => Ok(Some(text.to_owned())),
+            Err(error) => Err(Error::Usage(format!("{field}: {error}"))),
+        }
+    }
 }
 
 fn parse_key_value(text: &str) -> Result<(String, String), &'static str> {

@@ -76,7 +76,7 @@ pub(super) async fn run(Args { group, yes, retry_failed, no_wait, connection }: 
     let (mut json, mut cancellation) = call(ApiRequest::get(&path)).await?;
     if yes {
         (json, cancellation) =
-            call(ApiRequest::post(&path, None).query("retry_failed", retry_failed.then_some("true"))).await?;
+            call(ApiRequest::post_empty(&path).query("retry_failed", retry_failed.then_some("true"))).await?;
     }
 
     let (listed, listed_json) = loop {

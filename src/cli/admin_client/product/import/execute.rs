@@ -144,7 +144,7 @@ async fn import_product(api: &ApiClient, planned: &PlannedProduct) -> Result<u64
 async fn adjust_stock(api: &ApiClient, planned: &PlannedProduct, body: &Value) -> Result<u64, Error> {
     let shortfall_of = |adjustment: &Value| adjustment["stock"]["shortfall"].as_u64().unwrap_or(0);
     let path = product_path(&planned.id, "/stock-adjustments");
-    let result = api.call_with_backoff(ApiRequest::post(&path, Some(body.clone()))).await;
+    let result = api.call_with_backoff(ApiRequest::post(&path, body.clone())).await;
     let result = result.map(|response| shortfall_of(&response.body));
     let is_committed = matches!(&result, Err(Error::Refused { code, .. }) if code == "stock_committed");
     if !is_committed || body.get("on_hand").is_none() {
@@ -153,7 +153,7 @@ async fn adjust_stock(api: &ApiClient, planned: &PlannedProduct, body: &Value) -
 
     let mut body = body.clone();
     body["allow_shortfall"] = true.into();
-    let response = match api.call_with_backoff(ApiRequest::post(&path, Some(body))).await {
+    let response = match api.call_with_backoff(ApiRequest::post(&path, body)).await {
         // The server or the product cannot have a shortfall, so the first refusal names the cause.
         Err(Error::Refused { status: 400 | 409 | 422, .. }) => return result,
         response => response?,
