@@ -30,7 +30,7 @@ pub fn plan_count(
 ) -> Result<ImportPlan, Error> {
     options.only_stock = true;
     options.stock_meaning.get_or_insert(StockMeaning::OnHand);
-    options.check()?;
+    options.check().map_err(Error::InvalidOption)?;
 
     let mut report = ImportReport::default();
     let sheet = sheet::read_sheet(bytes, &options, &mut report)?;
