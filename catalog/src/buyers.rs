@@ -5,8 +5,9 @@ use std::collections::{BTreeSet, HashSet};
 use engine::limits::ACCESS_ENTRIES_MAX;
 use engine::{BuyerId, access_code};
 
+use crate::options::FILE_BYTES_MAX;
 use crate::sheet::{self, HEADER_SEARCH_ROWS_MAX, delimited};
-use crate::{FILE_BYTES_MAX, column_layout, column_mapping, text};
+use crate::{column_layout, column_mapping, email, text};
 
 /// Headers that identify the column of buyer ids, even in a file with several columns. Headers are compared
 /// in lowercase, without spaces or punctuation.
@@ -148,7 +149,7 @@ pub fn parse_id(text: &str) -> Result<String, String> {
         Ok(_) => Ok(text.to_owned()),
         Err(expected) => {
             let prefix = if text.starts_with(BuyerId::EMAIL_PREFIX) { BuyerId::EMAIL_PREFIX } else { "" };
-            let address = crate::email::parse_address(&text[prefix.len()..]).filter(|_| !text.is_ascii());
+            let address = email::parse_address(&text[prefix.len()..]).filter(|_| !text.is_ascii());
             let id =
                 address.map(|address| format!("{prefix}{}", &*address)).filter(|id| BuyerId::new(id).is_ok());
             id.ok_or_else(|| format!("{:?} is not a buyer id, which has {expected}", text::abbreviate(text)))

@@ -4,8 +4,10 @@ use std::collections::HashSet;
 
 use serde::Serialize;
 
-use crate::ParseOptions;
+use crate::money;
+use crate::options::ParseOptions;
 use crate::row::Row;
+use crate::sheet::HEADER_CHARS_MAX;
 
 /// The conventions by which a file identifies products and links variants to their article.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -229,7 +231,7 @@ pub(crate) fn is_among(word: &str, list: &str) -> bool {
 /// Lowercases `header` and removes spaces, punctuation and accents.
 pub(crate) fn normalize_header(header: &str) -> String {
     // The search for the header row also passes cells of any length.
-    let start = header.chars().take(crate::sheet::HEADER_CHARS_MAX);
+    let start = header.chars().take(HEADER_CHARS_MAX);
     let normalizer = icu_normalizer::DecomposingNormalizerBorrowed::new_nfd();
     normalizer.normalize_iter(start).filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
@@ -248,9 +250,7 @@ pub(crate) fn split_suffix(header: &str) -> (&str, &str) {
         return (header, "");
     }
     let split_currency = || {
-        header
-            .rsplit_once([' ', '_'])
-            .filter(|(_, last)| crate::money::currency_for_code_or_symbol(last).is_some())
+        header.rsplit_once([' ', '_']).filter(|(_, last)| money::currency_for_code_or_symbol(last).is_some())
     };
     let split_language = || {
         header.split_once(':').filter(|(_, code)| code.chars().all(|c| c.is_ascii_alphabetic() || c == '_'))

@@ -3,18 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::column_layout::{
-    self as layout, COUNT_FIELDS, is_among, metadata_key, names_header, normalize_header, split_suffix,
+    self as layout, COUNT_FIELDS, ColumnLayout, is_among, metadata_key, names_header, normalize_header,
+    split_suffix,
 };
 use crate::earlier_reading::Reading;
 use crate::location_columns::Location;
 use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};
+use crate::options::ParseOptions;
 use crate::parent_rows::ParentRows;
 use crate::parsed_product::parse_bool;
 use crate::plain_sheet::OptionalColumns;
-use crate::report::Column;
+use crate::record::check_cell;
+use crate::report::{Column, Error, ImportReport};
 use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{ColumnLayout, Error, ImportReport, ParseOptions, money, price, text};
+use crate::{money, price, text};
 
 /// The column of each field in a sheet.
 #[derive(Default)]
@@ -407,7 +410,7 @@ impl<'a> ColumnMap<'a> {
     /// Returns a field's text, [without a text marker](without_text_marker).
     pub(crate) fn text(&self, row: &'a Row, field: &str) -> Option<&'a str> {
         let cell = self.cell(row, field)?;
-        if self.optional.contains(field) && crate::record::check_cell(field, cell).is_err() {
+        if self.optional.contains(field) && check_cell(field, cell).is_err() {
             return None;
         }
         let text = &*cell.text;

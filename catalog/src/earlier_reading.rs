@@ -5,8 +5,11 @@
 
 use std::collections::{HashMap, HashSet};
 
+use crate::Catalog;
+use crate::message::{self, Message};
+use crate::plan::ClusterState;
+use crate::report::{ImportAction, ImportPlan, ImportReport};
 use crate::row::Sheet;
-use crate::{Catalog, ClusterState, ImportAction, ImportPlan, ImportReport, Message, message};
 
 /// A plan names one invalid cell of a row. This covers a location's four columns, the parent and the position.
 const DROPPED_CELLS_MAX: usize = 6;

@@ -2,6 +2,8 @@
 
 use html5gum::{DefaultEmitter, Token, Tokenizer};
 
+use crate::text;
+
 /// Returns whether `text` has the paragraphs, lists or line breaks of HTML.
 pub(crate) fn has_blocks(text: &str) -> bool {
     ["</p>", "</div>", "</li>", "<br>", "<br/>", "<br />"].iter().any(|tag| text.contains(tag))
@@ -47,6 +49,6 @@ pub(crate) fn to_plain_text(html: &str) -> String {
         }
     }
 
-    let lines = text.lines().map(crate::text::to_single_line).filter(|line| !line.is_empty());
+    let lines = text.lines().map(text::to_single_line).filter(|line| !line.is_empty());
     lines.collect::<Vec<_>>().join("\n").replace("\n-\n", "\n- ")
 }

@@ -6,8 +6,9 @@ use crate::column_layout::{is_among, normalize_header};
 use crate::column_mapping::{ColumnMap, values};
 use crate::parsed_product::{ParsedProduct, parse_bool};
 use crate::record::ProductRecord;
+use crate::report::ImportReport;
 use crate::row::{Cell, Row, Sheet};
-use crate::{ImportReport, message, text};
+use crate::{message, text};
 
 /// Parts of the headers under which no means that a location does not sell.
 const SELLING_WORDS: &str = "sell forsale salable saleable online enabled active available fulfil publish visib status \

@@ -1,6 +1,6 @@
 //! Parses decimal numbers in the notations of different locales, without floating point.
 
-use crate::{Message, message};
+use crate::message::{self, Message};
 
 /// What is known about the decimal separator in a product file that is being imported.
 #[derive(Clone, Copy, Debug)]

@@ -4,11 +4,12 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::column_layout::{self as layout, is_among, normalize_header};
-use crate::column_mapping::{Candidate, ColumnMap};
+use crate::column_layout::{self as layout, ColumnLayout, is_among, normalize_header};
+use crate::column_mapping::{Candidate, ColumnMap, without_text_marker};
 use crate::record::ProductRecord;
+use crate::report::ImportReport;
 use crate::row::{Cell, Row, Sheet};
-use crate::{ColumnLayout, ImportReport, message, text};
+use crate::{message, text};
 
 const PARENT_HEADERS: &str = "parent parentsku parentid parentproduct parentproductid parentproductsku parentitem \
     parentcode postparent mastersku variantof itemgroupid vaterartikel vaterartikelnummer hauptartikel";
@@ -105,7 +106,7 @@ fn find_header<'a>(sheet: &'a Sheet, names: &str) -> Option<&'a Cell> {
 }
 
 fn text_under<'a>(row: &'a Row, header: &Cell) -> Option<&'a str> {
-    let text = crate::column_mapping::without_text_marker(&row.cell(header.column)?.text);
+    let text = without_text_marker(&row.cell(header.column)?.text);
     // pandas writes whole numbers as decimals in a column that has empty cells.
     let whole_number = text.strip_suffix(".0").filter(|digits| digits.parse::<u64>().is_ok());
     Some(whole_number.unwrap_or(text)).filter(|text| !text.is_empty())

@@ -10,16 +10,14 @@ use engine::limits;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use crate::column_layout::{is_among, normalize_header};
+use crate::column_layout::{ColumnLayout, is_among, normalize_header};
 use crate::group_checks::ArticleHint;
+use crate::message::{self, Message};
 use crate::price::{Discount, PriceText};
 use crate::record::ProductRecord;
 use crate::report::FieldError;
 use crate::row::CellKind;
-use crate::{
-    ColumnLayout, Message, column_mapping, html, message, money, number, product_id, stock, text, time,
-    variant_names,
-};
+use crate::{column_mapping, html, money, number, product_id, stock, text, time, variant_names};
 
 /// One product as parsed from a file.
 #[derive(Clone, Debug)]

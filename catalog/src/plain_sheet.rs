@@ -7,15 +7,19 @@
 use std::collections::BTreeMap;
 
 use crate::column_layout::{
-    self as layout, BASIC_STOCK_HEADERS, is_among, is_basic_header, normalize_header, split_suffix,
+    self as layout, BASIC_STOCK_HEADERS, ColumnLayout, is_among, is_basic_header, normalize_header,
+    split_suffix,
 };
-use crate::column_mapping::{ColumnMap, Problem, has_effect, values};
+use crate::column_mapping::{ColumnMap, Problem, has_effect, values, without_text_marker};
 use crate::earlier_reading::Reading;
+use crate::message::{self, Message};
 use crate::number::DecimalSeparator;
+use crate::options::ParseOptions;
 use crate::parsed_product::parse_bool;
+use crate::record::SHORT_CELL_BYTES_MAX;
 use crate::report::FieldError;
 use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{ColumnLayout, Message, ParseOptions, message, stock, text};
+use crate::{stock, text};
 
 /// Fields without which a row can be imported.
 const OPTIONAL_FIELDS: &str = "committed unavailable on_hand_new in_stock location description image_url published \
@@ -262,7 +266,7 @@ impl<'a> ColumnMap<'a> {
 
 fn read_count(cell: &Cell, separator: DecimalSeparator) -> Option<u64> {
     let separator = if cell.kind == CellKind::Number { DecimalSeparator::Fixed('.') } else { separator };
-    let text = crate::column_mapping::without_text_marker(&cell.text);
-    let is_short = (1..=crate::record::SHORT_CELL_BYTES_MAX).contains(&text.len());
+    let text = without_text_marker(&cell.text);
+    let is_short = (1..=SHORT_CELL_BYTES_MAX).contains(&text.len());
     is_short.then(|| stock::parse_count(text, separator).ok()).flatten()
 }

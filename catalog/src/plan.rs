@@ -9,15 +9,13 @@ use engine::{ProductStatus, ShardId, limits};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use crate::message::{self, Message};
+use crate::options::ParseOptions;
 use crate::parsed_product::{self, ParsedProduct};
 use crate::plain_sheet::OptionalColumns;
-use crate::product;
 use crate::product_index::{ProductIndex, RowKey};
-use crate::report::FieldError;
-use crate::{
-    Catalog, ImportAction, ImportPlan, ImportReport, Message, ParseOptions, PlannedProduct, earlier_reading,
-    group_checks, message, money, page_layout, product_id, recount,
-};
+use crate::report::{FieldError, ImportAction, ImportPlan, ImportReport, PlannedProduct};
+use crate::{Catalog, earlier_reading, group_checks, money, page_layout, product, product_id, recount};
 
 /// The state that an import is planned against.
 #[derive(Clone, Copy, Debug)]

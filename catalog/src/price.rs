@@ -5,12 +5,13 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::column_layout::{is_among, normalize_header};
+use crate::column_layout::{ColumnLayout, is_among, normalize_header};
+use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};
 use crate::parsed_product::parse_bool;
 use crate::record::ProductRecord;
 use crate::report::FieldError;
-use crate::{ColumnLayout, Message, message, money, text, time};
+use crate::{money, text, time};
 
 /// A price not yet converted to minor units, because its currency may come from the existing product.
 #[derive(Clone, Debug)]

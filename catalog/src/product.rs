@@ -6,7 +6,7 @@ use api_model::PriceJson;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::money;
+use crate::{money, text};
 
 pub fn format_price(price: &PriceJson) -> String {
     money::format_with_currency(price.amount, &price.currency)
@@ -26,7 +26,7 @@ impl fmt::Display for FieldChange {
         let format_value = |value: &Value| match PriceJson::deserialize(value) {
             Ok(price) => format_price(&price),
             Err(_) if value.is_null() => "(none)".to_owned(),
-            Err(_) => crate::text::abbreviate(&value.to_string()),
+            Err(_) => text::abbreviate(&value.to_string()),
         };
         write!(f, "{}: {} -> {}", self.field, format_value(&self.from), format_value(&self.to))
     }

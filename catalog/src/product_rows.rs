@@ -3,16 +3,14 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use crate::column_layout::names_header;
+use crate::column_layout::{ColumnLayout, names_header};
 use crate::column_mapping::ColumnMap;
+use crate::options::{ParseOptions, SizeLimits};
 use crate::parsed_product::{self, ParsedProduct};
 use crate::record::ProductRecord;
-use crate::report::FieldError;
+use crate::report::{Error, FieldError, ImportReport, RowError};
 use crate::row::{Row, Sheet};
-use crate::{
-    ColumnLayout, Error, ImportReport, ParseOptions, RowError, SizeLimits, location_rows, message,
-    parent_rows, product_id, text, variant_names,
-};
+use crate::{location_rows, message, parent_rows, product_id, text, variant_names};
 
 /// What a row's layout makes of its keys.
 pub(crate) struct Identity<'a> {

@@ -3,13 +3,15 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::column_layout::{COUNT_FIELDS, split_suffix};
+use crate::column_layout::{COUNT_FIELDS, ColumnLayout, split_suffix};
 use crate::column_mapping::{ColumnMap, FORMULA_ERRORS, has_effect};
+use crate::message::Message;
 use crate::number::DecimalSeparator;
+use crate::options::ParseOptions;
 use crate::plain_sheet::SALE_FIELDS;
 use crate::report::FieldError;
 use crate::row::{Cell, CellKind, Row};
-use crate::{ColumnLayout, Message, ParseOptions, text, time};
+use crate::{text, time};
 
 /// The longest cell that is parsed as a name, an id, a number or a time. Valid ones are far shorter.
 pub(crate) const SHORT_CELL_BYTES_MAX: usize = 8 << 10;

@@ -4,10 +4,11 @@ use api_model::{ProductJson, StockJson};
 use engine::limits;
 use serde_json::{Value, json};
 
+use crate::message::{self, Message};
+use crate::options::ParseOptions;
 use crate::parsed_product::{ParsedProduct, check_range};
 use crate::product::FieldChange;
 use crate::report::FieldError;
-use crate::{Message, ParseOptions, message};
 
 const REASON: &str = "catalog import";
 const SHORTFALL: &str = "fewer units exist than are held or sold, so none stay on sale and the rest is a shortfall; \

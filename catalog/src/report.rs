@@ -6,10 +6,13 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::column_layout::{ColumnLayout, plain_field};
+use crate::message::{self, Message};
+use crate::options::SizeLimits;
 use crate::plain_sheet::OptionalColumns;
 use crate::product::FieldChange;
 use crate::row::{Cell, Row};
-use crate::{ColumnLayout, Message, SizeLimits, message};
+use crate::sheet::HEADER_CHARS_MAX;
 
 /// The most columns that a report lists.
 const LISTED_COLUMNS_MAX: usize = 500;
@@ -48,7 +51,7 @@ impl Error {
     /// Creates the error for a file whose headers are unknown. `likely_header` is the row that most resembles them.
     pub(crate) fn no_header(likely_header: &Row) -> Error {
         let cause = "no header row found; expected a shop's product export, or the columns sku, name, price and stock";
-        let field = |cell: &Cell| crate::column_layout::plain_field(&cell.text).map(str::to_owned);
+        let field = |cell: &Cell| plain_field(&cell.text).map(str::to_owned);
         Error::Columns(message::NAME_COLUMNS.after(cause), Column::list(likely_header, field, |_| false))
     }
 }
@@ -69,7 +72,7 @@ impl Column {
         field: impl Fn(&Cell) -> Option<String>,
         is_undecided: impl Fn(&Cell) -> bool,
     ) -> Vec<Column> {
-        let cells = header.cells.iter().filter(|cell| cell.text.len() <= crate::sheet::HEADER_CHARS_MAX);
+        let cells = header.cells.iter().filter(|cell| cell.text.len() <= HEADER_CHARS_MAX);
         let column = |cell: &Cell| Column {
             header: cell.text.to_string(),
             field: field(cell),

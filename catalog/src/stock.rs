@@ -4,12 +4,14 @@ use engine::limits;
 
 use crate::column_layout::{is_among, normalize_header};
 use crate::column_mapping::without_text_marker;
-use crate::number::DecimalSeparator;
+use crate::message::{self, Message};
+use crate::number::{self, DecimalSeparator};
+use crate::options::ParseOptions;
 use crate::parsed_product::{check_range, parse_bool};
 use crate::record::{ProductRecord, check_cell};
 use crate::report::FieldError;
 use crate::row::CellKind;
-use crate::{Message, ParseOptions, message, number, text};
+use crate::text;
 
 const OUT_OF_STOCK: &str = "outofstock soldout discontinued unavailable notavailable";
 const NEGATIVE: &str = "a negative count is read as 0, so it leaves no units on sale";

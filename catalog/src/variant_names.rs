@@ -2,11 +2,12 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::column_layout::{is_among, metadata_key, normalize_header};
+use crate::column_layout::{self, is_among, metadata_key, normalize_header};
+use crate::options::ParseOptions;
 use crate::parsed_product::{ParsedProduct, validate_as};
 use crate::record::ProductRecord;
 use crate::row::{Cell, Sheet};
-use crate::{ParseOptions, column_layout, text};
+use crate::text;
 
 /// The headers, without their numbers, of columns that describe a variant.
 const OPTION_HEADERS: &str = "size color colour material style length variant variantname varianttitle variation \

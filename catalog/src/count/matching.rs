@@ -6,12 +6,13 @@ use api_model::ProductJson;
 use engine::ProductStatus;
 
 use super::{is_in_scope, reject};
+use crate::options::ParseOptions;
 use crate::parsed_product::{full_name, parse_sku};
 use crate::product_index::{ProductIndex, RowKey};
 use crate::product_rows::{self, Identity};
 use crate::record::ProductRecord;
-use crate::report::FieldError;
-use crate::{ImportReport, ParseOptions, message, product_id, text};
+use crate::report::{FieldError, ImportReport};
+use crate::{message, product_id, text};
 
 const UNIDENTIFIED: &str = "skipped, because the row is malformed or has no valid SKU; correct it if it belongs to a product of the sale";
 

@@ -7,9 +7,9 @@ use api_model::ProductJson;
 use super::reject;
 use crate::record::ProductRecord;
 use crate::recount::Count;
-use crate::report::FieldError;
+use crate::report::{FieldError, ImportReport, RowError};
 use crate::row::Row;
-use crate::{ImportReport, RowError, stock};
+use crate::stock;
 
 const REPEATED: &str =
     "repeats the count of an earlier row, so it is not added; if the rows are lots, add them up in one";

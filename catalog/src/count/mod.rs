@@ -13,13 +13,13 @@ use engine::ProductStatus;
 
 use crate::column_mapping::ColumnMap;
 use crate::earlier_reading::Reading;
+use crate::options::{ParseOptions, StockMeaning};
 use crate::product_id::group_of;
 use crate::record::ProductRecord;
-use crate::report::FieldError;
-use crate::{
-    CountCoverage, Error, ImportAction, ImportPlan, ImportReport, ParseOptions, PlannedProduct, StockMeaning,
-    location_rows, message, product_rows, recount, sheet,
+use crate::report::{
+    CountCoverage, Error, FieldError, ImportAction, ImportPlan, ImportReport, PlannedProduct,
 };
+use crate::{location_rows, message, product_rows, recount, sheet};
 
 /// Computes the stock adjustments that give `products` the counts in a file. The plan's invalid rows all belong to
 /// existing products. The options for new products and for prices have no effect.

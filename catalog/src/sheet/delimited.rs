@@ -1,8 +1,10 @@
 //! Reads CSV separated by commas, semicolons, tabs or pipes.
 
 use super::{HEADER_SEARCH_ROWS_MAX, SheetBuilder, widest};
+use crate::column_layout::detect_layout;
+use crate::options::ParseOptions;
+use crate::report::Error;
 use crate::row::{CellKind, Row, Sheet};
-use crate::{Error, ParseOptions};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// A parsed row takes memory for each cell, even an empty one. Spreadsheets have far fewer columns, but a wrong
@@ -93,7 +95,7 @@ fn parse_with_separator(
         if builder.rows.len() > cell_counts_by_row.len() {
             cell_counts_by_row.insert(row_number, record.len());
             if cell_counts_by_row.len() == HEADER_SEARCH_ROWS_MAX
-                && builder.rows.iter().all(|row| crate::column_layout::detect_layout(row, options).is_none())
+                && builder.rows.iter().all(|row| detect_layout(row, options).is_none())
             {
                 break;
             }

@@ -9,8 +9,10 @@ use std::borrow::Cow;
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
+use crate::options::{ParseOptions, SizeLimits};
+use crate::report::{Error, ImportReport};
 use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{Error, ImportReport, ParseOptions, SizeLimits, column_layout, message, text};
+use crate::{column_layout, message, text};
 
 /// Excel's column limit.
 const COLUMNS_MAX: usize = 16_384;

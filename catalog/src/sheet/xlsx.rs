@@ -7,8 +7,10 @@ use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
 use super::SheetBuilder;
 use crate::column_layout::is_basic_header_row;
+use crate::options::{ParseOptions, SizeLimits};
+use crate::report::{Error, ImportReport};
 use crate::row::{CellKind, Row, Sheet};
-use crate::{Error, ImportReport, ParseOptions, SizeLimits, message, text};
+use crate::{message, text};
 
 /// How many worksheets are searched for products. The size limit does not bound this work, because many
 /// worksheets can refer to the same entry of the archive.
