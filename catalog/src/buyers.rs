@@ -6,8 +6,9 @@ use engine::limits::ACCESS_ENTRIES_MAX;
 use engine::{BuyerId, access_code};
 
 use crate::options::FILE_BYTES_MAX;
+use crate::row::{FORMULA_ERRORS, is_rounded_number, without_text_marker};
 use crate::sheet::{self, HEADER_SEARCH_ROWS_MAX, delimited};
-use crate::{column_layout, column_mapping, email, text};
+use crate::{column_layout, email, text};
 
 /// Headers that identify the column of buyer ids, even in a file with several columns. Headers are compared
 /// in lowercase, without spaces or punctuation.
@@ -186,12 +187,12 @@ pub fn without_duplicates(mut ids: Vec<String>) -> Vec<String> {
 }
 
 fn parse_cell(text: &str, ListKind { noun, parse, .. }: &ListKind) -> Result<String, String> {
-    if column_mapping::FORMULA_ERRORS.contains(&text) || column_mapping::is_rounded_number(text) {
+    if FORMULA_ERRORS.contains(&text) || is_rounded_number(text) {
         return Err(format!(
             "a spreadsheet has replaced the {noun} with {text}; format the column as text and enter it again"
         ));
     }
-    parse(column_mapping::without_text_marker(text))
+    parse(without_text_marker(text))
 }
 
 fn several_values_message(ListKind { noun, column, .. }: &ListKind) -> String {

@@ -14,9 +14,8 @@ use crate::options::ParseOptions;
 use crate::parent_rows::ParentRows;
 use crate::parsed_product::parse_bool;
 use crate::plain_sheet::OptionalColumns;
-use crate::record::check_cell;
 use crate::report::{Column, Error, ImportReport};
-use crate::row::{Cell, CellKind, Row, Sheet};
+use crate::row::{Cell, CellKind, Row, Sheet, check_cell, values, without_text_marker};
 use crate::{money, price, text};
 
 /// The column of each field in a sheet.
@@ -438,25 +437,7 @@ fn may_affect_count(header: &Cell, layout: ColumnLayout) -> bool {
     aliases.any(|(_, aliases)| names.iter().any(|name| is_among(name, aliases)))
 }
 
-pub(crate) fn values<'a>(sheet: &'a Sheet, header: &'a Cell) -> impl Iterator<Item = &'a str> {
-    sheet.rows.iter().filter_map(|row| Some(&*row.cell(header.column)?.text)).filter(|text| !text.is_empty())
-}
-
 /// Returns whether a cell says more than no or zero.
 pub(crate) fn has_effect(text: &str) -> bool {
     parse_bool(text) != Ok(false) && !text.chars().all(|c| "0.,%- ".contains(c))
-}
-
-/// The texts that spreadsheets show for a failed formula. CSV has no cell types, so only the text reveals the
-/// failure.
-pub(crate) const FORMULA_ERRORS: [&str; 5] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!"];
-
-/// Removes the leading `'` or the `="..."` that stops spreadsheets from reformatting a cell.
-pub(crate) fn without_text_marker(text: &str) -> &str {
-    text.strip_prefix('\'').or_else(|| text.strip_prefix("=\"")?.strip_suffix('"')).unwrap_or(text)
-}
-
-/// Returns whether a spreadsheet has written a long number in scientific notation, losing digits.
-pub(crate) fn is_rounded_number(text: &str) -> bool {
-    text.contains("E+") && text.replace(',', ".").parse::<f64>().is_ok()
 }

@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 
 use crate::column_layout::{is_among, normalize_header};
-use crate::column_mapping::{ColumnMap, values};
+use crate::column_mapping::ColumnMap;
 use crate::parsed_product::{ParsedProduct, parse_bool};
 use crate::record::ProductRecord;
 use crate::report::ImportReport;
-use crate::row::{Cell, Row, Sheet};
+use crate::row::{Cell, Row, Sheet, values};
 use crate::{message, text};
 
 /// Parts of the headers under which no means that a location does not sell.

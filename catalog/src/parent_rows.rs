@@ -5,10 +5,10 @@
 use std::collections::{HashMap, HashSet};
 
 use crate::column_layout::{self as layout, ColumnLayout, is_among, normalize_header};
-use crate::column_mapping::{Candidate, ColumnMap, without_text_marker};
+use crate::column_mapping::{Candidate, ColumnMap};
 use crate::record::ProductRecord;
 use crate::report::ImportReport;
-use crate::row::{Cell, Row, Sheet};
+use crate::row::{Cell, Row, Sheet, without_text_marker};
 use crate::{message, text};
 
 const PARENT_HEADERS: &str = "parent parentsku parentid parentproduct parentproductid parentproductsku parentitem \

@@ -16,8 +16,8 @@ use crate::message::{self, Message};
 use crate::price::{Discount, PriceText};
 use crate::record::ProductRecord;
 use crate::report::FieldError;
-use crate::row::CellKind;
-use crate::{column_mapping, html, money, number, product_id, stock, text, time, variant_names};
+use crate::row::{CellKind, is_rounded_number};
+use crate::{html, money, number, product_id, stock, text, time, variant_names};
 
 /// One product as parsed from a file.
 #[derive(Clone, Debug)]
@@ -279,7 +279,7 @@ pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
 }
 
 pub(crate) fn parse_sku(text: &str) -> Result<String, String> {
-    if column_mapping::is_rounded_number(text) {
+    if is_rounded_number(text) {
         return Err(format!(
             "{text:?} is a number that a spreadsheet has rounded; format the column as text and enter the SKU again"
         ));

@@ -10,15 +10,14 @@ use crate::column_layout::{
     self as layout, BASIC_STOCK_HEADERS, ColumnLayout, is_among, is_basic_header, normalize_header,
     split_suffix,
 };
-use crate::column_mapping::{ColumnMap, Problem, has_effect, values, without_text_marker};
+use crate::column_mapping::{ColumnMap, Problem, has_effect};
 use crate::earlier_reading::Reading;
 use crate::message::{self, Message};
 use crate::number::DecimalSeparator;
 use crate::options::ParseOptions;
 use crate::parsed_product::parse_bool;
-use crate::record::SHORT_CELL_BYTES_MAX;
 use crate::report::FieldError;
-use crate::row::{Cell, CellKind, Row, Sheet};
+use crate::row::{Cell, CellKind, Row, SHORT_CELL_BYTES_MAX, Sheet, values, without_text_marker};
 use crate::{stock, text};
 
 /// Fields without which a row can be imported.

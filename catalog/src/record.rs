@@ -4,17 +4,14 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::column_layout::{COUNT_FIELDS, ColumnLayout, split_suffix};
-use crate::column_mapping::{ColumnMap, FORMULA_ERRORS, has_effect};
+use crate::column_mapping::{ColumnMap, has_effect};
 use crate::message::Message;
 use crate::number::DecimalSeparator;
 use crate::options::ParseOptions;
 use crate::plain_sheet::SALE_FIELDS;
 use crate::report::FieldError;
-use crate::row::{Cell, CellKind, Row};
-use crate::{text, time};
-
-/// The longest cell that is parsed as a name, an id, a number or a time. Valid ones are far shorter.
-pub(crate) const SHORT_CELL_BYTES_MAX: usize = 8 << 10;
+use crate::row::{Cell, CellKind, Row, check_cell};
+use crate::time;
 
 /// Fields that a product variant inherits from its parent product's row if the variant's own cell is empty.
 const INHERITED_FIELDS: [&str; 18] = [
@@ -163,24 +160,4 @@ impl<'a> ProductRecord<'a> {
             Ok(T::default())
         })
     }
-}
-
-pub(crate) fn check_cell(field: &str, cell: &Cell) -> Result<(), Message> {
-    let bytes_max = match field {
-        // Shops embed whole images or lists in these, and the import keeps only a part.
-        "description" | "summary" | "image_url" | "variant_image" | "variants" => usize::MAX,
-        // A JSON escape takes up to six bytes for one.
-        "metadata" => 8 * engine::limits::METADATA_BYTES_MAX,
-        _ => SHORT_CELL_BYTES_MAX,
-    };
-    if cell.text.len() > bytes_max {
-        return Err(format!("is too long ({} bytes); shorten it", cell.text.len()).into());
-    }
-    if cell.kind == CellKind::Error || FORMULA_ERRORS.contains(&&*cell.text) {
-        let text = text::abbreviate(&cell.text);
-        return Err(
-            format!("the formula has no result ({text}); fix or recalculate it and save the file").into()
-        );
-    }
-    Ok(())
 }

@@ -3,14 +3,13 @@
 use engine::limits;
 
 use crate::column_layout::{is_among, normalize_header};
-use crate::column_mapping::without_text_marker;
 use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};
 use crate::options::ParseOptions;
 use crate::parsed_product::{check_range, parse_bool};
-use crate::record::{ProductRecord, check_cell};
+use crate::record::ProductRecord;
 use crate::report::FieldError;
-use crate::row::CellKind;
+use crate::row::{CellKind, check_cell, without_text_marker};
 use crate::text;
 
 const OUT_OF_STOCK: &str = "outofstock soldout discontinued unavailable notavailable";
