@@ -5,10 +5,11 @@ use std::collections::{BTreeSet, HashSet};
 use engine::limits::ACCESS_ENTRIES_MAX;
 use engine::{BuyerId, access_code};
 
+use crate::header::normalize_header;
 use crate::options::FILE_BYTES_MAX;
 use crate::row::{FORMULA_ERRORS, is_rounded_number, without_text_marker};
 use crate::sheet::{self, HEADER_SEARCH_ROWS_MAX, delimited};
-use crate::{column_layout, email, text};
+use crate::{email, text};
 
 /// Headers that identify the column of buyer ids, even in a file with several columns. Headers are compared
 /// in lowercase, without spaces or punctuation.
@@ -241,9 +242,9 @@ pub(crate) struct Header {
 impl Header {
     fn find(row: Row, kind: &ListKind, column_name: Option<&str>) -> Option<Header> {
         let is_id_header = |cell: &String| {
-            let name = column_layout::normalize_header(cell);
+            let name = normalize_header(cell);
             match column_name {
-                Some(wanted) => !name.is_empty() && name == column_layout::normalize_header(wanted),
+                Some(wanted) => !name.is_empty() && name == normalize_header(wanted),
                 None => {
                     kind.headers.contains(&&*name)
                         || (row.only_cell().is_some() && kind.single_column_headers.contains(&&*name))

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::buyers::{self, Error, Header, Row};
-use crate::column_layout::{is_among, normalize_header};
+use crate::header::{is_among, normalize_header};
 use crate::text;
 
 // As in web/src/console/products/code-list.ts. A word stands before those with which it starts.

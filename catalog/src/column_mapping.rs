@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::column_layout::{
-    self as layout, COUNT_FIELDS, ColumnLayout, is_among, metadata_key, names_header, normalize_header,
-    split_suffix,
-};
+use crate::column_layout::{self as layout, COUNT_FIELDS, ColumnLayout};
 use crate::earlier_reading::Reading;
+use crate::header::{is_among, metadata_key, names_header, normalize_header, split_suffix};
 use crate::location_columns::Location;
 use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use api_model::{PAGE_PRODUCTS_MAX, ProductJson};
 use engine::ProductStatus;
 
-use crate::column_layout::is_among;
+use crate::header::is_among;
 use crate::message;
 use crate::product_id::group_of;
 use crate::record::ProductRecord;

@@ -20,6 +20,7 @@ mod count;
 mod earlier_reading;
 pub mod email;
 mod group_checks;
+mod header;
 mod html;
 pub mod image;
 mod location_columns;

@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::column_layout::{self as layout, is_among, names_header, normalize_header, split_suffix};
 use crate::column_mapping::{Candidate, ColumnMap, Problem};
 use crate::earlier_reading::Reading;
+use crate::header::{is_among, names_header, normalize_header, split_suffix};
 use crate::options::ParseOptions;
 use crate::parsed_product::parse_bool;
 use crate::report::FieldError;
 use crate::row::{Cell, Row, Sheet, values};
-use crate::{message, text};
+use crate::{column_layout as layout, message, text};
 
 /// The start of a header, its field, and whether the rest must be a location. `Stock value` names none.
 const PREFIXES: [(&str, &str, bool); 14] = [

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
-use crate::column_layout::{is_among, normalize_header};
 use crate::column_mapping::ColumnMap;
+use crate::header::{is_among, normalize_header};
 use crate::parsed_product::{ParsedProduct, parse_bool};
 use crate::record::ProductRecord;
 use crate::report::ImportReport;

@@ -4,8 +4,9 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::column_layout::{self as layout, ColumnLayout, is_among, normalize_header};
+use crate::column_layout::{self as layout, ColumnLayout};
 use crate::column_mapping::{Candidate, ColumnMap};
+use crate::header::{is_among, normalize_header};
 use crate::record::ProductRecord;
 use crate::report::ImportReport;
 use crate::row::{Cell, Row, Sheet, without_text_marker};

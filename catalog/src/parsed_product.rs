@@ -10,8 +10,9 @@ use engine::limits;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use crate::column_layout::{ColumnLayout, is_among, normalize_header};
+use crate::column_layout::ColumnLayout;
 use crate::group_checks::ArticleHint;
+use crate::header::{is_among, normalize_header};
 use crate::message::{self, Message};
 use crate::price::{Discount, PriceText};
 use crate::record::ProductRecord;

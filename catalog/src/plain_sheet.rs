@@ -6,12 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::column_layout::{
-    self as layout, BASIC_STOCK_HEADERS, ColumnLayout, is_among, is_basic_header, normalize_header,
-    split_suffix,
-};
+use crate::column_layout::{self as layout, BASIC_STOCK_HEADERS, ColumnLayout, is_basic_header};
 use crate::column_mapping::{ColumnMap, Problem, has_effect};
 use crate::earlier_reading::Reading;
+use crate::header::{is_among, normalize_header, split_suffix};
 use crate::message::{self, Message};
 use crate::number::DecimalSeparator;
 use crate::options::ParseOptions;

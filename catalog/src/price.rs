@@ -5,7 +5,8 @@ use jiff::civil::Date;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
-use crate::column_layout::{ColumnLayout, is_among, normalize_header};
+use crate::column_layout::ColumnLayout;
+use crate::header::{is_among, normalize_header};
 use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};
 use crate::parsed_product::parse_bool;

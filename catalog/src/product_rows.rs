@@ -3,8 +3,9 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use crate::column_layout::{ColumnLayout, names_header};
+use crate::column_layout::ColumnLayout;
 use crate::column_mapping::ColumnMap;
+use crate::header::names_header;
 use crate::options::{ParseOptions, SizeLimits};
 use crate::parsed_product::{self, ParsedProduct};
 use crate::record::ProductRecord;

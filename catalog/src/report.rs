@@ -7,12 +7,12 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::column_layout::{ColumnLayout, plain_field};
+use crate::header::HEADER_CHARS_MAX;
 use crate::message::{self, Message};
 use crate::options::SizeLimits;
 use crate::plain_sheet::OptionalColumns;
 use crate::product::FieldChange;
 use crate::row::{Cell, Row};
-use crate::sheet::HEADER_CHARS_MAX;
 
 /// The most columns that a report lists.
 const LISTED_COLUMNS_MAX: usize = 500;

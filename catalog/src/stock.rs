@@ -2,7 +2,7 @@
 
 use engine::limits;
 
-use crate::column_layout::{is_among, normalize_header};
+use crate::header::{is_among, normalize_header};
 use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};
 use crate::options::ParseOptions;

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::column_layout::{self, is_among, metadata_key, normalize_header};
+use crate::header::{is_among, metadata_key, names_header, normalize_header};
 use crate::options::ParseOptions;
 use crate::parsed_product::{ParsedProduct, validate_as};
 use crate::record::ProductRecord;
@@ -67,7 +67,7 @@ pub(crate) fn make_distinct(
 fn describes_variants(header: &str, options: &ParseOptions) -> bool {
     let name = normalize_header(metadata_key(header).unwrap_or(header));
     is_among(&name.replace(|c: char| c.is_ascii_digit(), ""), OPTION_HEADERS)
-        && !options.ignored_columns.iter().any(|name| column_layout::names_header(name, header))
+        && !options.ignored_columns.iter().any(|name| names_header(name, header))
 }
 
 /// Returns each variant's values in the columns in which the variants differ.

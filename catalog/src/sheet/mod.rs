@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
+use crate::header::HEADER_CHARS_MAX;
 use crate::options::{ParseOptions, SizeLimits};
 use crate::report::{Error, ImportReport};
 use crate::row::{Cell, CellKind, Row, Sheet};
@@ -16,8 +17,6 @@ use crate::{column_layout, message, text};
 
 /// Excel's column limit.
 const COLUMNS_MAX: usize = 16_384;
-/// A header is read again for every row, so its length multiplies the cost of a file.
-pub(crate) const HEADER_CHARS_MAX: usize = 1_000;
 /// How many non-blank rows are searched for the header.
 pub(crate) const HEADER_SEARCH_ROWS_MAX: usize = 100;
 
