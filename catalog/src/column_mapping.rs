@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::column_layout::{self as layout, COUNT_FIELDS, ColumnLayout};
 use crate::earlier_reading::Reading;
+use crate::field::{has_effect, is_sale_date, parse_bool};
 use crate::header::{is_among, metadata_key, names_header, normalize_header, split_suffix};
 use crate::location_columns::Location;
 use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};
 use crate::options::ParseOptions;
 use crate::parent_rows::ParentRows;
-use crate::parsed_product::parse_bool;
 use crate::plain_sheet::OptionalColumns;
 use crate::report::{Column, Error, ImportReport};
 use crate::row::{Cell, CellKind, Row, Sheet, check_cell, values, without_text_marker};
-use crate::{money, price, text};
+use crate::{money, text};
 
 /// The column of each field in a sheet.
 #[derive(Default)]
@@ -94,7 +94,7 @@ impl<'a> ColumnMap<'a> {
 
         let prices = ["price", "sale_price"].into_iter().filter_map(|field| columns.headers.get(field));
         if !options.only_stock {
-            columns.warnings.extend(prices.filter_map(|header| price::minor_units_warning(&header.text)));
+            columns.warnings.extend(prices.filter_map(|header| minor_units_warning(&header.text)));
         }
         // JSON has no header row.
         let header_row = sheet.header.number.max(1);
@@ -321,7 +321,7 @@ impl<'a> ColumnMap<'a> {
         }
         if self.headers.contains_key("sale_price")
             && layout::SALE_WORDS.iter().any(|word| name.contains(word))
-            && values().take(SAMPLED_VALUES).any(price::is_sale_date)
+            && values().take(SAMPLED_VALUES).any(is_sale_date)
         {
             let cause = format!("the column {header:?} may be the sale price's `sale_starts` or `sale_ends`");
             return Some(message::MAP_OR_IGNORE.about(&header, cause));
@@ -435,7 +435,23 @@ fn may_affect_count(header: &Cell, layout: ColumnLayout) -> bool {
     aliases.any(|(_, aliases)| names.iter().any(|name| is_among(name, aliases)))
 }
 
-/// Returns whether a cell says more than no or zero.
-pub(crate) fn has_effect(text: &str) -> bool {
-    parse_bool(text) != Ok(false) && !text.chars().all(|c| "0.,%- ".contains(c))
+/// Warns about a header such as `price_cents`, whose prices would be a hundred times too high.
+fn minor_units_warning(header: &str) -> Option<Message> {
+    const UNITS: &str = "cent cents ct centimes centavos pence pennies rappen minor subunits micros";
+    let name = normalize_header(header);
+    let has_unit =
+        header.split(|c: char| !c.is_alphabetic()).any(|word| is_among(&word.to_lowercase(), UNITS));
+    // Stripe's `unit_amount` and commercetools' `centAmount` are in minor units too.
+    let has_joined_unit = "cents incent pricecent pence minor micros centamount unitamount minorunits"
+        .split(' ')
+        .any(|unit| name.ends_with(unit));
+
+    (has_unit || has_joined_unit).then(|| {
+        let header = text::abbreviate(header);
+        format!(
+            "the column {header:?} seems to be in minor units such as cents, but 1999 is read as 1999.00; \
+             write such a price as 19.99"
+        )
+        .into()
+    })
 }

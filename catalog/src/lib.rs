@@ -19,6 +19,7 @@ mod column_mapping;
 mod count;
 mod earlier_reading;
 pub mod email;
+mod field;
 mod group_checks;
 mod header;
 mod html;
@@ -87,7 +88,7 @@ impl Catalog {
         options.default_payment_mode = options
             .default_payment_mode
             .as_deref()
-            .map(parsed_product::parse_payment_mode)
+            .map(field::parse_payment_mode)
             .transpose()
             .map_err(|error| Error::InvalidOption(error.into()))?;
         options.check().map_err(Error::InvalidOption)?;

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::column_mapping::{Candidate, ColumnMap, Problem};
 use crate::earlier_reading::Reading;
+use crate::field::parse_bool;
 use crate::header::{is_among, names_header, normalize_header, split_suffix};
 use crate::options::ParseOptions;
-use crate::parsed_product::parse_bool;
 use crate::report::FieldError;
 use crate::row::{Cell, Row, Sheet, values};
 use crate::{column_layout as layout, message, text};

@@ -3,8 +3,9 @@
 use std::collections::HashSet;
 
 use crate::column_mapping::ColumnMap;
+use crate::field::parse_bool;
 use crate::header::{is_among, normalize_header};
-use crate::parsed_product::{ParsedProduct, parse_bool};
+use crate::parsed_product::ParsedProduct;
 use crate::record::ProductRecord;
 use crate::report::ImportReport;
 use crate::row::{Cell, Row, Sheet, values};

@@ -2,22 +2,19 @@
 //! cluster's existing products are in the `plan` module.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
-use std::ops::RangeInclusive;
-use std::str::FromStr;
 
 use engine::limits;
-use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use crate::column_layout::ColumnLayout;
+use crate::field::{check_range, format_api_time, parse_bool, parse_payment_mode, parse_sku, validate_as};
 use crate::group_checks::ArticleHint;
 use crate::header::{is_among, normalize_header};
 use crate::message::{self, Message};
 use crate::price::{Discount, PriceText};
 use crate::record::ProductRecord;
 use crate::report::FieldError;
-use crate::row::{CellKind, is_rounded_number};
+use crate::row::CellKind;
 use crate::{html, money, number, product_id, stock, text, time, variant_names};
 
 /// One product as parsed from a file.
@@ -244,49 +241,6 @@ const CLEARABLE_FIELDS: [&str; 8] = [
     "max_per_buyer_in_group",
     "offer_seconds",
 ];
-
-/// Validates `text` by parsing it as `T`, the type that the server uses for the field.
-pub(crate) fn validate_as<T: FromStr<Err: Display>>(text: &str) -> Result<String, String> {
-    text.parse::<T>().map(|_| text.to_owned()).map_err(|error| format!("must be {error}"))
-}
-
-pub(crate) fn check_range(number: u64, range: RangeInclusive<u64>) -> Result<u64, Message> {
-    if range.contains(&number) {
-        Ok(number)
-    } else {
-        Err(format!("must be from {} to {}", range.start(), range.end()).into())
-    }
-}
-
-/// Formats a time exactly as the API does, so that times can be compared as text.
-pub(crate) fn format_api_time(time: Timestamp) -> Result<String, Message> {
-    if time.as_millisecond() > 0 { Ok(format!("{time:.3}")) } else { Err("must be after 1970-01-01".into()) }
-}
-
-pub(crate) fn parse_payment_mode(text: &str) -> Result<String, String> {
-    match text.to_ascii_lowercase().as_str() {
-        mode @ ("provider" | "external" | "none") => Ok(mode.to_owned()),
-        _ => Err(format!("{text:?} is not a payment mode; use provider, external or none")),
-    }
-}
-
-pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
-    // Accept German, French and Spanish too, because spreadsheets localize TRUE and FALSE in CSV files.
-    match text.to_lowercase().trim_end_matches(".0") {
-        "true" | "yes" | "y" | "1" | "wahr" | "vrai" | "verdadero" | "ja" | "oui" | "sí" | "si" => Ok(true),
-        "false" | "no" | "n" | "0" | "falsch" | "faux" | "falso" | "nein" | "non" => Ok(false),
-        _ => Err(format!("{text:?} is not recognized; use true or false")),
-    }
-}
-
-pub(crate) fn parse_sku(text: &str) -> Result<String, String> {
-    if is_rounded_number(text) {
-        return Err(format!(
-            "{text:?} is a number that a spreadsheet has rounded; format the column as text and enter the SKU again"
-        ));
-    }
-    validate_as::<engine::Sku>(text)
-}
 
 /// Returns whether one of the columns for publication takes the product off sale, or `None` if all are empty.
 fn read_paused(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result<Option<bool>, FieldError> {

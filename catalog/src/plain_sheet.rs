@@ -7,16 +7,16 @@
 use std::collections::BTreeMap;
 
 use crate::column_layout::{self as layout, BASIC_STOCK_HEADERS, ColumnLayout, is_basic_header};
-use crate::column_mapping::{ColumnMap, Problem, has_effect};
+use crate::column_mapping::{ColumnMap, Problem};
 use crate::earlier_reading::Reading;
+use crate::field::{has_effect, parse_bool, parse_count};
 use crate::header::{is_among, normalize_header, split_suffix};
 use crate::message::{self, Message};
 use crate::number::DecimalSeparator;
 use crate::options::ParseOptions;
-use crate::parsed_product::parse_bool;
 use crate::report::FieldError;
 use crate::row::{Cell, CellKind, Row, SHORT_CELL_BYTES_MAX, Sheet, values, without_text_marker};
-use crate::{stock, text};
+use crate::text;
 
 /// Fields without which a row can be imported.
 const OPTIONAL_FIELDS: &str = "committed unavailable on_hand_new in_stock location description image_url published \
@@ -265,5 +265,5 @@ fn read_count(cell: &Cell, separator: DecimalSeparator) -> Option<u64> {
     let separator = if cell.kind == CellKind::Number { DecimalSeparator::Fixed('.') } else { separator };
     let text = without_text_marker(&cell.text);
     let is_short = (1..=SHORT_CELL_BYTES_MAX).contains(&text.len());
-    is_short.then(|| stock::parse_count(text, separator).ok()).flatten()
+    is_short.then(|| parse_count(text, separator).ok()).flatten()
 }

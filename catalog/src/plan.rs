@@ -9,9 +9,10 @@ use engine::{ProductStatus, ShardId, limits};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use crate::field::{check_range, format_api_time};
 use crate::message::{self, Message};
 use crate::options::ParseOptions;
-use crate::parsed_product::{self, ParsedProduct};
+use crate::parsed_product::ParsedProduct;
 use crate::plain_sheet::OptionalColumns;
 use crate::product_index::{ProductIndex, RowKey};
 use crate::report::{FieldError, ImportAction, ImportPlan, ImportReport, PlannedProduct};
@@ -231,17 +232,15 @@ impl<'a> Planner<'a> {
             .stock
             .or(self.options.default_stock)
             .ok_or_else(|| ("stock", self.stock_doubt.clone().unwrap_or(message::STOCK.after(MISSING))))?;
-        product["stock"] = parsed_product::check_range(stock, 0..=limits::STOCK_MAX)
-            .map_err(|error| ("stock", error))?
-            .into();
+        product["stock"] =
+            check_range(stock, 0..=limits::STOCK_MAX).map_err(|error| ("stock", error))?.into();
 
         if product.get("payment").is_none() {
             product["payment"] = self.options.default_payment_mode.as_deref().unwrap_or("provider").into();
         }
         if let Some(time) = self.options.default_opens_at.filter(|_| product["opens_at"].is_null()) {
             parsed.warnings.extend(self.options.opens_at_warning.clone().map(Message::from));
-            product["opens_at"] =
-                parsed_product::format_api_time(time).map_err(|error| ("opens_at", error))?.into();
+            product["opens_at"] = format_api_time(time).map_err(|error| ("opens_at", error))?.into();
         }
 
         if parsed.paused == Some(true) {
@@ -351,8 +350,7 @@ impl<'a> Planner<'a> {
     fn warn_about_unused_options(&self, parsed: &mut ParsedProduct, body: &Value, product: &ProductJson) {
         let ParseOptions { default_opens_at, default_payment_mode, .. } = self.options;
         if body.get("opens_at").is_none()
-            && default_opens_at
-                .is_some_and(|time| parsed_product::format_api_time(time).ok() != product.opens_at)
+            && default_opens_at.is_some_and(|time| format_api_time(time).ok() != product.opens_at)
         {
             parsed.warnings.push(message::OPENING_UNUSED.after(""));
         }

@@ -1,18 +1,16 @@
 //! Reads a product's regular price and its discount.
 
 use engine::limits;
-use jiff::civil::Date;
-use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::column_layout::ColumnLayout;
+use crate::field::{date_readings, parse_bool, short_date};
 use crate::header::{is_among, normalize_header};
 use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};
-use crate::parsed_product::parse_bool;
 use crate::record::ProductRecord;
 use crate::report::FieldError;
-use crate::{money, text, time};
+use crate::{money, text};
 
 /// A price not yet converted to minor units, because its currency may come from the existing product.
 #[derive(Clone, Debug)]
@@ -102,27 +100,6 @@ fn names_money(suffix: &str) -> bool {
         || suffix.split([' ', ',']).any(is_unit)
 }
 
-/// Warns about a header such as `price_cents`, whose prices would be a hundred times too high.
-pub(crate) fn minor_units_warning(header: &str) -> Option<Message> {
-    const UNITS: &str = "cent cents ct centimes centavos pence pennies rappen minor subunits micros";
-    let name = normalize_header(header);
-    let has_unit =
-        header.split(|c: char| !c.is_alphabetic()).any(|word| is_among(&word.to_lowercase(), UNITS));
-    // Stripe's `unit_amount` and commercetools' `centAmount` are in minor units too.
-    let has_joined_unit = "cents incent pricecent pence minor micros centamount unitamount minorunits"
-        .split(' ')
-        .any(|unit| name.ends_with(unit));
-
-    (has_unit || has_joined_unit).then(|| {
-        let header = text::abbreviate(header);
-        format!(
-            "the column {header:?} seems to be in minor units such as cents, but 1999 is read as 1999.00; \
-             write such a price as 19.99"
-        )
-        .into()
-    })
-}
-
 /// A sale price and the period in which it replaces the regular price.
 #[derive(Clone, Debug)]
 pub(crate) struct Discount {
@@ -144,7 +121,7 @@ impl Discount {
         if is_unset || record.parse("on_sale", parse_bool)? == Some(false) {
             return Ok(None);
         }
-        let times = |field| record.parse(field, |text| readings(text, record.zone(field).as_ref()));
+        let times = |field| record.parse(field, |text| date_readings(text, record.zone(field).as_ref()));
         // An end date without a time includes that day.
         let is_date =
             record.is_date_only("sale_ends") || record.text("sale_ends").and_then(short_date).is_some();
@@ -166,28 +143,5 @@ impl Discount {
         let message = "is ambiguous: the day or the month could be first; write the date as YYYY-MM-DD";
         let undecided = bounds.iter().find(|(_, is_within)| is_within.contains(&false));
         undecided.map_or(Ok(true), |&(field, _)| Err((field, message.into())))
-    }
-}
-
-pub(crate) fn is_sale_date(text: &str) -> bool {
-    !matches!(readings(text, Some(&TimeZone::UTC)), Err(time::Error::Invalid(_)))
-}
-
-/// Returns what `text` can mean. Magento writes dates such as `7/4/16` in the order of its user's locale.
-fn readings(text: &str, zone: Option<&TimeZone>) -> Result<Vec<Timestamp>, time::Error> {
-    let orders = short_date(text).into_iter().flat_map(|[a, b, year]| [(year, a, b), (year, b, a)]);
-    let dates = orders
-        .filter_map(|(year, month, day)| Date::new(year, month.try_into().ok()?, day.try_into().ok()?).ok());
-    let dates = Vec::from_iter(dates.map(|date| date.to_string()));
-    let spellings = if dates.is_empty() { vec![text.to_owned()] } else { dates };
-    spellings.iter().map(|text| time::parse(text, zone)).collect()
-}
-
-/// Splits a date that ends with the year, and adds a missing century.
-fn short_date(text: &str) -> Option<[i16; 3]> {
-    let numbers: Vec<i16> = text.split(['/', '.']).map(|part| part.parse().ok()).collect::<Option<_>>()?;
-    match numbers[..] {
-        [a @ 1..=31, b, year] => Some([a, b, if year < 100 { 2000 + year } else { year }]),
-        _ => None,
     }
 }

@@ -5,9 +5,10 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::column_layout::ColumnLayout;
 use crate::column_mapping::ColumnMap;
+use crate::field::validate_as;
 use crate::header::names_header;
 use crate::options::{ParseOptions, SizeLimits};
-use crate::parsed_product::{self, ParsedProduct};
+use crate::parsed_product::ParsedProduct;
 use crate::record::ProductRecord;
 use crate::report::{Error, FieldError, ImportReport, RowError};
 use crate::row::{Row, Sheet};
@@ -346,7 +347,7 @@ fn missing_identifier_error(field: &'static str) -> FieldError {
 fn read_plain<'a>(record: &ProductRecord<'a>) -> Result<Identity<'a>, FieldError> {
     record.parse("id", |id| match id {
         "." | ".." => Err("must not be . or ..".to_owned()),
-        _ => parsed_product::validate_as::<engine::ProductId>(id),
+        _ => validate_as::<engine::ProductId>(id),
     })?;
 
     let article = record.parent_row.filter(|_| !record.options.sku_ids).and_then(|row| {

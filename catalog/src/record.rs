@@ -4,7 +4,8 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::column_layout::{COUNT_FIELDS, ColumnLayout};
-use crate::column_mapping::{ColumnMap, has_effect};
+use crate::column_mapping::ColumnMap;
+use crate::field::has_effect;
 use crate::header::split_suffix;
 use crate::message::Message;
 use crate::number::DecimalSeparator;

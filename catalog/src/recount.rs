@@ -4,9 +4,10 @@ use api_model::{ProductJson, StockJson};
 use engine::limits;
 use serde_json::{Value, json};
 
+use crate::field::check_range;
 use crate::message::{self, Message};
 use crate::options::ParseOptions;
-use crate::parsed_product::{ParsedProduct, check_range};
+use crate::parsed_product::ParsedProduct;
 use crate::product::FieldChange;
 use crate::report::FieldError;
 

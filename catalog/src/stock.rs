@@ -2,11 +2,11 @@
 
 use engine::limits;
 
+use crate::field::{check_range, parse_bool, parse_count};
 use crate::header::{is_among, normalize_header};
 use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};
 use crate::options::ParseOptions;
-use crate::parsed_product::{check_range, parse_bool};
 use crate::record::ProductRecord;
 use crate::report::FieldError;
 use crate::row::{CellKind, check_cell, without_text_marker};
@@ -73,13 +73,6 @@ fn apply_stock_status(
         );
     }
     Ok(units)
-}
-
-pub(crate) fn parse_count(text: &str, separator: DecimalSeparator) -> Result<u64, Message> {
-    match normalize_header(text).as_str() {
-        "notstocked" => Ok(0),
-        _ => check_range(number::parse(text, 0, separator)?, 0..=limits::STOCK_MAX),
-    }
 }
 
 /// Accepts a negative number in an on-hand import, where skipping its row would leave the old stock on sale.

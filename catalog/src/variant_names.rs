@@ -2,9 +2,10 @@
 
 use std::collections::{HashMap, HashSet};
 
+use crate::field::validate_as;
 use crate::header::{is_among, metadata_key, names_header, normalize_header};
 use crate::options::ParseOptions;
-use crate::parsed_product::{ParsedProduct, validate_as};
+use crate::parsed_product::ParsedProduct;
 use crate::record::ProductRecord;
 use crate::row::{Cell, Sheet};
 use crate::text;

@@ -6,8 +6,9 @@ use api_model::ProductJson;
 use engine::ProductStatus;
 
 use super::{is_in_scope, reject};
+use crate::field::parse_sku;
 use crate::options::ParseOptions;
-use crate::parsed_product::{full_name, parse_sku};
+use crate::parsed_product::full_name;
 use crate::product_index::{ProductIndex, RowKey};
 use crate::product_rows::{self, Identity};
 use crate::record::ProductRecord;
