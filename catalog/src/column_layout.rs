@@ -148,6 +148,9 @@ const MAGENTO_ALIASES: HeaderAliases = &[
     ("summary", "shortdescription"),
 ];
 
+/// The fields that make up a discount.
+pub(crate) const SALE_FIELDS: [&str; 4] = ["sale_price", "sale_starts", "sale_ends", "on_sale"];
+
 /// The fields that decide which product a row counts, and how many units it has.
 pub(crate) const COUNT_FIELDS: [&str; 21] = [
     "sku",

@@ -11,8 +11,7 @@ use crate::message::{self, Message};
 use crate::number::{self, DecimalSeparator};
 use crate::options::ParseOptions;
 use crate::parent_rows::ParentRows;
-use crate::plain_sheet::OptionalColumns;
-use crate::report::{Column, Error, ImportReport};
+use crate::report::{Column, Error, ImportReport, OptionalColumns};
 use crate::row::{Cell, CellKind, Row, Sheet, check_cell, values, without_text_marker};
 use crate::{money, text};
 

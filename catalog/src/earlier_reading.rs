@@ -6,9 +6,10 @@
 use std::collections::{HashMap, HashSet};
 
 use crate::Catalog;
+use crate::import_plan::{ImportAction, ImportPlan};
 use crate::message::{self, Message};
 use crate::plan::ClusterState;
-use crate::report::{ImportAction, ImportPlan, ImportReport};
+use crate::report::ImportReport;
 use crate::row::Sheet;
 
 /// A plan names one invalid cell of a row. This covers a location's four columns, the parent and the position.

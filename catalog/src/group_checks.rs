@@ -6,10 +6,10 @@ use api_model::{PAGE_PRODUCTS_MAX, ProductJson};
 use engine::ProductStatus;
 
 use crate::header::is_among;
+use crate::import_plan::{ImportAction, ImportPlan};
 use crate::message;
 use crate::product_id::group_of;
 use crate::record::ProductRecord;
-use crate::report::{ImportAction, ImportPlan};
 
 const SIZES: &str = "xxs xs s m l xl xxl xxxl 2xl 3xl 4xl small medium large";
 

@@ -24,6 +24,7 @@ mod group_checks;
 mod header;
 mod html;
 pub mod image;
+mod import_plan;
 mod location_columns;
 mod location_rows;
 mod message;
@@ -56,13 +57,12 @@ pub use column_layout::ColumnLayout;
 use column_mapping::ColumnMap;
 pub use count::plan_count;
 use earlier_reading::Reading;
+pub use import_plan::{ImportAction, ImportPlan, PlannedProduct};
 use jiff::Timestamp;
 pub use message::Message;
 pub use options::{FILE_BYTES_MAX, ParseOptions, SizeLimits, StockMeaning, parse_mapping};
 pub use plan::{ChargeLimits, ClusterState};
-pub use report::{
-    Column, CountCoverage, Error, ImportAction, ImportPlan, ImportReport, PlannedProduct, RowError,
-};
+pub use report::{Column, CountCoverage, Error, ImportReport, RowError};
 pub use sheet::delimited::check_list_rows;
 
 /// A parsed catalog file.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::column_layout::{self as layout, BASIC_STOCK_HEADERS, ColumnLayout, is_basic_header};
+use crate::column_layout::{self as layout, BASIC_STOCK_HEADERS, ColumnLayout, SALE_FIELDS, is_basic_header};
 use crate::column_mapping::{ColumnMap, Problem};
 use crate::earlier_reading::Reading;
 use crate::field::{has_effect, parse_bool, parse_count};
@@ -14,38 +14,13 @@ use crate::header::{is_among, normalize_header, split_suffix};
 use crate::message::{self, Message};
 use crate::number::DecimalSeparator;
 use crate::options::ParseOptions;
-use crate::report::FieldError;
+use crate::report::OptionalColumns;
 use crate::row::{Cell, CellKind, Row, SHORT_CELL_BYTES_MAX, Sheet, values, without_text_marker};
 use crate::text;
 
 /// Fields without which a row can be imported.
 const OPTIONAL_FIELDS: &str = "committed unavailable on_hand_new in_stock location description image_url published \
     visibility paused article option1 option2 option3";
-pub(crate) const SALE_FIELDS: [&str; 4] = ["sale_price", "sale_starts", "sale_ends", "on_sale"];
-
-/// The header of each field whose invalid cells are left out.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct OptionalColumns(BTreeMap<&'static str, String>);
-
-impl OptionalColumns {
-    pub(crate) fn contains(&self, field: &str) -> bool {
-        self.0.contains_key(field)
-    }
-
-    /// Turns the error of an optional column into a warning.
-    pub(crate) fn to_warning(&self, (field, error): FieldError) -> Result<Message, FieldError> {
-        let Some(header) = self.0.get(field) else { return Err((field, error)) };
-        let subject = if SALE_FIELDS.contains(&field) { "the sale price" } else { "a cell" };
-        let effect = format!("{subject} is not imported because of the column {header:?}");
-        // Without the cell's text, all rows share one warning.
-        Ok(match error.code() {
-            Some(_) => error.with_effect(&effect),
-            None => {
-                message::IGNORE.about(header, format!("{effect}, whose value is not valid for `{field}`"))
-            }
-        })
-    }
-}
 
 impl<'a> ColumnMap<'a> {
     /// Returns whether the sheet is no shop's export, and identifies, names and prices products by basic headers.

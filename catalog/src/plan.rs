@@ -10,12 +10,12 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::field::{check_range, format_api_time};
+use crate::import_plan::{ImportAction, ImportPlan, PlannedProduct};
 use crate::message::{self, Message};
 use crate::options::ParseOptions;
 use crate::parsed_product::ParsedProduct;
-use crate::plain_sheet::OptionalColumns;
 use crate::product_index::{ProductIndex, RowKey};
-use crate::report::{FieldError, ImportAction, ImportPlan, ImportReport, PlannedProduct};
+use crate::report::{FieldError, ImportReport, OptionalColumns};
 use crate::{Catalog, earlier_reading, group_checks, money, page_layout, product, product_id, recount};
 
 /// The state that an import is planned against.

@@ -3,14 +3,13 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::column_layout::{COUNT_FIELDS, ColumnLayout};
+use crate::column_layout::{COUNT_FIELDS, ColumnLayout, SALE_FIELDS};
 use crate::column_mapping::ColumnMap;
 use crate::field::has_effect;
 use crate::header::split_suffix;
 use crate::message::Message;
 use crate::number::DecimalSeparator;
 use crate::options::ParseOptions;
-use crate::plain_sheet::SALE_FIELDS;
 use crate::report::FieldError;
 use crate::row::{Cell, CellKind, Row, check_cell};
 use crate::time;

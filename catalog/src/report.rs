@@ -1,17 +1,13 @@
-//! The results of reading a product import file: its errors and warnings, and the API requests that import
-//! it.
+//! The results of reading a product import file: its columns, errors and warnings.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use serde_json::Value;
 
-use crate::column_layout::{ColumnLayout, plain_field};
+use crate::column_layout::{ColumnLayout, SALE_FIELDS, plain_field};
 use crate::header::HEADER_CHARS_MAX;
 use crate::message::{self, Message};
 use crate::options::SizeLimits;
-use crate::plain_sheet::OptionalColumns;
-use crate::product::FieldChange;
 use crate::row::{Cell, Row};
 
 /// The most columns that a report lists.
@@ -149,48 +145,26 @@ impl ImportReport {
 /// The name of an invalid field, and the message for it.
 pub(crate) type FieldError = (&'static str, Message);
 
-/// The API requests that import a file's valid rows.
-#[derive(Debug, Serialize)]
-pub struct ImportPlan {
-    /// Invalid rows and warnings.
-    #[serde(flatten)]
-    pub report: ImportReport,
-    /// One entry per valid row. The entries are independent and may be executed in any order.
-    pub products: Vec<PlannedProduct>,
-}
+/// The header of each field whose invalid cells are left out.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OptionalColumns(pub(crate) BTreeMap<&'static str, String>);
 
-/// The planned action for one row.
-#[derive(Debug, Serialize)]
-pub struct PlannedProduct {
-    /// The row in the file.
-    pub row: usize,
-    pub id: String,
-    pub sku: Option<String>,
-    /// The requests to send.
-    #[serde(flatten)]
-    pub action: ImportAction,
-}
+impl OptionalColumns {
+    pub(crate) fn contains(&self, field: &str) -> bool {
+        self.0.contains_key(field)
+    }
 
-/// The requests for one product.
-#[derive(Debug, Serialize)]
-#[serde(tag = "action", rename_all = "snake_case")]
-pub enum ImportAction {
-    /// The product is new.
-    Create {
-        /// The body of a `PUT` with `If-None-Match: *`.
-        product: Value,
-    },
-    /// The product differs from the row.
-    Update {
-        /// Old and new values, for display.
-        changes: Vec<FieldChange>,
-        /// The product's revision when the import was planned. It is sent as `If-Match`.
-        revision: u64,
-        /// The body of a `PATCH`.
-        patch: Option<Value>,
-        /// The body of a stock adjustment, sent after the patch.
-        adjustment: Option<Value>,
-    },
-    /// The product already matches the row.
-    Unchanged,
+    /// Turns the error of an optional column into a warning.
+    pub(crate) fn to_warning(&self, (field, error): FieldError) -> Result<Message, FieldError> {
+        let Some(header) = self.0.get(field) else { return Err((field, error)) };
+        let subject = if SALE_FIELDS.contains(&field) { "the sale price" } else { "a cell" };
+        let effect = format!("{subject} is not imported because of the column {header:?}");
+        // Without the cell's text, all rows share one warning.
+        Ok(match error.code() {
+            Some(_) => error.with_effect(&effect),
+            None => {
+                message::IGNORE.about(header, format!("{effect}, whose value is not valid for `{field}`"))
+            }
+        })
+    }
 }

@@ -13,12 +13,11 @@ use engine::ProductStatus;
 
 use crate::column_mapping::ColumnMap;
 use crate::earlier_reading::Reading;
+use crate::import_plan::{ImportAction, ImportPlan, PlannedProduct};
 use crate::options::{ParseOptions, StockMeaning};
 use crate::product_id::group_of;
 use crate::record::ProductRecord;
-use crate::report::{
-    CountCoverage, Error, FieldError, ImportAction, ImportPlan, ImportReport, PlannedProduct,
-};
+use crate::report::{CountCoverage, Error, FieldError, ImportReport};
 use crate::{location_rows, message, product_rows, recount, sheet};
 
 /// Computes the stock adjustments that give `products` the counts in a file. The plan's invalid rows all belong to
