@@ -8,7 +8,8 @@ use engine::{BuyerId, access_code};
 use crate::header::normalize_header;
 use crate::options::FILE_BYTES_MAX;
 use crate::row::{FORMULA_ERRORS, is_rounded_number, without_text_marker};
-use crate::sheet::{self, HEADER_SEARCH_ROWS_MAX, delimited};
+use crate::sheet::builder::{HEADER_SEARCH_ROWS_MAX, is_padding};
+use crate::sheet::{self, delimited};
 use crate::{email, text};
 
 /// Headers that identify the column of buyer ids, even in a file with several columns. Headers are compared
@@ -225,7 +226,7 @@ fn non_blank_rows(bytes: &[u8], separator: u8) -> impl Iterator<Item = Row> {
     let records = delimited::csv_reader(bytes, separator).into_records().map_while(Result::ok);
     let rows = (1..).zip(records).map(|(number, record)| Row {
         number,
-        cells: record.iter().map(|cell| cell.trim_matches(sheet::is_padding).to_owned()).collect(),
+        cells: record.iter().map(|cell| cell.trim_matches(is_padding).to_owned()).collect(),
     });
     // Skip blank rows, and a first line such as `sep=;`, which only tells Excel the separator.
     rows.filter(|row| {

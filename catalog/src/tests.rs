@@ -76,7 +76,7 @@ fn warned_rows(plan: &Value, fragment: &str) -> Value {
 
 /// Builds an XLSX file with the worksheets `S0`, `S1`, and so on. Each entry of `sheets` is the XML of one
 /// worksheet's rows. Cell style 1 is a date.
-pub(crate) fn build_workbook(sheets: &[&str]) -> Vec<u8> {
+fn build_workbook(sheets: &[&str]) -> Vec<u8> {
     const RELATIONSHIPS_NAMESPACE: &str =
         "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
     let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));

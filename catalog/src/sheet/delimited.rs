@@ -1,6 +1,6 @@
 //! Reads CSV separated by commas, semicolons, tabs or pipes.
 
-use super::{HEADER_SEARCH_ROWS_MAX, SheetBuilder, widest};
+use super::builder::{HEADER_SEARCH_ROWS_MAX, SheetBuilder, widest};
 use crate::column_layout::detect_layout;
 use crate::options::ParseOptions;
 use crate::report::Error;

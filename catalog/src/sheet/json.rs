@@ -6,7 +6,7 @@ use api_model::PriceJson;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::{COLUMNS_MAX, SheetBuilder, is_padding};
+use super::builder::{COLUMNS_MAX, SheetBuilder, is_padding};
 use crate::money;
 use crate::options::SizeLimits;
 use crate::report::Error;

@@ -5,7 +5,7 @@ use std::io::{self, Cursor, Read};
 
 use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
-use super::SheetBuilder;
+use super::builder::{SheetBuilder, widest};
 use crate::column_layout::is_basic_header_row;
 use crate::options::{ParseOptions, SizeLimits};
 use crate::report::{Error, ImportReport};
@@ -57,7 +57,7 @@ pub(super) fn read(bytes: &[u8], options: &ParseOptions, report: &mut ImportRepo
 
         match builder.take_sheet(options) {
             Ok(sheet) => sheets.push((name, sheet)),
-            Err(row) => likely_header = super::widest(vec![likely_header, row]),
+            Err(row) => likely_header = widest(vec![likely_header, row]),
         }
     }
 
@@ -128,20 +128,4 @@ fn unreadable_error(error: impl Display) -> Error {
     Error::Unreadable(format!(
         "not a readable XLSX workbook ({error}); save it as XLSX or CSV, or unpack it if it is a ZIP archive"
     ).into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_size_limit_applies_to_the_sum_of_decompressed_entries() {
-        let padding = " ".repeat(50_000);
-        let bytes = crate::tests::build_workbook(&[&padding, &padding]);
-        let check = |expanded_bytes_max| {
-            check_size(&bytes, SizeLimits { expanded_bytes_max, ..SizeLimits::default() })
-        };
-        assert!(bytes.len() < 5_000 && check(110_000).is_ok());
-        assert!(matches!(check(90_000), Err(Error::TooLarge(_))));
-    }
 }

@@ -4,6 +4,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::SizeLimits;
 
 const WOOCOMMERCE_CSV: &str = r#"ID,Type,SKU,Name,Published,Description,In stock?,Stock,Sale price,Date sale price ends,Regular price,Images,Parent
 2,variation,cap-red,Cap - Red,1,,1,4,8,2030-06-15,10,,id:1
@@ -230,7 +231,7 @@ fn damaged_rows_and_files_are_rejected() {
         (file("a,\"A,1,1\nb,\"B\",1,1\n"), "row 2 has a quote"),
         ([file("a,Größe,1,1\n"), vec![0xff]].concat(), "line 3 is not valid UTF-8"),
         (file(""), "no product rows"),
-        (file(&"a\n".repeat(crate::SizeLimits::default().row_count_max + 1)), "exceeds a limit"),
+        (file(&"a\n".repeat(SizeLimits::default().row_count_max + 1)), "exceeds a limit"),
         (b"sku,price,Price\na,1,2".to_vec(), "same field"),
         (b"a,b\n1,2".to_vec(), "no header"),
     ] {
@@ -267,6 +268,21 @@ fn html_to_text_drops_scripts_and_styles() {
         crate::html::to_plain_text("<style>p{}</style>1 < 2<script>if(a<b){}</script><br>caf&eacute;"),
         "1 < 2\ncafé"
     );
+}
+
+#[test]
+fn the_size_limit_applies_to_the_sum_of_decompressed_entries() {
+    let padding = " ".repeat(50_000);
+    let bytes = build_workbook(&[&padding, &padding]);
+    let is_too_large = |expanded_bytes_max| {
+        let limits = SizeLimits { expanded_bytes_max, ..SizeLimits::default() };
+        let options = ParseOptions { limits, ..ParseOptions::default() };
+        matches!(try_plan(&bytes, options, &[]), Err(Error::TooLarge(_)))
+    };
+
+    assert!(bytes.len() < 5_000);
+    assert!(!is_too_large(110_000));
+    assert!(is_too_large(90_000));
 }
 
 proptest! {
