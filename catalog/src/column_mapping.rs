@@ -3,51 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::column_layout::{self as layout, COUNT_FIELDS, ColumnLayout};
-use crate::earlier_reading::Reading;
+use crate::column_map::{Candidate, ColumnMap, Problem, Reading};
 use crate::field::{has_effect, is_sale_date, parse_bool};
 use crate::header::{is_among, metadata_key, names_header, normalize_header, split_suffix};
-use crate::location_columns::Location;
 use crate::message::{self, Message};
-use crate::number::{self, DecimalSeparator};
 use crate::options::ParseOptions;
-use crate::parent_rows::ParentRows;
-use crate::report::{Column, Error, ImportReport, OptionalColumns};
-use crate::row::{Cell, CellKind, Row, Sheet, check_cell, values, without_text_marker};
-use crate::{money, text};
-
-/// The column of each field in a sheet.
-#[derive(Default)]
-pub(crate) struct ColumnMap<'a> {
-    pub(crate) headers: BTreeMap<&'static str, &'a Cell>,
-    /// The `KEY` of each `metadata.KEY` column, by column index.
-    pub(crate) metadata_keys: BTreeMap<usize, &'a str>,
-    /// The columns with the name and the values of each WooCommerce attribute, by its number.
-    pub(crate) attributes: BTreeMap<u16, [Option<usize>; 2]>,
-    /// The locations to sell from, if each has its own columns.
-    pub(crate) locations: Vec<Location<'a>>,
-    /// Why no column is read as the stock, although one could be.
-    pub(crate) stock_doubt: Option<Message>,
-    pub(crate) parent_rows: ParentRows<'a>,
-    /// The columns, such as a surcharge, that change a price and are not read.
-    pub(crate) price_changes: BTreeSet<usize>,
-    /// The columns that the user has mapped or ignored.
-    pub(crate) named_columns: BTreeSet<usize>,
-    /// The fields to which the user has mapped a column.
-    pub(crate) mapped_fields: BTreeSet<&'static str>,
-    pub(crate) optional: OptionalColumns,
-    /// The warnings about whole columns.
-    pub(crate) warnings: Vec<Message>,
-    pub(crate) reading: Reading,
-    /// Whether a column is read that [`Reading::Earlier`] leaves out.
-    pub(crate) has_earlier_reading: bool,
-}
-
-/// A header that the user has neither mapped nor ignored.
-pub(crate) struct Candidate<'a> {
-    pub(crate) cell: &'a Cell,
-    /// The normalized header, whole and without a suffix such as `(EUR)`.
-    pub(crate) names: [String; 2],
-}
+use crate::report::{Column, Error, ImportReport};
+use crate::row::{Cell, Row, Sheet, values};
+use crate::text;
 
 impl<'a> ColumnMap<'a> {
     /// Matches the cells of the header row to product fields, and records the result in `report`. Fails if
@@ -101,24 +64,6 @@ impl<'a> ColumnMap<'a> {
             report.warn(header_row, warning);
         }
         Ok(columns)
-    }
-
-    /// Returns the separator that the user has chosen, or else what the prices reveal about it.
-    pub(crate) fn decimal_separator(&self, sheet: &'a Sheet, options: &ParseOptions) -> DecimalSeparator {
-        let prices = sheet.rows.iter().filter_map(|row| self.cell(row, "price"));
-        let prices = prices.filter(|cell| cell.kind == CellKind::Text);
-        if let Some(chosen) = options.decimal_separator {
-            return DecimalSeparator::Fixed(chosen);
-        }
-        // Loyverse writes three units as 3.000.
-        let has_decimal_counts = self
-            .headers
-            .get("stock")
-            .is_some_and(|header| header.text.to_lowercase().starts_with("in stock ["));
-        match number::infer_separator(prices.map(|cell| money::split_number_and_symbols(&cell.text).0)) {
-            DecimalSeparator::Inferred(mark) if has_decimal_counts => DecimalSeparator::Fixed(mark),
-            inferred => inferred,
-        }
     }
 
     /// Assigns the columns, and returns those that the user must map or ignore.
@@ -393,34 +338,7 @@ impl<'a> ColumnMap<'a> {
             .map(|(column, name)| name.unwrap_or_else(|| format!("unnamed column {}", column + 1)))
             .collect()
     }
-
-    pub(crate) fn cell(&self, row: &'a Row, field: &str) -> Option<&'a Cell> {
-        if field == "price"
-            && let Some(cell) = self.selling_locations(row).find_map(|location| location.cell(row, field))
-        {
-            return Some(cell);
-        }
-        row.cell(self.headers.get(field)?.column)
-    }
-
-    /// Returns a field's text, [without a text marker](without_text_marker).
-    pub(crate) fn text(&self, row: &'a Row, field: &str) -> Option<&'a str> {
-        let cell = self.cell(row, field)?;
-        if self.optional.contains(field) && check_cell(field, cell).is_err() {
-            return None;
-        }
-        let text = &*cell.text;
-        // In prose, a leading apostrophe may be part of the text: '90s Tee.
-        let is_prose = matches!(field, "name" | "description" | "option1" | "option2" | "option3");
-        let has_literal_apostrophe =
-            is_prose && text.strip_prefix('\'').is_some_and(|rest| !rest.starts_with(['=', '+', '-', '@']));
-        let text = if has_literal_apostrophe { text } else { without_text_marker(text) };
-        (!text.is_empty()).then_some(text)
-    }
 }
-
-/// The column that is at fault, if one is, and the error.
-pub(crate) type Problem = (Option<usize>, Message);
 
 /// Every variation reads each attribute, so their number multiplies the cost of a file.
 const ATTRIBUTES_MAX: u16 = 100;

@@ -6,6 +6,7 @@
 use std::collections::{HashMap, HashSet};
 
 use crate::Catalog;
+use crate::column_map::Reading;
 use crate::import_plan::{ImportAction, ImportPlan};
 use crate::message::{self, Message};
 use crate::plan::ClusterState;
@@ -14,14 +15,6 @@ use crate::row::Sheet;
 
 /// A plan names one invalid cell of a row. This covers a location's four columns, the parent and the position.
 const DROPPED_CELLS_MAX: usize = 6;
-
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Reading {
-    #[default]
-    Current,
-    /// Locations, parents and positions are read only if an option names them.
-    Earlier,
-}
 
 /// Uses `earlier` where `plan` would refuse the sheet, or change products although the sheet has not changed.
 pub(crate) fn reconcile(

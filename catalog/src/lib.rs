@@ -15,6 +15,7 @@
 pub mod buyers;
 pub mod codes;
 mod column_layout;
+mod column_map;
 mod column_mapping;
 mod count;
 mod earlier_reading;
@@ -54,9 +55,8 @@ pub mod time;
 mod variant_names;
 
 pub use column_layout::ColumnLayout;
-use column_mapping::ColumnMap;
+use column_map::{ColumnMap, Reading};
 pub use count::plan_count;
-use earlier_reading::Reading;
 pub use import_plan::{ImportAction, ImportPlan, PlannedProduct};
 use jiff::Timestamp;
 pub use message::Message;

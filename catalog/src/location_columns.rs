@@ -3,13 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::column_mapping::{Candidate, ColumnMap, Problem};
-use crate::earlier_reading::Reading;
-use crate::field::parse_bool;
+use crate::column_map::{Candidate, ColumnMap, Location, Problem, Reading};
 use crate::header::{is_among, names_header, normalize_header, split_suffix};
 use crate::options::ParseOptions;
-use crate::report::FieldError;
-use crate::row::{Cell, Row, Sheet, values};
+use crate::row::{Cell, Sheet};
 use crate::{column_layout as layout, message, text};
 
 /// The start of a header, its field, and whether the rest must be a location. `Stock value` names none.
@@ -33,33 +30,6 @@ const PREFIXES: [(&str, &str, bool); 14] = [
 
 /// How many doubtful columns are searched for counts. Each search reads all rows.
 const SAMPLED_COLUMNS: usize = 20;
-
-/// The columns of one location.
-#[derive(Clone, Default)]
-pub(crate) struct Location<'a> {
-    name: &'a str,
-    is_certain: bool,
-    pub(crate) headers: BTreeMap<&'static str, &'a Cell>,
-}
-
-impl<'a> Location<'a> {
-    pub(crate) fn cell(&self, row: &'a Row, field: &str) -> Option<&'a Cell> {
-        row.cell(self.headers.get(field)?.column).filter(|cell| !cell.text.is_empty())
-    }
-
-    fn has_column(&self, header: &Cell) -> bool {
-        self.headers.values().any(|own| own.column == header.column)
-    }
-
-    fn sells(&self, row: &'a Row) -> bool {
-        self.cell(row, "published").is_none_or(|cell| parse_bool(&cell.text) != Ok(false))
-    }
-
-    fn has_counts(&self, sheet: &Sheet) -> bool {
-        let is_count = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
-        self.headers.get("stock").is_some_and(|header| values(sheet, header).any(is_count))
-    }
-}
 
 impl<'a> ColumnMap<'a> {
     /// Chooses the locations to sell from, and removes the columns of all locations from `candidates`.
@@ -163,29 +133,6 @@ impl<'a> ColumnMap<'a> {
 
         self.warnings.extend(self.stock_doubt.clone());
         Ok(None)
-    }
-
-    pub(crate) fn location_header(&self, field: &str) -> Option<&'a Cell> {
-        self.locations.iter().find_map(|location| location.headers.get(field).copied())
-    }
-
-    pub(crate) fn is_disabled_at_locations(&self, row: &'a Row) -> bool {
-        !self.locations.is_empty() && !self.locations.iter().any(|location| location.sells(row))
-    }
-
-    /// Returns the chosen locations that sell the product. If none does, it is paused, and all of them count.
-    pub(crate) fn selling_locations(&self, row: &'a Row) -> impl Iterator<Item = &Location<'a>> {
-        let is_paused = self.is_disabled_at_locations(row);
-        self.locations.iter().filter(move |location| is_paused || location.sells(row))
-    }
-
-    pub(crate) fn check_location_prices(&self, row: &'a Row) -> Result<(), FieldError> {
-        let common = self.headers.get("price").and_then(|header| row.cell(header.column));
-        let prices = self.selling_locations(row).filter_map(|it| it.cell(row, "price").or(common));
-        if BTreeSet::from_iter(prices.map(|cell| &cell.text)).len() > 1 {
-            return Err(("price", message::CHOOSE_PRICE.after("the locations have different prices")));
-        }
-        Ok(())
     }
 }
 

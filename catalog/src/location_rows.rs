@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use crate::column_mapping::ColumnMap;
+use crate::column_map::ColumnMap;
 use crate::field::parse_bool;
 use crate::header::{is_among, normalize_header};
 use crate::parsed_product::ParsedProduct;

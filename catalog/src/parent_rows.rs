@@ -5,7 +5,7 @@
 use std::collections::{HashMap, HashSet};
 
 use crate::column_layout::{self as layout, ColumnLayout};
-use crate::column_mapping::{Candidate, ColumnMap};
+use crate::column_map::{Candidate, ColumnMap, ParentRows};
 use crate::header::{is_among, normalize_header};
 use crate::record::ProductRecord;
 use crate::report::ImportReport;
@@ -16,9 +16,6 @@ const PARENT_HEADERS: &str = "parent parentsku parentid parentproduct parentprod
     parentcode postparent mastersku variantof itemgroupid vaterartikel vaterartikelnummer hauptartikel";
 const PARENT_ROW_TYPES: &str = "product parent variable configurable";
 const CHILD_ROW_TYPES: &str = "sku variant variation child";
-
-/// The parent of each variant, by the variant's row number.
-pub(crate) type ParentRows<'a> = HashMap<usize, &'a Row>;
 
 impl<'a> ColumnMap<'a> {
     /// Reads the column that links variants to their parents, and removes it from `candidates`.

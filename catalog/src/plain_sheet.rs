@@ -7,8 +7,7 @@
 use std::collections::BTreeMap;
 
 use crate::column_layout::{self as layout, BASIC_STOCK_HEADERS, ColumnLayout, SALE_FIELDS, is_basic_header};
-use crate::column_mapping::{ColumnMap, Problem};
-use crate::earlier_reading::Reading;
+use crate::column_map::{ColumnMap, Problem, Reading};
 use crate::field::{has_effect, parse_bool, parse_count};
 use crate::header::{is_among, normalize_header, split_suffix};
 use crate::message::{self, Message};

@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::column_layout::ColumnLayout;
-use crate::column_mapping::ColumnMap;
+use crate::column_map::ColumnMap;
 use crate::field::validate_as;
 use crate::header::names_header;
 use crate::options::{ParseOptions, SizeLimits};

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::column_layout::{COUNT_FIELDS, ColumnLayout, SALE_FIELDS};
-use crate::column_mapping::ColumnMap;
+use crate::column_map::ColumnMap;
 use crate::field::has_effect;
 use crate::header::split_suffix;
 use crate::message::Message;

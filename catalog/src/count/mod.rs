@@ -11,8 +11,7 @@ use std::collections::HashSet;
 use api_model::ProductJson;
 use engine::ProductStatus;
 
-use crate::column_mapping::ColumnMap;
-use crate::earlier_reading::Reading;
+use crate::column_map::{ColumnMap, Reading};
 use crate::import_plan::{ImportAction, ImportPlan, PlannedProduct};
 use crate::options::{ParseOptions, StockMeaning};
 use crate::product_id::group_of;
