@@ -12,6 +12,7 @@
 //! **The guesses are frozen.** A file keeps its result from release to release, so a new guess is a warning that
 //! names a flag. See `catalog/guesses/README.md`.
 
+mod article_hint;
 pub mod buyers;
 pub mod codes;
 mod column_layout;

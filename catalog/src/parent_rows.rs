@@ -2,15 +2,12 @@
 //!
 //! Such a link never changes an id, because released versions import these variants without it.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use crate::column_layout::{self as layout, ColumnLayout};
 use crate::column_map::{Candidate, ColumnMap, ParentRows};
 use crate::header::{is_among, normalize_header};
-use crate::record::ProductRecord;
-use crate::report::ImportReport;
 use crate::row::{Cell, Row, Sheet, without_text_marker};
-use crate::{message, text};
 
 const PARENT_HEADERS: &str = "parent parentsku parentid parentproduct parentproductid parentproductsku parentitem \
     parentcode postparent mastersku variantof itemgroupid vaterartikel vaterartikelnummer hauptartikel";
@@ -108,39 +105,4 @@ fn text_under<'a>(row: &'a Row, header: &Cell) -> Option<&'a str> {
     // pandas writes whole numbers as decimals in a column that has empty cells.
     let whole_number = text.strip_suffix(".0").filter(|digits| digits.parse::<u64>().is_ok());
     Some(whole_number.unwrap_or(text)).filter(|text| !text.is_empty())
-}
-
-/// Removes the parents that variants name, unless their type already keeps them off sale.
-pub(crate) fn drop_parents<'a>(
-    records: &mut Vec<ProductRecord<'a>>,
-    columns: &ColumnMap<'a>,
-    report: &mut ImportReport,
-) {
-    let has_parent_type = |row| {
-        let types = columns.text(row, "type").unwrap_or_default();
-        types.split(',').take(10).any(|it| is_among(&normalize_header(it), "variable configurable grouped"))
-    };
-    // A parent can have a row for each location.
-    let identity =
-        |row: &'a Row| columns.text(row, "location").and(columns.text(row, "sku")).ok_or(row.number);
-
-    let mut parents = HashSet::new();
-    for record in records.iter_mut() {
-        let listed_by = record.parent_row.filter(|_| record.layout == ColumnLayout::Magento);
-        record.named_parent = record.named_parent.filter(|row| !has_parent_type(row));
-        parents.extend(record.named_parent.or(listed_by).map(identity));
-    }
-
-    let header = ["parent", "variants", "group"].iter().find_map(|field| columns.headers.get(field));
-    let header = text::abbreviate(header.map_or("", |header| &header.text));
-    records.retain(|&ProductRecord { row, named_parent, .. }| {
-        let is_parent = parents.contains(&identity(row)) && !has_parent_type(row);
-        let shares_sku = named_parent.is_some_and(|parent| identity(parent) == identity(row));
-        let is_dropped = is_parent && !shares_sku && row.parse_error.is_none();
-        if is_dropped {
-            let cause = format!("not imported: the column {header:?} makes it the parent of other rows");
-            report.warn(row.number, message::PARENT_ROW.about(&header, cause));
-        }
-        !is_dropped
-    });
 }

@@ -6,16 +6,16 @@ use std::collections::BTreeMap;
 use engine::limits;
 use serde_json::{Map, Value, json};
 
+use crate::article_hint::ArticleHint;
 use crate::column_layout::ColumnLayout;
 use crate::field::{check_range, format_api_time, parse_bool, parse_payment_mode, parse_sku, validate_as};
-use crate::group_checks::ArticleHint;
 use crate::header::{is_among, normalize_header};
 use crate::message::{self, Message};
 use crate::price::{Discount, PriceText};
 use crate::record::ProductRecord;
 use crate::report::FieldError;
 use crate::row::CellKind;
-use crate::{html, money, number, product_id, stock, text, time, variant_names};
+use crate::{html, money, number, product_id, stock, text, time};
 
 /// One product as parsed from a file.
 #[derive(Clone, Debug)]
@@ -164,7 +164,7 @@ impl ParsedProduct {
             }
             self.api_fields[field] = text.as_str().into();
 
-            let outdated = Message::from(if field == "name" { variant_names::EXTENDED } else { CONVERTED });
+            let outdated = Message::from(if field == "name" { EXTENDED } else { CONVERTED });
             self.warnings.retain(|warning| *warning != outdated);
             let cause =
                 format!("the {field} matches the file and is kept, although a new product would get another");
@@ -176,7 +176,7 @@ impl ParsedProduct {
 /// Returns the product's name, made of its `name` cell and its options.
 pub(crate) fn full_name(record: &ProductRecord<'_>, name: &str, option_values: &[&str]) -> String {
     let variant = option_values.join(" / ");
-    let name = if let Some(name) = variant_names::from_option_list(record, name) {
+    let name = if let Some(name) = from_option_list(record, name) {
         name
     } else if variant.is_empty() || variant == name {
         name.to_owned()
@@ -186,6 +186,14 @@ pub(crate) fn full_name(record: &ProductRecord<'_>, name: &str, option_values: &
     text::to_single_line(&name)
 }
 
+/// Replaces BigCommerce's `[S]Color=Red,[RB]Size=M`, which is the same for every article.
+fn from_option_list(record: &ProductRecord<'_>, name: &str) -> Option<String> {
+    let article = record.columns.text(record.named_parent?, "name")?;
+    let values = name.strip_prefix('[')?.split(",[").map(|pair| pair.split_once('=')?.1.split(":#").next());
+    Some(format!("{article} - {}", values.collect::<Option<Vec<_>>>()?.join(" / ")))
+}
+
+pub(crate) const EXTENDED: &str = "several variants have this name, so their options or SKUs are added to it";
 const CONVERTED: &str = "the description is converted from HTML to plain text";
 
 /// Returns the name without options and the description with its HTML, as version 0.2.0 could store them.

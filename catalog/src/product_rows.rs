@@ -6,13 +6,13 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use crate::column_layout::ColumnLayout;
 use crate::column_map::ColumnMap;
 use crate::field::validate_as;
-use crate::header::names_header;
+use crate::header::{is_among, names_header, normalize_header};
 use crate::options::{ParseOptions, SizeLimits};
 use crate::parsed_product::ParsedProduct;
 use crate::record::ProductRecord;
 use crate::report::{Error, FieldError, ImportReport, RowError};
 use crate::row::{Row, Sheet};
-use crate::{location_rows, message, parent_rows, product_id, text, variant_names};
+use crate::{location_rows, message, product_id, text, variant_names};
 
 /// What a row's layout makes of its keys.
 pub(crate) struct Identity<'a> {
@@ -56,7 +56,7 @@ pub(crate) fn read_records<'a>(
     drop_translations(&mut records, report);
     link_variants_to_parents(&mut records);
     check_inherited_size(&records, options.limits)?;
-    parent_rows::drop_parents(&mut records, columns, report);
+    drop_parents(&mut records, columns, report);
     select_locations(&mut records, &options.locations)?;
     Ok(records)
 }
@@ -153,6 +153,41 @@ fn drop_translations(records: &mut Vec<ProductRecord<'_>>, report: &mut ImportRe
             report.warn(record.row.number, "not imported: the values of the default store view are used");
         }
         !is_translation
+    });
+}
+
+/// Removes the parents that variants name, unless their type already keeps them off sale.
+fn drop_parents<'a>(
+    records: &mut Vec<ProductRecord<'a>>,
+    columns: &ColumnMap<'a>,
+    report: &mut ImportReport,
+) {
+    let has_parent_type = |row| {
+        let types = columns.text(row, "type").unwrap_or_default();
+        types.split(',').take(10).any(|it| is_among(&normalize_header(it), "variable configurable grouped"))
+    };
+    // A parent can have a row for each location.
+    let identity =
+        |row: &'a Row| columns.text(row, "location").and(columns.text(row, "sku")).ok_or(row.number);
+
+    let mut parents = HashSet::new();
+    for record in records.iter_mut() {
+        let listed_by = record.parent_row.filter(|_| record.layout == ColumnLayout::Magento);
+        record.named_parent = record.named_parent.filter(|row| !has_parent_type(row));
+        parents.extend(record.named_parent.or(listed_by).map(identity));
+    }
+
+    let header = ["parent", "variants", "group"].iter().find_map(|field| columns.headers.get(field));
+    let header = text::abbreviate(header.map_or("", |header| &header.text));
+    records.retain(|&ProductRecord { row, named_parent, .. }| {
+        let is_parent = parents.contains(&identity(row)) && !has_parent_type(row);
+        let shares_sku = named_parent.is_some_and(|parent| identity(parent) == identity(row));
+        let is_dropped = is_parent && !shares_sku && row.parse_error.is_none();
+        if is_dropped {
+            let cause = format!("not imported: the column {header:?} makes it the parent of other rows");
+            report.warn(row.number, message::PARENT_ROW.about(&header, cause));
+        }
+        !is_dropped
     });
 }
 

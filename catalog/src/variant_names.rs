@@ -5,7 +5,7 @@ use std::collections::{HashMap, HashSet};
 use crate::field::validate_as;
 use crate::header::{is_among, metadata_key, names_header, normalize_header};
 use crate::options::ParseOptions;
-use crate::parsed_product::ParsedProduct;
+use crate::parsed_product::{EXTENDED, ParsedProduct};
 use crate::record::ProductRecord;
 use crate::row::{Cell, Sheet};
 use crate::text;
@@ -15,8 +15,6 @@ const OPTION_HEADERS: &str = "size color colour material style length variant va
     variationname option options optionvalue attributevalue attributevalues productoptiondescription \
     variantoptiononevalue variantoptiontwovalue variantoptionthreevalue große grosse farbe taille couleur talla";
 const OPTION_COLUMNS_MAX: usize = 12;
-
-pub(crate) const EXTENDED: &str = "several variants have this name, so their options or SKUs are added to it";
 
 /// Extends the names that several variants share by the options in which they differ, or else by their SKUs.
 pub(crate) fn make_distinct(
@@ -86,11 +84,4 @@ fn option_labels(variants: &[&ProductRecord<'_>], headers: &[&Cell]) -> Vec<Stri
         }
     }
     labels.iter().map(|values| values.join(" / ")).collect()
-}
-
-/// Replaces BigCommerce's `[S]Color=Red,[RB]Size=M`, which is the same for every article.
-pub(crate) fn from_option_list(record: &ProductRecord<'_>, name: &str) -> Option<String> {
-    let article = record.columns.text(record.named_parent?, "name")?;
-    let values = name.strip_prefix('[')?.split(",[").map(|pair| pair.split_once('=')?.1.split(":#").next());
-    Some(format!("{article} - {}", values.collect::<Option<Vec<_>>>()?.join(" / ")))
 }
