@@ -5,11 +5,11 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::Catalog;
 use crate::column_map::Reading;
 use crate::import_plan::{ImportAction, ImportPlan};
 use crate::message::{self, Message};
-use crate::plan::ClusterState;
+use crate::plan::{ClusterState, plan_sheet};
+use crate::product_rows::ParsedSheet;
 use crate::report::ImportReport;
 use crate::row::Sheet;
 
@@ -19,12 +19,12 @@ const DROPPED_CELLS_MAX: usize = 6;
 /// Uses `earlier` where `plan` would refuse the sheet, or change products although the sheet has not changed.
 pub(crate) fn reconcile(
     mut plan: ImportPlan,
-    (earlier, mut sheet): (Catalog, Sheet),
+    (earlier, mut sheet): (ParsedSheet, Sheet),
     cluster: ClusterState<'_>,
 ) -> ImportPlan {
     let options = earlier.options.clone();
     let now = earlier.now;
-    let earlier = earlier.plan(cluster);
+    let earlier = plan_sheet(earlier, cluster);
     if !earlier.report.invalid.is_empty() {
         return plan;
     }
@@ -48,9 +48,9 @@ pub(crate) fn reconcile(
         if !drop_invalid_cells(&mut sheet, &mut plan.report, &earlier.report) {
             break;
         }
-        let read = Catalog::read(&sheet, options.clone(), Reading::Current, ImportReport::default(), now);
-        let Ok((catalog, _)) = read else { break };
-        replace_invalid_rows(&mut plan, catalog.plan(cluster));
+        let read = ParsedSheet::read(&sheet, options.clone(), Reading::Current, ImportReport::default(), now);
+        let Ok(parsed) = read else { break };
+        replace_invalid_rows(&mut plan, plan_sheet(parsed, cluster));
     }
 
     for error in plan.report.invalid.clone() {

@@ -56,25 +56,26 @@ pub mod time;
 mod variant_names;
 
 pub use column_layout::ColumnLayout;
-use column_map::{ColumnMap, Reading};
+use column_map::Reading;
 pub use count::plan_count;
+use field::parse_payment_mode;
 pub use import_plan::{ImportAction, ImportPlan, PlannedProduct};
 use jiff::Timestamp;
 pub use message::Message;
 pub use options::{FILE_BYTES_MAX, ParseOptions, SizeLimits, StockMeaning, parse_mapping};
+use plan::plan_sheet;
 pub use plan::{ChargeLimits, ClusterState};
+use product_rows::ParsedSheet;
 pub use report::{Column, CountCoverage, Error, ImportReport, RowError};
+use row::Sheet;
 pub use sheet::delimited::check_list_rows;
 
 /// A parsed catalog file.
 #[derive(Debug)]
 pub struct Catalog {
-    parsed_products: Vec<parsed_product::ParsedProduct>,
-    report: ImportReport,
-    options: ParseOptions,
-    now: Timestamp,
+    current: ParsedSheet,
     /// The file's [earlier reading](earlier_reading), if it can differ and has no invalid row, with its cells.
-    earlier: Option<Box<(Catalog, row::Sheet)>>,
+    earlier: Option<Box<(ParsedSheet, Sheet)>>,
 }
 
 impl Catalog {
@@ -89,36 +90,30 @@ impl Catalog {
         options.default_payment_mode = options
             .default_payment_mode
             .as_deref()
-            .map(field::parse_payment_mode)
+            .map(parse_payment_mode)
             .transpose()
             .map_err(|error| Error::InvalidOption(error.into()))?;
         options.check().map_err(Error::InvalidOption)?;
 
         let mut report = ImportReport::default();
         let sheet = sheet::read_sheet(bytes, &options, &mut report)?;
-        let (mut catalog, has_earlier_reading) =
-            Catalog::read(&sheet, options, Reading::Current, report, now)?;
-
-        if has_earlier_reading {
-            let report = ImportReport { encoding: catalog.report.encoding, ..ImportReport::default() };
-            let earlier = Catalog::read(&sheet, catalog.options.clone(), Reading::Earlier, report, now);
-            let valid = earlier.ok().filter(|(it, _)| it.report.invalid.is_empty());
-            catalog.earlier = valid.map(|(it, _)| Box::new((it, sheet)));
+        let current = ParsedSheet::read(&sheet, options, Reading::Current, report, now)?;
+        if !current.has_earlier_reading {
+            return Ok(Catalog { current, earlier: None });
         }
-        Ok(catalog)
+
+        let report = ImportReport { encoding: current.report.encoding, ..ImportReport::default() };
+        let earlier = ParsedSheet::read(&sheet, current.options.clone(), Reading::Earlier, report, now);
+        let valid = earlier.ok().filter(|it| it.report.invalid.is_empty());
+        Ok(Catalog { current, earlier: valid.map(|it| Box::new((it, sheet))) })
     }
 
-    /// Also returns whether the earlier reading can differ.
-    fn read(
-        sheet: &row::Sheet,
-        options: ParseOptions,
-        reading: Reading,
-        mut report: ImportReport,
-        now: Timestamp,
-    ) -> Result<(Catalog, bool), Error> {
-        let columns = ColumnMap::new(sheet, &options, reading, &mut report)?;
-        let parsed_products = product_rows::read_products(sheet, &columns, &options, &mut report)?;
-        let has_earlier_reading = columns.has_earlier_reading;
-        Ok((Catalog { parsed_products, report, options, now, earlier: None }, has_earlier_reading))
+    /// Computes the API requests that make the products in `cluster` match this catalog.
+    pub fn plan(self, cluster: ClusterState<'_>) -> ImportPlan {
+        let plan = plan_sheet(self.current, cluster);
+        match self.earlier {
+            Some(earlier) => earlier_reading::reconcile(plan, *earlier, cluster),
+            None => plan,
+        }
     }
 }

@@ -15,8 +15,9 @@ use crate::message::{self, Message};
 use crate::options::ParseOptions;
 use crate::parsed_product::ParsedProduct;
 use crate::product_index::{ProductIndex, RowKey};
+use crate::product_rows::ParsedSheet;
 use crate::report::{FieldError, ImportReport, OptionalColumns};
-use crate::{Catalog, earlier_reading, group_checks, money, page_layout, product, product_id, recount};
+use crate::{group_checks, money, page_layout, product, product_id, recount};
 
 /// The state that an import is planned against.
 #[derive(Clone, Copy, Debug)]
@@ -41,71 +42,61 @@ pub struct ChargeLimits {
     pub step: u64,
 }
 
-impl Catalog {
-    /// Computes the API requests that make the products in `cluster` match this catalog.
-    pub fn plan(self, cluster: ClusterState<'_>) -> ImportPlan {
-        let Catalog { mut parsed_products, mut report, options, now, earlier } = self;
-        let mut planner = Planner::new(cluster, &options, now, &report);
-        let matches: Vec<_> = parsed_products.iter().map(|parsed| planner.find_existing(parsed)).collect();
+/// Computes the API requests that make the products in `cluster` match one reading of a sheet.
+pub(crate) fn plan_sheet(sheet: ParsedSheet, cluster: ClusterState<'_>) -> ImportPlan {
+    let ParsedSheet { mut parsed_products, mut report, options, now, .. } = sheet;
+    let mut planner = Planner::new(cluster, &options, now, &report);
+    let matches: Vec<_> = parsed_products.iter().map(|parsed| planner.find_existing(parsed)).collect();
 
-        let mut rows_per_id: HashMap<String, usize> = HashMap::new();
-        for (parsed, match_result) in parsed_products.iter().zip(&matches) {
-            if let Ok(existing) = match_result {
-                *rows_per_id
-                    .entry(existing.map_or(&parsed.id, |product| &product.id).clone())
-                    .or_default() += 1;
-            }
-        }
-
-        let rows = parsed_products.iter_mut().zip(&matches);
-        page_layout::arrange(
-            rows.filter_map(|(parsed, found)| Some((parsed, *found.as_ref().ok()?))),
-            cluster.products,
-        );
-
-        let mut planned_products = Vec::new();
-        let mut article_hints = Vec::new();
-        for (mut parsed, match_result) in parsed_products.into_iter().zip(matches) {
-            let planned_product = match_result.and_then(|existing| {
-                let id = existing.map_or(&parsed.id, |product| &product.id).clone();
-                if rows_per_id[&id] > 1 {
-                    return Err(("id", format!("several rows describe the product {id}; remove the repeats or give them different options").into()));
-                }
-                let action = planner.plan_row(&mut parsed, existing)?;
-                Ok(PlannedProduct { row: parsed.row_number, id, sku: parsed.sku.take(), action })
-            });
-            match planned_product {
-                Ok(planned_product) => {
-                    parsed.warnings.extend(planner.similar_group_warning(&planned_product));
-                    parsed.warnings.extend(planner.other_sale_warning(&planned_product));
-                    for warning in parsed.warnings {
-                        report.warn(parsed.row_number, warning);
-                    }
-                    planned_products.push(planned_product);
-                    article_hints.push(parsed.article_hint);
-                }
-                Err(error) => {
-                    // A cell that was left out can be the reason for a missing value.
-                    for warning in
-                        parsed.warnings.into_iter().filter(|it| it.code() == Some("mapping_needed"))
-                    {
-                        report.warn(parsed.row_number, warning);
-                    }
-                    report.reject(parsed.row_number, error);
-                }
-            }
-        }
-        report.invalid.sort_by_key(|issue| issue.row);
-
-        let mut plan = ImportPlan { report, products: planned_products };
-        group_checks::warn_about_split_articles(&mut plan, &article_hints, cluster.products);
-        group_checks::warn_about_full_pages(&mut plan, cluster.products);
-
-        match earlier {
-            Some(earlier) => earlier_reading::reconcile(plan, *earlier, cluster),
-            None => plan,
+    let mut rows_per_id: HashMap<String, usize> = HashMap::new();
+    for (parsed, match_result) in parsed_products.iter().zip(&matches) {
+        if let Ok(existing) = match_result {
+            *rows_per_id.entry(existing.map_or(&parsed.id, |product| &product.id).clone()).or_default() += 1;
         }
     }
+
+    let rows = parsed_products.iter_mut().zip(&matches);
+    page_layout::arrange(
+        rows.filter_map(|(parsed, found)| Some((parsed, *found.as_ref().ok()?))),
+        cluster.products,
+    );
+
+    let mut planned_products = Vec::new();
+    let mut article_hints = Vec::new();
+    for (mut parsed, match_result) in parsed_products.into_iter().zip(matches) {
+        let planned_product = match_result.and_then(|existing| {
+            let id = existing.map_or(&parsed.id, |product| &product.id).clone();
+            if rows_per_id[&id] > 1 {
+                return Err(("id", format!("several rows describe the product {id}; remove the repeats or give them different options").into()));
+            }
+            let action = planner.plan_row(&mut parsed, existing)?;
+            Ok(PlannedProduct { row: parsed.row_number, id, sku: parsed.sku.take(), action })
+        });
+        match planned_product {
+            Ok(planned_product) => {
+                parsed.warnings.extend(planner.similar_group_warning(&planned_product));
+                parsed.warnings.extend(planner.other_sale_warning(&planned_product));
+                for warning in parsed.warnings {
+                    report.warn(parsed.row_number, warning);
+                }
+                planned_products.push(planned_product);
+                article_hints.push(parsed.article_hint);
+            }
+            Err(error) => {
+                // A cell that was left out can be the reason for a missing value.
+                for warning in parsed.warnings.into_iter().filter(|it| it.code() == Some("mapping_needed")) {
+                    report.warn(parsed.row_number, warning);
+                }
+                report.reject(parsed.row_number, error);
+            }
+        }
+    }
+    report.invalid.sort_by_key(|issue| issue.row);
+
+    let mut plan = ImportPlan { report, products: planned_products };
+    group_checks::warn_about_split_articles(&mut plan, &article_hints, cluster.products);
+    group_checks::warn_about_full_pages(&mut plan, cluster.products);
+    plan
 }
 
 struct Planner<'a> {

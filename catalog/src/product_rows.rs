@@ -3,8 +3,10 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use jiff::Timestamp;
+
 use crate::column_layout::ColumnLayout;
-use crate::column_map::ColumnMap;
+use crate::column_map::{ColumnMap, Reading};
 use crate::field::validate_as;
 use crate::header::{is_among, names_header, normalize_header};
 use crate::options::{ParseOptions, SizeLimits};
@@ -13,6 +15,32 @@ use crate::record::ProductRecord;
 use crate::report::{Error, FieldError, ImportReport, RowError};
 use crate::row::{Row, Sheet};
 use crate::{location_rows, message, product_id, text, variant_names};
+
+/// One [`Reading`] of a sheet, with everything that planning its import needs.
+#[derive(Debug)]
+pub(crate) struct ParsedSheet {
+    pub(crate) parsed_products: Vec<ParsedProduct>,
+    pub(crate) report: ImportReport,
+    pub(crate) options: ParseOptions,
+    pub(crate) now: Timestamp,
+    /// Whether [`Reading::Earlier`] can give another result.
+    pub(crate) has_earlier_reading: bool,
+}
+
+impl ParsedSheet {
+    pub(crate) fn read(
+        sheet: &Sheet,
+        options: ParseOptions,
+        reading: Reading,
+        mut report: ImportReport,
+        now: Timestamp,
+    ) -> Result<ParsedSheet, Error> {
+        let columns = ColumnMap::new(sheet, &options, reading, &mut report)?;
+        let parsed_products = read_products(sheet, &columns, &options, &mut report)?;
+        let has_earlier_reading = columns.has_earlier_reading;
+        Ok(ParsedSheet { parsed_products, report, options, now, has_earlier_reading })
+    }
+}
 
 /// What a row's layout makes of its keys.
 pub(crate) struct Identity<'a> {
@@ -62,7 +90,7 @@ pub(crate) fn read_records<'a>(
 }
 
 /// Returns the valid products, and records the invalid rows in `report`.
-pub(crate) fn read_products(
+fn read_products(
     sheet: &Sheet,
     columns: &ColumnMap<'_>,
     options: &ParseOptions,
