@@ -140,6 +140,11 @@ impl ImportReport {
         };
         self.invalid.push(RowError { row, column: Some(column), code: message.code(), message });
     }
+
+    /// Rejects a row of a count. Names the product, because its old stock stays on sale.
+    pub(crate) fn reject_count(&mut self, row: usize, product_id: &str, (field, message): FieldError) {
+        self.reject(row, (field, message.with_effect(&format!("{product_id} is not counted"))));
+    }
 }
 
 /// The name of an invalid field, and the message for it.

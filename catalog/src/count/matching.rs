@@ -5,7 +5,6 @@ use std::collections::HashSet;
 use api_model::ProductJson;
 use engine::ProductStatus;
 
-use super::{is_in_scope, reject};
 use crate::field::parse_sku;
 use crate::options::ParseOptions;
 use crate::parsed_product::full_name;
@@ -66,7 +65,7 @@ pub(super) fn match_rows<'a>(
             Ok(_) => matches.unknown_rows += 1,
             Err(error) => {
                 matches.listed_ids.extend(candidates.iter().map(|product| product.id.as_str()));
-                reject(report, record.row.number, candidates[0], with_remedy_for_ids(record, error));
+                report.reject_count(record.row.number, &candidates[0].id, with_remedy_for_ids(record, error));
             }
         }
     }
@@ -100,4 +99,10 @@ fn has_other_name(record: &ProductRecord<'_>, identity: &Identity<'_>, name: &st
 fn with_remedy_for_ids(record: &ProductRecord<'_>, error: FieldError) -> FieldError {
     let Some(header) = record.columns.headers.get("id").filter(|_| error.0 == "id") else { return error };
     ("id", message::IGNORE.about(&text::abbreviate(&header.text), "the row has its SKU, but not its id"))
+}
+
+/// Returns whether a count may change `product`. A warehouse goes on listing the articles of past sales.
+pub(super) fn is_in_scope(product: &ProductJson, options: &ParseOptions) -> bool {
+    product.status != ProductStatus::Archived
+        && options.group.as_deref().is_none_or(|group| product_id::group_of(&product.id) == group)
 }

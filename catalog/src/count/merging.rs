@@ -4,7 +4,6 @@ use std::collections::HashMap;
 
 use api_model::ProductJson;
 
-use super::reject;
 use crate::record::ProductRecord;
 use crate::recount::Count;
 use crate::report::{FieldError, ImportReport, RowError};
@@ -42,9 +41,13 @@ pub(super) fn merge_rows<'a>(
                 "this row has {} units, but row {first_row} has {}; keep one row with all its units",
                 count.units, first_count.units
             );
-            reject(report, row, product, ("stock", cause.into()));
+            report.reject_count(row, &product.id, ("stock", cause.into()));
         } else if count.expected_sold != total.count.expected_sold {
-            reject(report, row, product, ("expected_sold", "its rows differ; make them equal".into()));
+            report.reject_count(
+                row,
+                &product.id,
+                ("expected_sold", "its rows differ; make them equal".into()),
+            );
         } else if row == first_row {
             total.count.units = stock::add_locations(total.count.units, count.units);
             total.selling_rows.extend((count.units > 0).then_some(record.row));
@@ -59,7 +62,7 @@ pub(super) fn merge_rows<'a>(
     if merged.is_none() {
         // Some systems leave the cell empty for 0, so skipping the row could leave the old stock on sale.
         let cause = "the row has no quantity; fill it in, or remove the row";
-        reject(report, records[0].row.number, product, ("stock", cause.into()));
+        report.reject_count(records[0].row.number, &product.id, ("stock", cause.into()));
     }
     merged
 }
@@ -85,7 +88,7 @@ fn read_row(product: &ProductJson, record: &ProductRecord<'_>, report: &mut Impo
         report.warn(row, warning);
     }
     count.unwrap_or_else(|error| {
-        reject(report, row, product, error);
+        report.reject_count(row, &product.id, error);
         None
     })
 }

@@ -58,7 +58,7 @@ pub fn plan_count(
                 });
                 selling_rows.extend(merged.selling_rows);
             }
-            Err(error) => reject(&mut report, row, product, error),
+            Err(error) => report.reject_count(row, &product.id, error),
         }
     }
     location_rows::warn_about_unsold(&selling_rows, &sheet, &columns, &mut report);
@@ -113,17 +113,6 @@ fn plan_product(
     })
 }
 
-/// Names the product, because its old stock stays on sale.
-fn reject(report: &mut ImportReport, row: usize, product: &ProductJson, (field, message): FieldError) {
-    report.reject(row, (field, message.with_effect(&format!("{} is not counted", product.id))));
-}
-
-/// Returns whether a count may change `product`. A warehouse goes on listing the articles of past sales.
-fn is_in_scope(product: &ProductJson, options: &ParseOptions) -> bool {
-    product.status != ProductStatus::Archived
-        && options.group.as_deref().is_none_or(|group| group_of(&product.id) == group)
-}
-
 /// Lists the products of the file's own sales first. Other sales follow unless they are closed, because a file that
 /// lacks a whole sale would otherwise pass without a word.
 fn missing_products(
@@ -132,8 +121,9 @@ fn missing_products(
     options: &ParseOptions,
 ) -> Vec<String> {
     let listed_groups: HashSet<_> = listed_ids.iter().map(|id| group_of(id)).collect();
-    let missing =
-        products.iter().filter(|it| is_in_scope(it, options) && !listed_ids.contains(it.id.as_str()));
+    let missing = products
+        .iter()
+        .filter(|it| matching::is_in_scope(it, options) && !listed_ids.contains(it.id.as_str()));
     let (own, others): (Vec<_>, Vec<_>) = missing.partition(|it| listed_groups.contains(group_of(&it.id)));
 
     let unclosed = others.into_iter().filter(|product| product.status != ProductStatus::Closed);
