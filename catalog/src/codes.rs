@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::buyers::{self, Error, Header, Row};
+use crate::buyers::parse_code;
 use crate::header::{is_among, normalize_header};
+use crate::reader::{Error, Header, ListKind, Row, read_list};
 use crate::text;
 
 // As in web/src/console/products/code-list.ts. A word stands before those with which it starts.
@@ -25,6 +26,18 @@ const TERM_HEADERS: [(&str, &str); 5] = [
     ("product produkt ticket", "choose the products for all codes with --unlock"),
 ];
 
+const ACCESS_CODES: ListKind = ListKind {
+    noun: "code",
+    column: "code",
+    headers: &["code", "codes", "accesscode", "accesscodes", "vouchercode", "promocode", "presalecode"],
+    single_column_headers: &["voucher", "vouchers", "coupon", "couponcode", "discountcode", "gutscheincode"],
+    guess_header,
+    parse: parse_code,
+};
+
+/// Codes whose header, if they have one, is a known one.
+const CODES_WITHOUT_GUESS: ListKind = ListKind { guess_header: |_| None, ..ACCESS_CODES };
+
 /// The contents of a file of codes.
 #[derive(Debug)]
 pub struct CodeList {
@@ -38,13 +51,13 @@ pub struct CodeList {
 
 /// Reads one code per line, or one column of a CSV file.
 pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<CodeList, Error> {
-    let read = |kind| buyers::read_list(bytes, kind, column_name);
+    let read = |kind| read_list(bytes, kind, column_name);
     let mut notes = Vec::new();
     // A guess must not refuse a list: `GIFTVOUCHER` can be a code.
-    let list = match read(&buyers::ACCESS_CODES) {
+    let list = match read(&ACCESS_CODES) {
         Ok(list) => list,
         Err(error) => {
-            let list = read(&buyers::CODES_WITHOUT_GUESS).map_err(|_| error)?;
+            let list = read(&CODES_WITHOUT_GUESS).map_err(|_| error)?;
             let doubtful =
                 list.items.iter().map(String::as_str).filter(|code| has_noun(&normalize_header(code)));
             notes.push(format!(
@@ -80,7 +93,7 @@ pub fn parse_file(bytes: &[u8], column_name: Option<&str>) -> Result<CodeList, E
 }
 
 /// Finds a header such as `Promo Codes`, or else a title such as `Fan club codes 2030`, in the first rows of a file.
-pub(crate) fn guess_header(rows: &mut dyn Iterator<Item = Row>) -> Option<Header> {
+fn guess_header(rows: &mut dyn Iterator<Item = Row>) -> Option<Header> {
     let mut best = None::<Header>;
     let mut title = None;
     for (index, row) in rows.enumerate() {
@@ -158,6 +171,12 @@ mod tests {
 
     fn parse(text: &str) -> CodeList {
         parse_file(text.as_bytes(), None).expect(text)
+    }
+
+    #[test]
+    fn codes_are_normalized_before_duplicates_are_dropped() {
+        let codes = read_list(b"Name;Voucher code\nJo;fan-club 1\nAl;FANCLUB1\nEd;007", &ACCESS_CODES, None);
+        assert_eq!(codes.map(|list| list.items), Ok(vec!["FANCLUB1".to_owned(), "007".to_owned()]));
     }
 
     #[test]

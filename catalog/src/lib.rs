@@ -43,6 +43,7 @@ pub mod product;
 mod product_id;
 mod product_index;
 mod product_rows;
+mod reader;
 mod record;
 mod recount;
 mod report;
