@@ -4,9 +4,9 @@ use std::collections::HashSet;
 
 use serde::Serialize;
 
-use crate::header::{is_among, metadata_key, names_header, normalize_header, split_suffix};
 use crate::options::ParseOptions;
-use crate::row::Row;
+use crate::values::cell::Row;
+use crate::values::header::{is_among, metadata_key, names_header, normalize_header, split_suffix};
 
 /// The conventions by which a file identifies products and links variants to their article.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -201,7 +201,7 @@ pub(crate) const VARIANT_ROW_TYPES: &str = "sku variant variation variable confi
 pub(crate) const STOCK_UNITS: &str = "unit units pcs pc piece pieces item items ea each pair pairs stk stuck qty \
     quantity number count int integer total available current noteditable required optional";
 
-/// The basic headers, which every release reads. These lists must not grow; see [`crate::plain_sheet`].
+/// The basic headers, which every release reads. These lists must not grow; see [`crate::columns::plain_sheet`].
 const BASIC_KEY_HEADERS: &str = "variantsku sku productsku itemnumber articlenumber id";
 /// In order of preference.
 pub(crate) const BASIC_STOCK_HEADERS: &str =

@@ -12,64 +12,37 @@
 //! **The guesses are frozen.** A file keeps its result from release to release, so a new guess is a warning that
 //! names a flag. See `catalog/guesses/README.md`.
 
-mod article_hint;
-pub mod buyers;
-pub mod codes;
 mod column_layout;
-mod column_map;
-mod column_mapping;
-mod count;
-mod earlier_reading;
-pub mod email;
-mod field;
-mod group_checks;
-mod header;
-mod html;
+mod columns;
 pub mod image;
-mod import_plan;
-mod location_columns;
-mod location_rows;
-mod message;
-pub mod money;
-mod number;
+mod lists;
 mod options;
-mod page_layout;
-mod parent_rows;
-mod parsed_product;
-mod plain_sheet;
 mod plan;
-mod price;
-pub mod product;
-mod product_id;
-mod product_index;
-mod product_rows;
-mod reader;
-mod record;
-mod recount;
 mod report;
-mod row;
+mod rows;
 mod sheet;
-mod stock;
 #[cfg(test)]
 mod tests;
-pub mod text;
-pub mod time;
-mod variant_names;
+mod values;
 
 pub use column_layout::ColumnLayout;
-use column_map::Reading;
-pub use count::plan_count;
-use field::parse_payment_mode;
-pub use import_plan::{ImportAction, ImportPlan, PlannedProduct};
+use columns::column_map::Reading;
 use jiff::Timestamp;
-pub use message::Message;
+pub use lists::{buyers, codes};
 pub use options::{FILE_BYTES_MAX, ParseOptions, SizeLimits, StockMeaning, parse_mapping};
-use plan::plan_sheet;
-pub use plan::{ChargeLimits, ClusterState};
-use product_rows::ParsedSheet;
+pub use plan::count::plan_count;
+use plan::earlier_reading;
+pub use plan::import_plan::{ImportAction, ImportPlan, PlannedProduct};
+use plan::planner::plan_sheet;
+pub use plan::planner::{ChargeLimits, ClusterState};
+pub use plan::product;
 pub use report::{Column, CountCoverage, Error, ImportReport, RowError};
-use row::Sheet;
+use rows::product_rows::ParsedSheet;
 pub use sheet::delimited::check_list_rows;
+use values::cell::Sheet;
+use values::field::parse_payment_mode;
+pub use values::message::Message;
+pub use values::{email, money, text, time};
 
 /// A parsed catalog file.
 #[derive(Debug)]

@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::message::{self, Message};
-use crate::{product_id, text};
+use crate::values::message::{self, Message};
+use crate::values::{product_id, text};
 
 /// The largest file accepted.
 pub const FILE_BYTES_MAX: usize = 128 << 20;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::column_layout::{ColumnLayout, SALE_FIELDS, plain_field};
-use crate::header::HEADER_CHARS_MAX;
-use crate::message::{self, Message};
 use crate::options::SizeLimits;
-use crate::row::{Cell, Row};
+use crate::values::cell::{Cell, Row};
+use crate::values::header::HEADER_CHARS_MAX;
+use crate::values::message::{self, Message};
 
 /// The most columns that a report lists.
 const LISTED_COLUMNS_MAX: usize = 500;

@@ -1,9 +1,10 @@
 //! Collects the cells of a file of any format, and finds the header row among them.
 
+use crate::column_layout;
 use crate::options::{ParseOptions, SizeLimits};
 use crate::report::Error;
-use crate::row::{Cell, CellKind, Row, Sheet};
-use crate::{column_layout, text};
+use crate::values::cell::{Cell, CellKind, Row, Sheet};
+use crate::values::text;
 
 /// Excel's column limit.
 pub(super) const COLUMNS_MAX: usize = 16_384;

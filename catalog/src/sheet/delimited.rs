@@ -4,7 +4,7 @@ use super::builder::{HEADER_SEARCH_ROWS_MAX, SheetBuilder, widest};
 use crate::column_layout::detect_layout;
 use crate::options::ParseOptions;
 use crate::report::Error;
-use crate::row::{CellKind, Row, Sheet};
+use crate::values::cell::{CellKind, Row, Sheet};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// A parsed row takes memory for each cell, even an empty one. Spreadsheets have far fewer columns, but a wrong

@@ -7,10 +7,10 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::builder::{COLUMNS_MAX, SheetBuilder, is_padding};
-use crate::money;
 use crate::options::SizeLimits;
 use crate::report::Error;
-use crate::row::{Cell, CellKind, Row, Sheet};
+use crate::values::cell::{Cell, CellKind, Row, Sheet};
+use crate::values::money;
 
 type JsonObject = Map<String, Value>;
 

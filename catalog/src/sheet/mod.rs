@@ -10,12 +10,12 @@ use std::borrow::Cow;
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
-use crate::header::HEADER_CHARS_MAX;
 use crate::options::ParseOptions;
 use crate::report::{Error, ImportReport};
-use crate::row::Sheet;
 use crate::sheet::builder::is_padding;
-use crate::{message, text};
+use crate::values::cell::Sheet;
+use crate::values::header::HEADER_CHARS_MAX;
+use crate::values::{message, text};
 
 /// Decodes a file. The format is detected from the content, because uploads and pipes have no reliable file
 /// name.

@@ -9,8 +9,8 @@ use super::builder::{SheetBuilder, widest};
 use crate::column_layout::is_basic_header_row;
 use crate::options::{ParseOptions, SizeLimits};
 use crate::report::{Error, ImportReport};
-use crate::row::{CellKind, Row, Sheet};
-use crate::{message, text};
+use crate::values::cell::{CellKind, Row, Sheet};
+use crate::values::{message, text};
 
 /// How many worksheets are searched for products. The size limit does not bound this work, because many
 /// worksheets can refer to the same entry of the archive.

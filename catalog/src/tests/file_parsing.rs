@@ -265,7 +265,9 @@ fn lengths_are_checked_before_parsing() {
 #[test]
 fn html_to_text_drops_scripts_and_styles() {
     assert_eq!(
-        crate::html::to_plain_text("<style>p{}</style>1 < 2<script>if(a<b){}</script><br>caf&eacute;"),
+        crate::values::html::to_plain_text(
+            "<style>p{}</style>1 < 2<script>if(a<b){}</script><br>caf&eacute;"
+        ),
         "1 < 2\ncafé"
     );
 }
@@ -309,7 +311,7 @@ proptest! {
         let mut ids = std::collections::HashSet::new();
         for key in keys {
             let variant: Vec<_> = key[1..].iter().map(String::as_str).collect();
-            let id = crate::product_id::derive_product_id(&format!("{prefix}{}", key[0]), &variant);
+            let id = crate::values::product_id::derive_product_id(&format!("{prefix}{}", key[0]), &variant);
             prop_assert!(id.parse::<engine::ProductId>().is_ok() && ids.insert(id));
         }
     }

@@ -1,0 +1,53 @@
+//! The result of planning an import: the API requests for each valid row.
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::plan::product::FieldChange;
+use crate::report::ImportReport;
+
+/// The API requests that import a file's valid rows.
+#[derive(Debug, Serialize)]
+pub struct ImportPlan {
+    /// Invalid rows and warnings.
+    #[serde(flatten)]
+    pub report: ImportReport,
+    /// One entry per valid row. The entries are independent and may be executed in any order.
+    pub products: Vec<PlannedProduct>,
+}
+
+/// The planned action for one row.
+#[derive(Debug, Serialize)]
+pub struct PlannedProduct {
+    /// The row in the file.
+    pub row: usize,
+    pub id: String,
+    pub sku: Option<String>,
+    /// The requests to send.
+    #[serde(flatten)]
+    pub action: ImportAction,
+}
+
+/// The requests for one product.
+#[derive(Debug, Serialize)]
+#[serde(tag = "action", rename_all = "snake_case")]
+pub enum ImportAction {
+    /// The product is new.
+    Create {
+        /// The body of a `PUT` with `If-None-Match: *`.
+        product: Value,
+    },
+    /// The product differs from the row.
+    Update {
+        /// Old and new values, for display.
+        changes: Vec<FieldChange>,
+        /// The product's revision when the import was planned. It is sent as `If-Match`.
+        revision: u64,
+        /// The body of a `PATCH`.
+        patch: Option<Value>,
+        /// The body of a stock adjustment, sent after the patch.
+        adjustment: Option<Value>,
+    },
+    /// The product already matches the row.
+    Unchanged,
+}

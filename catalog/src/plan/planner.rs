@@ -1,0 +1,530 @@
+//! Plans the import of a product file: matches its rows with existing products, and rejects the rows that the
+//! server would reject.
+
+use std::collections::HashMap;
+use std::num::NonZeroU16;
+
+use api_model::{PriceJson, ProductJson};
+use engine::{ProductStatus, ShardId, limits};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::options::ParseOptions;
+use crate::plan::import_plan::{ImportAction, ImportPlan, PlannedProduct};
+use crate::plan::product_index::{ProductIndex, RowKey};
+use crate::plan::{group_checks, page_layout, product, recount};
+use crate::report::{FieldError, ImportReport, OptionalColumns};
+use crate::rows::parsed_product::ParsedProduct;
+use crate::rows::product_rows::ParsedSheet;
+use crate::values::field::{check_range, format_api_time};
+use crate::values::message::{self, Message};
+use crate::values::{money, product_id};
+
+/// The state that an import is planned against.
+#[derive(Clone, Copy, Debug)]
+pub struct ClusterState<'a> {
+    /// All products, including archived ones.
+    pub products: &'a [ProductJson],
+    /// The number of shards, which limits the number of products.
+    pub shard_count: NonZeroU16,
+    /// A function that returns the payment provider's limits for a supported currency. The field is `None` if
+    /// no provider is configured.
+    pub charge_limits: Option<fn(&str) -> Option<ChargeLimits>>,
+    /// Whether the group of the options has carts. The provider's minimum then applies to a cart's total.
+    pub has_carts: bool,
+}
+
+/// The amounts that the payment provider accepts in one charge, in minor units (such as cents).
+#[derive(Clone, Copy, Debug)]
+pub struct ChargeLimits {
+    pub min: u64,
+    pub max: u64,
+    /// An amount must be a multiple of `step`.
+    pub step: u64,
+}
+
+/// Computes the API requests that make the products in `cluster` match one reading of a sheet.
+pub(crate) fn plan_sheet(sheet: ParsedSheet, cluster: ClusterState<'_>) -> ImportPlan {
+    let ParsedSheet { mut parsed_products, mut report, options, now, .. } = sheet;
+    let mut planner = Planner::new(cluster, &options, now, &report);
+    let matches: Vec<_> = parsed_products.iter().map(|parsed| planner.find_existing(parsed)).collect();
+
+    let mut rows_per_id: HashMap<String, usize> = HashMap::new();
+    for (parsed, match_result) in parsed_products.iter().zip(&matches) {
+        if let Ok(existing) = match_result {
+            *rows_per_id.entry(existing.map_or(&parsed.id, |product| &product.id).clone()).or_default() += 1;
+        }
+    }
+
+    let rows = parsed_products.iter_mut().zip(&matches);
+    page_layout::arrange(
+        rows.filter_map(|(parsed, found)| Some((parsed, *found.as_ref().ok()?))),
+        cluster.products,
+    );
+
+    let mut planned_products = Vec::new();
+    let mut article_hints = Vec::new();
+    for (mut parsed, match_result) in parsed_products.into_iter().zip(matches) {
+        let planned_product = match_result.and_then(|existing| {
+            let id = existing.map_or(&parsed.id, |product| &product.id).clone();
+            if rows_per_id[&id] > 1 {
+                return Err(("id", format!("several rows describe the product {id}; remove the repeats or give them different options").into()));
+            }
+            let action = planner.plan_row(&mut parsed, existing)?;
+            Ok(PlannedProduct { row: parsed.row_number, id, sku: parsed.sku.take(), action })
+        });
+        match planned_product {
+            Ok(planned_product) => {
+                parsed.warnings.extend(planner.similar_group_warning(&planned_product));
+                parsed.warnings.extend(planner.other_sale_warning(&planned_product));
+                for warning in parsed.warnings {
+                    report.warn(parsed.row_number, warning);
+                }
+                planned_products.push(planned_product);
+                article_hints.push(parsed.article_hint);
+            }
+            Err(error) => {
+                // A cell that was left out can be the reason for a missing value.
+                for warning in parsed.warnings.into_iter().filter(|it| it.code() == Some("mapping_needed")) {
+                    report.warn(parsed.row_number, warning);
+                }
+                report.reject(parsed.row_number, error);
+            }
+        }
+    }
+    report.invalid.sort_by_key(|issue| issue.row);
+
+    let mut plan = ImportPlan { report, products: planned_products };
+    group_checks::warn_about_split_articles(&mut plan, &article_hints, cluster.products);
+    group_checks::warn_about_full_pages(&mut plan, cluster.products);
+    plan
+}
+
+struct Planner<'a> {
+    cluster: ClusterState<'a>,
+    options: &'a ParseOptions,
+    now: Timestamp,
+    /// The fields for which the file has a column.
+    fields: Vec<&'static str>,
+    optional_columns: OptionalColumns,
+    stock_doubt: Option<Message>,
+    /// The first spelling of each group, by its name in lowercase.
+    group_spellings: HashMap<String, String>,
+    index: ProductIndex<'a>,
+    /// For each product group, whether any of its products is on sale.
+    is_group_on_sale: HashMap<&'a str, bool>,
+    /// The number of existing and planned products on each shard.
+    product_count_by_shard: HashMap<ShardId, usize>,
+}
+
+impl<'a> Planner<'a> {
+    fn new(
+        cluster: ClusterState<'a>,
+        options: &'a ParseOptions,
+        now: Timestamp,
+        report: &ImportReport,
+    ) -> Planner<'a> {
+        let mut planner = Planner {
+            cluster,
+            options,
+            now,
+            fields: report.headers.keys().copied().collect(),
+            optional_columns: report.optional_columns.clone(),
+            stock_doubt: report.stock_doubt.clone(),
+            group_spellings: HashMap::new(),
+            index: ProductIndex::new(cluster.products),
+            is_group_on_sale: HashMap::new(),
+            product_count_by_shard: HashMap::new(),
+        };
+
+        for product in cluster.products {
+            planner.add_to_shard(&product.id);
+            let group = product_id::group_of(&product.id);
+            planner.group_spellings.entry(group.to_lowercase()).or_insert_with(|| group.to_owned());
+            *planner.is_group_on_sale.entry(product_id::group_of(&product.id)).or_default() |=
+                matches!(product.status.known(), Some(ProductStatus::Open | ProductStatus::SoldOut));
+        }
+        planner
+    }
+
+    /// Adds one to the product count of the shard that owns `id`, and returns the new count.
+    fn add_to_shard(&mut self, id: &str) -> usize {
+        let Ok(id) = id.parse::<engine::ProductId>() else { return 0 };
+        let count = self.product_count_by_shard.entry(id.shard(self.cluster.shard_count.get())).or_default();
+        *count += 1;
+        *count
+    }
+
+    fn similar_group_warning(&mut self, planned: &PlannedProduct) -> Option<Message> {
+        let group = product_id::group_of(&planned.id);
+        let first = self.group_spellings.entry(group.to_lowercase()).or_insert_with(|| group.to_owned());
+        (first != group && !self.is_group_on_sale.contains_key(group)).then(|| {
+            format!(
+                "{first} and {group} are different groups, each with its own page, queue and limit per buyer; spell \
+                 them alike if they are one"
+            )
+            .into()
+        })
+    }
+
+    /// Two dates of a show have their own seats, but two sales of a shirt may draw on one shelf.
+    fn other_sale_warning(&self, planned: &PlannedProduct) -> Option<Message> {
+        let group = product_id::group_of(&planned.id);
+        let products = self.index.with_sku(planned.sku.as_deref());
+        let unarchived = products.iter().filter(|product| product.status != ProductStatus::Archived);
+        let other = unarchived.map(|product| product_id::group_of(&product.id)).find(|it| *it != group)?;
+        Some(format!("the group {other} also sells this SKU, and keeps its own price and stock; if both sell the same units, divide them").into())
+    }
+
+    fn find_existing(&self, parsed: &ParsedProduct) -> Result<Option<&'a ProductJson>, FieldError> {
+        let key =
+            RowKey { id: &parsed.id, id_is_explicit: parsed.id_is_explicit, sku: parsed.sku.as_deref() };
+        let has_other_name = |name: &str| {
+            !parsed.earlier_texts.contains(&("name", name.to_owned()))
+                && parsed.api_fields.get("name").is_some_and(|new_name| new_name != name)
+        };
+        self.index.find(key, self.options.group.as_deref(), has_other_name)
+    }
+
+    /// Falls back to the regular price if the sale price is in an optional column and cannot be used.
+    fn plan_row(
+        &mut self,
+        parsed: &mut ParsedProduct,
+        existing: Option<&ProductJson>,
+    ) -> Result<ImportAction, FieldError> {
+        let is_discount_optional = parsed.discount.is_some() && self.optional_columns.contains("sale_price");
+        let undiscounted = is_discount_optional.then(|| ParsedProduct { discount: None, ..parsed.clone() });
+        let action = match existing {
+            Some(product) => self.plan_update(parsed, product),
+            None => self.plan_create(parsed),
+        };
+        let Some(undiscounted) = undiscounted else { return action };
+        let Err((field, error)) = action else { return action };
+        *parsed = undiscounted;
+        let action = self.plan_row(parsed, existing)?;
+        // The provider's limits blame the price, although the sale price broke them.
+        let field = if self.optional_columns.contains(field) { field } else { "sale_price" };
+        parsed.warnings.push(self.optional_columns.to_warning((field, error))?);
+        Ok(action)
+    }
+
+    fn plan_create(&mut self, parsed: &mut ParsedProduct) -> Result<ImportAction, FieldError> {
+        const MISSING: &str = "missing, and a new product needs it";
+        let missing = |field: &'static str, remedy: &str| match self.fields.contains(&field) {
+            true => (field, format!("{MISSING}; fill it in{remedy}").into()),
+            false => (field, message::MISSING_COLUMN.about(field, format!("{MISSING}{remedy}"))),
+        };
+        if parsed.api_fields.get("name").is_none() {
+            return Err(missing("name", " (check the SKU if the product should exist)"));
+        }
+
+        let mut product = self.build_body(parsed, None)?;
+        product.get("price").ok_or_else(|| missing("price", ""))?;
+        let stock = parsed
+            .stock
+            .or(self.options.default_stock)
+            .ok_or_else(|| ("stock", self.stock_doubt.clone().unwrap_or(message::STOCK.after(MISSING))))?;
+        product["stock"] =
+            check_range(stock, 0..=limits::STOCK_MAX).map_err(|error| ("stock", error))?.into();
+
+        if product.get("payment").is_none() {
+            product["payment"] = self.options.default_payment_mode.as_deref().unwrap_or("provider").into();
+        }
+        if let Some(time) = self.options.default_opens_at.filter(|_| product["opens_at"].is_null()) {
+            parsed.warnings.extend(self.options.opens_at_warning.clone().map(Message::from));
+            product["opens_at"] = format_api_time(time).map_err(|error| ("opens_at", error))?.into();
+        }
+
+        if parsed.paused == Some(true) {
+            product["paused"] = true.into();
+            parsed.warnings.push("created paused because the file marks it as unpublished".into());
+        } else if self.is_within_schedule(&product)
+            && self.is_group_on_sale.get(product_id::group_of(&parsed.id)) == Some(&false)
+        {
+            product["paused"] = true.into();
+            parsed.warnings.push(
+                "created paused because no other variant of its group is on sale; schedule and resume it"
+                    .into(),
+            );
+        } else if self.is_within_schedule(&product) {
+            parsed.warnings.push(message::OPENS_NOW.after(""));
+        }
+
+        self.validate(&product, None)?;
+        if self.add_to_shard(&parsed.id) > limits::PRODUCTS_PER_SHARD {
+            let message = format!(
+                "its shard is full ({} products); use a cluster with more shards",
+                limits::PRODUCTS_PER_SHARD
+            );
+            return Err(("id", message.into()));
+        }
+        Ok(ImportAction::Create { product })
+    }
+
+    fn plan_update(
+        &self,
+        parsed: &mut ParsedProduct,
+        product: &ProductJson,
+    ) -> Result<ImportAction, FieldError> {
+        let old_product_json = json!(product);
+        parsed.keep_earlier_texts(&old_product_json);
+        let mut body = self.build_body(parsed, Some(product))?;
+        if body.get("lanes").is_some_and(|lanes| *lanes != product.lanes) {
+            let message =
+                format!("cannot be changed after creation; use {} or leave it empty", product.lanes);
+            return Err(("lanes", message.into()));
+        }
+
+        let is_read_only =
+            matches!(product.status.known(), Some(ProductStatus::Archived | ProductStatus::Frozen));
+        match (parsed.paused, product.status == ProductStatus::Paused) {
+            (Some(true), false) if !is_read_only => {
+                body["paused"] = true.into();
+                parsed.warnings.push("paused because the file marks it as unpublished".into());
+            }
+            (Some(false), true) => parsed
+                .warnings
+                .push(message::STAYS_PAUSED.after("stays paused although the file marks it as published")),
+            _ => {}
+        }
+
+        if product.sku.is_none() && parsed.sku.is_some() && !parsed.id_is_explicit {
+            parsed
+                .warnings
+                .push("matched by its derived id to an existing product, which gets this SKU".into());
+        }
+        self.warn_about_unused_options(parsed, &body, product);
+
+        let mut changes = product::diff(&old_product_json, &body);
+        let patch = (!changes.is_empty()).then(|| {
+            changes.iter().map(|change| (change.field.clone(), change.to.clone())).collect::<Value>()
+        });
+        let mut new_product_json = old_product_json.clone();
+        for change in changes.iter() {
+            new_product_json[&change.field] = change.to.clone();
+        }
+        let adjustment = recount::plan(parsed, product, self.options, &mut changes)?;
+
+        if changes.is_empty() {
+            return Ok(ImportAction::Unchanged);
+        }
+        if is_read_only {
+            let message = format!(
+                "the product {} is {} and cannot be changed; remove the row",
+                product.id, product.status
+            );
+            return Err(("sku", message.into()));
+        }
+        if patch.is_some() {
+            self.validate(&new_product_json, Some(product))?;
+        }
+        if let Some(field) = ["opens_at", "closes_at"]
+            .into_iter()
+            .find(|&field| old_product_json[field] != new_product_json[field])
+        {
+            // An outdated file must not start a sale, which cannot be undone.
+            if self.is_within_schedule(&new_product_json) && !self.is_within_schedule(&old_product_json) {
+                return Err((field, message::WOULD_OPEN.after("this would open the sale immediately")));
+            }
+            parsed.warnings.push("rescheduled to the times in the file".into());
+        }
+
+        // A warehouse's export has its list prices, which would replace those of the sale.
+        let may_be_count = parsed.stock.is_some() || self.options.stock_meaning.is_some();
+        let changes_price = old_product_json["price"] != new_product_json["price"];
+        if may_be_count && changes_price && product.status != ProductStatus::Closed {
+            parsed.warnings.push(message::ONLY_STOCK.after("the price of an existing product changes"));
+        }
+
+        Ok(ImportAction::Update { changes, revision: product.revision, patch, adjustment })
+    }
+
+    fn warn_about_unused_options(&self, parsed: &mut ParsedProduct, body: &Value, product: &ProductJson) {
+        let ParseOptions { default_opens_at, default_payment_mode, .. } = self.options;
+        if body.get("opens_at").is_none()
+            && default_opens_at.is_some_and(|time| format_api_time(time).ok() != product.opens_at)
+        {
+            parsed.warnings.push(message::OPENING_UNUSED.after(""));
+        }
+        if body.get("payment").is_none()
+            && default_payment_mode.as_ref().is_some_and(|mode| *mode != *product.payment)
+        {
+            parsed.warnings.push(message::PAYMENT_UNUSED.after(""));
+        }
+    }
+
+    /// Builds the request body from the row's fields, converting the price and merging the metadata.
+    fn build_body(
+        &self,
+        parsed: &mut ParsedProduct,
+        existing: Option<&ProductJson>,
+    ) -> Result<Value, FieldError> {
+        let mut body = parsed.api_fields.take();
+        let current_opening = existing.map_or(self.options.default_opens_at, |product| {
+            product.opens_at.as_ref().and_then(|time| time.parse().ok())
+        });
+        let opens_at = body.get("opens_at").map_or(current_opening, |time| time.as_str()?.parse().ok());
+        let price_time = opens_at.map_or(self.now, |time| time.max(self.now));
+        if let Some(price) = self.resolve_price(parsed, existing.map(|product| &product.price), price_time)? {
+            body["price"] = json!(price);
+        }
+        if !parsed.metadata.is_empty() {
+            let mut metadata = existing.map(|product| product.metadata.clone()).unwrap_or_default();
+            metadata.append(&mut parsed.metadata);
+            body["metadata"] = json!(metadata);
+            engine::Metadata::new(metadata)
+                .map_err(|error| ("metadata", format!("is invalid: {error}").into()))?;
+        }
+        Ok(body)
+    }
+
+    /// Returns the row's price at `time`.
+    fn resolve_price(
+        &self,
+        parsed: &mut ParsedProduct,
+        current: Option<&PriceJson>,
+        time: Timestamp,
+    ) -> Result<Option<PriceJson>, FieldError> {
+        let current_currency = current.map(|price| &price.currency);
+        let applies = parsed.discount.as_ref().map(|discount| discount.applies_at(time)).transpose()?;
+        let discount = parsed.discount.as_ref().filter(|_| applies == Some(true));
+        if parsed.discount.is_some() && discount.is_none() {
+            let when = if time == self.now { "today" } else { "at the opening" };
+            parsed.warnings.push(
+                format!("the regular price is used because the sale price does not apply {when}").into(),
+            );
+        }
+
+        let Some(price) = parsed.price_text.as_ref().or(discount.map(|discount| &discount.price)) else {
+            return match (&parsed.currency, current_currency) {
+                (Some(new), Some(old)) if new != old => {
+                    Err(("price", "missing; a new currency needs a new price".into()))
+                }
+                _ => Ok(None),
+            };
+        };
+
+        let currency = parsed
+            .currency
+            .as_ref()
+            .or(self.options.default_currency.as_ref())
+            .or(current_currency)
+            .cloned()
+            .or_else(|| price.currency())
+            .or_else(|| discount?.price.currency());
+        let currency = currency.ok_or_else(|| ("currency", message::CURRENCY.after("missing")))?;
+        if let Some(current) =
+            current_currency.filter(|&current| parsed.currency.is_none() && *current != currency)
+        {
+            let cause = format!("the product is priced in {}", current.to_ascii_uppercase());
+            return Err(("currency", message::OTHER_CURRENCY.after(cause)));
+        }
+
+        let regular = price.minor_units(&currency)?;
+        let discounted = discount.map(|discount| discount.price.minor_units(&currency)).transpose()?;
+        match discounted {
+            Some(amount)
+                if parsed.price_text.is_none() && current.is_some_and(|price| price.amount < amount) =>
+            {
+                parsed
+                    .warnings
+                    .push("the price rises, because the sale price is above the current price".into());
+            }
+            Some(amount) if amount < regular || parsed.price_text.is_none() => {
+                parsed.warnings.push("the sale price is used instead of the regular price".into());
+            }
+            Some(amount) if amount > regular => {
+                parsed.warnings.push("the regular price is used because the sale price is higher".into());
+            }
+            _ => {}
+        }
+
+        Ok(Some(PriceJson { amount: discounted.map_or(regular, |amount| amount.min(regular)), currency }))
+    }
+
+    /// Whether the current time is within a product's schedule.
+    fn is_within_schedule(&self, product: &Value) -> bool {
+        // Times in this format compare like their text.
+        let now = &*format!("{:.3}", self.now);
+        product["opens_at"].as_str().is_none_or(|time| time <= now)
+            && product["closes_at"].as_str().is_none_or(|time| time > now)
+    }
+
+    /// Repeats the server's checks that involve several fields; see `gateway/src/handler/price_limits.rs`.
+    fn validate(&self, product: &Value, stored: Option<&ProductJson>) -> Result<(), FieldError> {
+        if let (Some(opens), Some(closes)) = (product["opens_at"].as_str(), product["closes_at"].as_str())
+            && closes <= opens
+        {
+            return Err(("closes_at", format!("must be after the opening time, {opens}").into()));
+        }
+
+        let lane_count = product["lanes"].as_u64().unwrap_or(1);
+        let shard_count = self.cluster.shard_count.get();
+        if lane_count > u64::from(shard_count) {
+            return Err((
+                "lanes",
+                format!("must be at most {shard_count}, the cluster's number of shards").into(),
+            ));
+        }
+        if lane_count > 1 && (product["waitlist"] == true || !product["max_per_buyer_in_group"].is_null()) {
+            let message = "a product with lanes cannot have a waitlist or a group limit; remove one of them";
+            return Err(("lanes", message.into()));
+        }
+        if product["requires_code"] == true && (lane_count > 1 || product["waitlist"] == true) {
+            let message =
+                "a product that requires a code cannot have lanes or a waitlist; remove one of them";
+            return Err(("requires_code", message.into()));
+        }
+
+        let hold_seconds_max = limits::HOLD_DURATION_MAX.0 / 1_000;
+        for field in ["hold_seconds", "offer_seconds"] {
+            if product["payment"] != "external" && product[field].as_u64() > Some(hold_seconds_max) {
+                return Err((
+                    field,
+                    format!("must be at most {hold_seconds_max} unless the payment is external").into(),
+                ));
+            }
+        }
+
+        if product["payment"] != "provider" {
+            return Ok(());
+        }
+        let no_provider = || ("payment", message::NO_PROVIDER.after("the cluster has no payment provider"));
+        let charge_limits = self.cluster.charge_limits.ok_or_else(no_provider)?;
+
+        let amount = product["price"]["amount"].as_u64().unwrap_or_default();
+        let currency = product["price"]["currency"].as_str().unwrap_or_default();
+        let ChargeLimits { min, max, step } = charge_limits(currency).ok_or_else(|| {
+            ("currency", message::UNSUPPORTED_CURRENCY.after("the payment provider does not support it"))
+        })?;
+        let format_amount = |amount| money::format_with_currency(amount, currency);
+        let is_accepted =
+            stored.is_some_and(|it| &*it.payment == "provider" && json!(it.price) == product["price"]);
+        let min = if self.cluster.has_carts || is_accepted { 0 } else { min };
+        if !(min..=max).contains(&amount) || !amount.is_multiple_of(step) {
+            let remedy = if amount < min {
+                " (none for a free product), or import into a group that has carts"
+            } else {
+                ""
+            };
+            let [amount, min, max, step] = [amount, min, max, step].map(format_amount);
+            let message = format!(
+                "the payment provider cannot charge {amount}, only {min} to {max} in steps of {step}; change the price or the payment mode{remedy}"
+            );
+            return Err(("price", message.into()));
+        }
+
+        let group_limit = product["max_per_buyer_in_group"].as_u64().unwrap_or(u64::MAX);
+        let units =
+            product["max_per_buyer"].as_u64().unwrap_or(1).min(group_limit).min(limits::QUANTITY_MAX.into());
+        if units.saturating_mul(amount) > max {
+            let message = format!(
+                "must be at most {} because the payment provider charges at most {}",
+                max / amount,
+                format_amount(max)
+            );
+            return Err(("max_per_buyer", message.into()));
+        }
+        Ok(())
+    }
+}

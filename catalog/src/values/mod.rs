@@ -1,0 +1,11 @@
+pub(crate) mod cell;
+pub mod email;
+pub(crate) mod field;
+pub(crate) mod header;
+pub(crate) mod html;
+pub(crate) mod message;
+pub mod money;
+pub(crate) mod number;
+pub(crate) mod product_id;
+pub mod text;
+pub mod time;
