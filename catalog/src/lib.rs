@@ -9,6 +9,9 @@
 //!
 //! [`buyers`] and [`codes`] read lists with the same text and CSV decoding as catalogs.
 //!
+//! A file flows through `sheet`, `columns`, `rows` and `plan`, and no stage imports a later one. Below them are what all
+//! share: `values`, `options`, `column_layout` and `report`.
+//!
 //! **The guesses are frozen.** A file keeps its result from release to release, so a new guess is a warning that
 //! names a flag. See `catalog/guesses/README.md`.
 

@@ -1,4 +1,4 @@
-//! Decides which column of an imported spreadsheet holds which product field.
+//! Matches a sheet's headers with product fields, and finds the columns that the user must map or ignore.
 
 use std::collections::{BTreeMap, BTreeSet};
 

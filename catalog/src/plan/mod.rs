@@ -1,3 +1,7 @@
+//! Compares the rows with the cluster's products, and plans the API requests.
+//!
+//! The [`planner`] imports whole products, and a [`count`] changes only their stock.
+
 pub(crate) mod count;
 pub(crate) mod earlier_reading;
 mod group_checks;

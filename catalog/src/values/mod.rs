@@ -1,3 +1,5 @@
+//! Cells, and the values in them: text, numbers, money, times and ids. Nothing here knows a file's format or layout.
+
 pub(crate) mod cell;
 pub mod email;
 pub(crate) mod field;

@@ -1,6 +1,6 @@
 // Formats values in the browser's locale and time zone.
 
-// The exponents of ISO 4217 with Stripe's exceptions, as in catalog/src/money.rs. Those of `Intl` differ.
+// The exponents of ISO 4217 with Stripe's exceptions, as in catalog/src/values/money.rs. Those of `Intl` differ.
 const ZERO_DECIMALS = "bif clp djf gnf jpy kmf krw mga pyg rwf uyi vnd vuv xaf xof xpf";
 const THREE_DECIMALS = "bhd iqd jod kwd lyd omr tnd";
 

@@ -5,7 +5,7 @@ import { InputError } from "../kit/parse";
 
 export const CODES_MAX = 100_000;
 
-// As in catalog/src/codes.rs.
+// As in catalog/src/lists/codes.rs.
 const PLURAL_NOUNS = "codes|passwords|vouchers|coupons|gutscheine|codigos|cupones|codici";
 const NOUNS = `${PLURAL_NOUNS}|code|voucher|coupon|gutschein|codigo|cupon|codice`;
 const QUALIFIERS =
