@@ -1,4 +1,4 @@
-//! Checks that no import points up the layers of the gateway, the node or the engine.
+//! Checks that no import points up the layers of the gateway, the node, the engine or the importer.
 
 use std::fs;
 use std::path::Path;
@@ -8,6 +8,9 @@ const NODE_LAYERS: [&str; 10] =
 
 const ENGINE_LAYERS: [&str; 8] =
     ["containers", "types", "lanes", "state", "shard", "snapshot", "record_lists", "lib"];
+
+const CATALOG_LAYERS: [&str; 10] =
+    ["values", "image", "options", "column_layout", "report", "sheet", "lists", "columns", "rows", "plan"];
 
 /// The upward imports that are allowed, as the end of the file's path and the start of the import.
 const EXCEPTIONS: [(&str, &str); 2] = [
@@ -42,6 +45,11 @@ fn engine_layer(module: &str) -> usize {
     layer.unwrap_or_else(|| panic!("`crate::{module}` is not a layer of the engine"))
 }
 
+fn catalog_layer(module: &str) -> usize {
+    // The rest is at the top: `lib.rs`, the names that it re-exports, and the tests of whole imports.
+    CATALOG_LAYERS.iter().position(|&name| name == module).unwrap_or(CATALOG_LAYERS.len())
+}
+
 fn check(path: &Path, layer: fn(&str) -> usize, own_layer: Option<usize>) {
     if path.is_dir() {
         for entry in fs::read_dir(path).expect("a directory") {
@@ -68,4 +76,5 @@ fn no_import_points_upward() {
     check(&gateway.join("src"), gateway_layer, None);
     check(&gateway.join("../node/src"), node_layer, None);
     check(&gateway.join("../engine/src"), engine_layer, None);
+    check(&gateway.join("../catalog/src"), catalog_layer, None);
 }
