@@ -14,9 +14,10 @@ use raft::sample_messages::FrameSample;
 
 use super::{call, empty_call};
 use crate::base::config::Role;
-use crate::cluster::healing::healer::{HealingObstaclesCall, Obstacles, RetirementPointCall};
+use crate::cluster::healing::healer::{HealingObstaclesCall, RetirementPointCall};
 use crate::cluster::healing::messages::{Admission, Application, DataLoss, Verdict};
 use crate::cluster::healing::records::{Cure, HealingRecords, RejoinRecord};
+use crate::cluster::healing::state::Obstacles;
 use crate::cluster::healing::volume::{VolumeReport, VolumeReportCall};
 use crate::cluster::log_doubt::answers::{LogReportCall, SurveyCall};
 use crate::cluster::log_doubt::survey::{Answer, LogReport};

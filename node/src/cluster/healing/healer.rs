@@ -1,7 +1,6 @@
 //! The task on shard 0's leader that answers the nodes that apply to rejoin, and starts the other cures.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use engine::{ShardId, codec};
@@ -16,6 +15,7 @@ use tracing::warn;
 use super::messages::{Admission, Application, DataLoss, Verdict};
 use super::presence::{Presence, observe, restart_counts};
 use super::records::Cure;
+use super::state::Obstacles;
 use super::steps::HealingStep;
 use super::{policy, room};
 use crate::base::config::Config;
@@ -37,28 +37,12 @@ const CONCURRENT_SHARDS_MAX: usize = 16;
 const OBSTACLES_TIMEOUT: Duration = Duration::from_millis(500);
 /// An evacuated node must be back for this fraction of `cluster.auto_heal_after`.
 const RETURN_DIVISOR: u32 = 10;
-/// A node that ran short during a move gets no replica for this many times `cluster.auto_heal_after`. The estimate said
-/// that it had room, and would say so again.
-const REST_FACTOR: u32 = 6;
 
 // Asks a shard's leader for a committed entry of its term at which the given node is no member.
 call!(pub(crate) RetirementPointCall = 52: NodeId => Option<LogPosition>);
 
 // Asks the leader of shard 0 why it cannot heal.
 call!(pub(crate) HealingObstaclesCall = 53: () => Obstacles);
-
-/// For each node that needs a cure, why that cannot start or go on.
-pub type Obstacles = BTreeMap<NodeId, String>;
-
-#[derive(Clone, Debug, Default)]
-pub struct HealingState {
-    /// Empty unless this node leads shard 0.
-    pub obstacles: Obstacles,
-    /// The steps that this process has recorded.
-    pub step_counts: BTreeMap<HealingStep, u64>,
-    /// When this process last took back a move to each node.
-    ran_short_at: BTreeMap<NodeId, Instant>,
-}
 
 /// The leader's reaction to an application.
 enum Decision {
@@ -76,19 +60,6 @@ impl From<ChangeError> for Decision {
 }
 
 impl MembershipCoordinator {
-    pub fn healing_state(&self) -> HealingState {
-        self.lock_healing().clone()
-    }
-
-    pub fn is_healing(&self) -> bool {
-        let layout = self.cluster_view.layout().unwrap_or_default();
-        layout.active_change.as_ref().is_some_and(|change| change.healed_node().is_some())
-    }
-
-    pub(crate) fn lock_healing(&self) -> MutexGuard<'_, HealingState> {
-        self.healing.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns why the cluster cannot heal, or nothing if shard 0's leader does not answer.
     pub async fn fetch_healing_obstacles(&self) -> Obstacles {
         match self.leader(LAYOUT_SHARD) {
@@ -222,22 +193,6 @@ impl MembershipCoordinator {
             self.lock_healing().ran_short_at.insert(node, Instant::now());
         }
         self.write_layout(layout.version, &mut reduced).await.map(drop)
-    }
-
-    /// Returns the nodes that ran short during a recent move, and for how much longer healing gives them nothing.
-    pub(crate) fn resting_nodes(&self) -> BTreeMap<NodeId, Duration> {
-        let rest = self
-            .config
-            .auto_heal_after
-            .unwrap_or(Config::DEFAULT_AUTO_HEAL_AFTER)
-            .saturating_mul(REST_FACTOR);
-
-        let healing = self.lock_healing();
-        healing
-            .ran_short_at
-            .iter()
-            .filter_map(|(&node, at)| Some((node, rest.checked_sub(at.elapsed())?)))
-            .collect()
     }
 
     /// Returns what the absence or the return of `node` calls for.
@@ -487,21 +442,6 @@ impl MembershipCoordinator {
             }
             changes.changed().await.expect("the cluster view owns the sender");
         }
-    }
-
-    /// Returns the generation of the directory with which `node` can connect to this node.
-    pub(crate) fn known_generation(&self, node: NodeId) -> u32 {
-        let own = (node == self.config.node).then(|| self.peer_registry.own_instance_id());
-        own.or_else(|| self.peer_registry.instance_id(node)).map_or(0, instance_id::generation)
-    }
-
-    /// Returns a node that the change in progress must wait for, because it has not started with a new directory.
-    pub(crate) fn awaited_rejoin(&self, layout: &ClusterLayout) -> Option<NodeId> {
-        let is_awaited = |&node: &NodeId| {
-            let record = layout.healing.rejoin(node);
-            record.is_retiring || self.known_generation(node) < record.generation()
-        };
-        layout.rejoining_nodes().into_iter().find(is_awaited)
     }
 }
 

@@ -11,5 +11,6 @@ pub(crate) mod policy;
 mod presence;
 pub(crate) mod records;
 pub(crate) mod room;
+pub(crate) mod state;
 pub(crate) mod steps;
 pub(crate) mod volume;

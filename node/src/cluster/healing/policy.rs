@@ -97,7 +97,7 @@ pub(crate) fn check_zones(layout: &ClusterLayout, moves: &[PlannedMove]) -> Resu
 }
 
 /// Returns how long a node that keeps losing its data must still wait for its next rejoin.
-pub(super) fn backoff_left(record: RejoinRecord, auto_heal_after: Duration, now_ms: u64) -> Duration {
+pub(crate) fn backoff_left(record: RejoinRecord, auto_heal_after: Duration, now_ms: u64) -> Duration {
     let Some(doublings) = record.streak.checked_sub(1) else { return Duration::ZERO };
 
     let backoff = auto_heal_after / BACKOFF_DIVISOR * (1 << doublings.min(BACKOFF_DOUBLINGS_MAX));

@@ -23,7 +23,7 @@ use tracing::{info, warn};
 
 use crate::base::config::Config;
 use crate::base::peer_call::{Call, call};
-use crate::cluster::healing::healer::HealingState;
+use crate::cluster::healing::state::HealingState;
 use crate::cluster::healing::steps::HealingStep;
 use crate::cluster::membership::change_lock::NodeReplacementLock;
 use crate::cluster::membership::change_requests::ChangeError;
