@@ -423,7 +423,7 @@ impl Node {
         );
         self.spawn(access_runner.run());
 
-        self.spawn(self.membership.clone().run());
+        self.spawn(run_coordinator(self.membership.clone()));
         self.spawn(self.remote_cache.clone().run());
         self.spawn(eviction::run(self.membership.clone()));
         self.track(read_monitor.run(stop()));
@@ -484,4 +484,14 @@ fn limit_rules_from_env(mut config: Config) -> Config {
         config.max_state_machine_version = version.parse().expect("FLASHSALE_INJECTED_RULES is a number");
     }
     config
+}
+
+/// Runs the loops that change the members, and those that heal the cluster.
+async fn run_coordinator(coordinator: MembershipCoordinator) {
+    tokio::join!(
+        coordinator.watch_layout(),
+        coordinator.drive_changes(),
+        coordinator.heal(),
+        coordinator.register_admitted_directories()
+    );
 }

@@ -98,15 +98,6 @@ pub(crate) struct StoredLayout {
 }
 
 impl MembershipCoordinator {
-    pub(crate) async fn run(self) {
-        tokio::join!(
-            self.watch_layout(),
-            self.drive_changes(),
-            self.heal(),
-            self.register_admitted_directories()
-        );
-    }
-
     /// Reads the layout linearizably.
     pub(crate) async fn read_layout(&self) -> Result<StoredLayout, ChangeError> {
         match self.request_layout_shard(ShardOp::Query(Query::CasRegister)).await? {
@@ -224,7 +215,7 @@ impl MembershipCoordinator {
 
     /// Publishes a stored layout if its writer crashed before publishing it, and retires the ids of removed
     /// nodes so that they cannot connect again. Never returns.
-    async fn watch_layout(&self) {
+    pub(crate) async fn watch_layout(&self) {
         loop {
             sleep(WATCH_INTERVAL).await;
             if self.leads_layout_shard() {
@@ -267,7 +258,7 @@ impl MembershipCoordinator {
     }
 
     /// Drives each change while this node leads shard 0. Never returns.
-    async fn drive_changes(&self) {
+    pub(crate) async fn drive_changes(&self) {
         loop {
             sleep(WATCH_INTERVAL).await;
             let Some(layout) = self.cluster_view.layout().filter(|_| self.leads_layout_shard()) else {
