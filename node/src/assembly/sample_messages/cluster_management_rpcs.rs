@@ -16,8 +16,6 @@ use super::{call, empty_call};
 use crate::base::config::Role;
 use crate::cluster::healing::healer::{HealingObstaclesCall, RetirementPointCall};
 use crate::cluster::healing::messages::{Admission, Application, DataLoss, Verdict};
-use crate::cluster::healing::records::{Cure, HealingRecords, RejoinRecord};
-use crate::cluster::healing::state::Obstacles;
 use crate::cluster::healing::volume::{VolumeReport, VolumeReportCall};
 use crate::cluster::log_doubt::answers::{LogReportCall, SurveyCall};
 use crate::cluster::log_doubt::survey::{Answer, LogReport};
@@ -25,6 +23,8 @@ use crate::cluster::log_doubt::{AbsentVoters, CommitBlankCall, DoubtsCall, LogPo
 use crate::cluster::log_time::{LogTimeAction, LogTimeCall, LogTimeReport};
 use crate::cluster::membership::capacity::{Capacity, ReplicaSize};
 use crate::cluster::membership::coordinator::{AdvanceReplicaMoveCall, ReplicaMoveProgressCall};
+use crate::cluster::membership::cures::records::{Cure, HealingRecords, RejoinRecord};
+use crate::cluster::membership::cures::state::Obstacles;
 use crate::cluster::membership::eviction::DirectoryRejectedCall;
 use crate::cluster::membership::layout::{
     ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,

@@ -1,16 +1,11 @@
 //! Brings a cluster back to its full number of replicas after a node has lost its data or has died (ADR 39).
 //!
 //! A node without usable data [applies](applicant) to rejoin. Shard 0's leader [answers](healer) it, and also notices
-//! absent nodes. Both lead to a change in the layout, which the [policy] checks, and which is driven like any other.
+//! absent nodes. Both lead to a change in the layout, which the [policy](super::membership::cures::policy) checks, and which is driven like any other.
 
 pub mod applicant;
 pub(crate) mod healer;
 pub(crate) mod messages;
 pub(crate) mod new_directory;
-pub(crate) mod policy;
 mod presence;
-pub(crate) mod records;
-pub(crate) mod room;
-pub(crate) mod state;
-pub(crate) mod steps;
 pub(crate) mod volume;

@@ -9,10 +9,10 @@ use raft::members::Members;
 use raft::types::NodeId;
 
 use crate::base::placement;
-use crate::cluster::healing::records::Cure;
-use crate::cluster::healing::room;
 use crate::cluster::membership::change_planner::{continue_replacement_remedy, spare_remedy};
 use crate::cluster::membership::change_refusal::ChangeRefusal;
+use crate::cluster::membership::cures::records::Cure;
+use crate::cluster::membership::cures::room;
 use crate::cluster::membership::layout::{
     ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,
 };

@@ -8,10 +8,10 @@ use raft::types::NodeId;
 
 use crate::base::config::{Config, Role};
 use crate::base::placement;
-use crate::cluster::healing::records::Cure;
-use crate::cluster::healing::{policy, room};
 use crate::cluster::membership::abort;
 use crate::cluster::membership::change_refusal::ChangeRefusal;
+use crate::cluster::membership::cures::records::Cure;
+use crate::cluster::membership::cures::{policy, room};
 use crate::cluster::membership::layout::{
     ActiveChange, ClusterChange, ClusterLayout, LayoutNode, PlannedMove,
 };

@@ -12,11 +12,11 @@ use raft::types::NodeId;
 use tokio::time::{Instant, timeout};
 use tracing::info;
 
-use crate::cluster::healing::policy;
-use crate::cluster::healing::records::Cure;
 use crate::cluster::membership::change_lock::NodeReplacementLock;
 use crate::cluster::membership::change_refusal::ChangeRefusal;
 use crate::cluster::membership::coordinator::{MembershipCoordinator, MoveStages, StoredLayout};
+use crate::cluster::membership::cures::policy;
+use crate::cluster::membership::cures::records::Cure;
 use crate::cluster::membership::layout::{ActiveChange, ClusterChange, ClusterLayout, LayoutNode};
 use crate::cluster::membership::node_reports::{ClusterReport, ReportError};
 use crate::cluster::membership::replace::NodeReplacement;

@@ -23,10 +23,10 @@ use tracing::{info, warn};
 
 use crate::base::config::Config;
 use crate::base::peer_call::{Call, call};
-use crate::cluster::healing::state::HealingState;
-use crate::cluster::healing::steps::HealingStep;
 use crate::cluster::membership::change_lock::NodeReplacementLock;
 use crate::cluster::membership::change_requests::ChangeError;
+use crate::cluster::membership::cures::state::HealingState;
+use crate::cluster::membership::cures::steps::HealingStep;
 use crate::cluster::membership::layout::{ActiveChange, ClusterLayout, PlannedMove};
 use crate::cluster::membership::replace::record_replacements;
 use crate::cluster::membership::replica_change::ReplicaChangeStage;

@@ -15,7 +15,7 @@ use raft::types::NodeId;
 
 use crate::base::config::{Config, NodeAttributes, Role};
 use crate::base::placement::{self, ZonesByNode};
-use crate::cluster::healing::records::{Cure, HealingRecords};
+use crate::cluster::membership::cures::records::{Cure, HealingRecords};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct ClusterLayout {

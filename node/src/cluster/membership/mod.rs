@@ -12,6 +12,7 @@ pub(crate) mod change_requests;
 mod change_step;
 mod change_warnings;
 pub(crate) mod coordinator;
+pub(crate) mod cures;
 pub(crate) mod eviction;
 pub(crate) mod layout;
 pub(crate) mod node_reports;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::*;
-use crate::cluster::healing::room::give_back;
 use crate::cluster::membership::capacity::{self, ReplicaSize};
+use crate::cluster::membership::cures::room::give_back;
 
 const MIB: u64 = 1 << 20;
 /// The node that dies. In a cluster of four, it holds four of the six shards, like node 1. The others hold five.

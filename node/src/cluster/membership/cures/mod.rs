@@ -1,0 +1,5 @@
+pub(crate) mod policy;
+pub(crate) mod records;
+pub(crate) mod room;
+pub(crate) mod state;
+pub(crate) mod steps;
