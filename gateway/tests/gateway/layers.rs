@@ -35,6 +35,15 @@ fn node_layer(module: &str) -> usize {
     layer.unwrap_or_else(|| panic!("`crate::{module}` is not a layer of the node"))
 }
 
+/// Healing builds on membership and on the rest of the node's `cluster`, which has no other order.
+fn cluster_layer(module: &str) -> usize {
+    match module {
+        // A list in braces has no name, and could hide `healing`.
+        "healing" | "" => 1,
+        _ => 0,
+    }
+}
+
 fn engine_layer(module: &str) -> usize {
     // The engine re-exports these from `primitives`, which is below all of its layers.
     if matches!(module, "codec" | "extension" | "injected_bugs") {
@@ -50,16 +59,17 @@ fn catalog_layer(module: &str) -> usize {
     CATALOG_LAYERS.iter().position(|&name| name == module).unwrap_or(CATALOG_LAYERS.len())
 }
 
-fn check(path: &Path, layer: fn(&str) -> usize, own_layer: Option<usize>) {
+/// Checks the imports that start with `prefix`, which is the path of the layers' parent module.
+fn check(path: &Path, prefix: &str, layer: fn(&str) -> usize, own_layer: Option<usize>) {
     if path.is_dir() {
         for entry in fs::read_dir(path).expect("a directory") {
             let path = entry.expect("an entry").path();
-            check(&path, layer, own_layer.or_else(|| path.file_stem()?.to_str().map(layer)));
+            check(&path, prefix, layer, own_layer.or_else(|| path.file_stem()?.to_str().map(layer)));
         }
     } else if path.extension().is_some_and(|it| it == "rs") {
         let source = fs::read_to_string(path).expect("a file");
         let code = source.lines().filter(|line| !line.trim_start().starts_with("//"));
-        for import in code.flat_map(|line| line.split("crate::").skip(1)) {
+        for import in code.flat_map(|line| line.split(prefix).skip(1)) {
             if EXCEPTIONS.iter().any(|&(file, start)| path.ends_with(file) && import.starts_with(start)) {
                 continue;
             }
@@ -73,8 +83,9 @@ fn check(path: &Path, layer: fn(&str) -> usize, own_layer: Option<usize>) {
 #[test]
 fn no_import_points_upward() {
     let gateway = Path::new(env!("CARGO_MANIFEST_DIR"));
-    check(&gateway.join("src"), gateway_layer, None);
-    check(&gateway.join("../node/src"), node_layer, None);
-    check(&gateway.join("../engine/src"), engine_layer, None);
-    check(&gateway.join("../catalog/src"), catalog_layer, None);
+    check(&gateway.join("src"), "crate::", gateway_layer, None);
+    check(&gateway.join("../node/src"), "crate::", node_layer, None);
+    check(&gateway.join("../node/src/cluster"), "crate::cluster::", cluster_layer, None);
+    check(&gateway.join("../engine/src"), "crate::", engine_layer, None);
+    check(&gateway.join("../catalog/src"), "crate::", catalog_layer, None);
 }
