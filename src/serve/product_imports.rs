@@ -1,5 +1,6 @@
 //! Previews product imports for the web console, with the same code as `flashsale product import`.
 
+use api_model::request::Body;
 use api_model::{ImportColumn, ProductJson};
 use catalog::{
     Catalog, ClusterState, ImportAction, ImportPlan, Message, ParseOptions, PlannedProduct, SizeLimits,
@@ -147,6 +148,7 @@ fn preview_row(PlannedProduct { row, id, sku, action }: PlannedProduct) -> Impor
         }
         ImportAction::Update { changes, revision, patch, adjustment } => {
             let changes = changes.iter().map(ToString::to_string).collect();
+            let adjustment = adjustment.map(|body| body.to_json().into());
             ImportRow { action: "update", revision: Some(revision), patch, adjustment, changes, ..unchanged }
         }
     }

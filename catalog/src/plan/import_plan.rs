@@ -1,5 +1,6 @@
 //! The result of planning an import: the API requests for each valid row.
 
+use api_model::request::StockAdjustmentBody;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -46,8 +47,14 @@ pub enum ImportAction {
         /// The body of a `PATCH`.
         patch: Option<Value>,
         /// The body of a stock adjustment, sent after the patch.
-        adjustment: Option<Value>,
+        #[serde(serialize_with = "serialize_sorted")]
+        adjustment: Option<StockAdjustmentBody>,
     },
     /// The product already matches the row.
     Unchanged,
+}
+
+/// Released output has the fields of a body in alphabetical order.
+fn serialize_sorted<S: serde::Serializer>(body: &impl Serialize, serializer: S) -> Result<S::Ok, S::Error> {
+    serde_json::json!(body).serialize(serializer)
 }

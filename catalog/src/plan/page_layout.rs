@@ -54,9 +54,9 @@ fn number_rows(rows: &mut [Row<'_>], stored: &[&ProductJson]) {
         let gap_count = u32::try_from(run.len() + 1).unwrap_or(u32::MAX);
         let next = taken.range(position.saturating_add(1)..).next();
         let step = next.map_or(POSITION_STEP, |next| (next - position) / gap_count);
-        for (parsed, _) in run.iter_mut().filter(|(parsed, _)| parsed.api_fields.get("position").is_none()) {
+        for (parsed, _) in run.iter_mut().filter(|(parsed, _)| parsed.api_fields.position.is_none()) {
             position = position.saturating_add(step);
-            parsed.api_fields["position"] = position.into();
+            parsed.api_fields.position = Some(Some(position));
         }
     }
 }
@@ -65,8 +65,8 @@ fn number_rows(rows: &mut [Row<'_>], stored: &[&ProductJson]) {
 fn title_articles(group: &str, rows: &mut [Row<'_>], stored: &[&ProductJson]) {
     let mut rows_by_cell = BTreeMap::<String, Vec<_>>::new();
     for row in rows.iter_mut().filter(|(parsed, _)| parsed.is_article_from_group) {
-        let cell = row.0.api_fields["article"].as_str().unwrap_or_default();
-        rows_by_cell.entry(cell.to_owned()).or_default().push(row);
+        let cell = row.0.api_fields.article.clone().flatten().unwrap_or_default();
+        rows_by_cell.entry(cell).or_default().push(row);
     }
 
     let stored_titles =
@@ -86,7 +86,7 @@ fn title_articles(group: &str, rows: &mut [Row<'_>], stored: &[&ProductJson]) {
         let kept = kept.or(sibling.map(|(_, title)| title));
 
         let names =
-            Vec::from_iter(variants.iter().filter_map(|(parsed, _)| parsed.api_fields["name"].as_str()));
+            Vec::from_iter(variants.iter().filter_map(|(parsed, _)| parsed.api_fields.name.as_deref()));
         let is_used_by_others = |title: &str| {
             let own = variants.iter().filter_map(|(_, existing)| (*existing)?.article.as_deref());
             stored_counts.get(title).is_some_and(|&count| count > own.filter(|&it| it == title).count())
@@ -109,7 +109,7 @@ fn title_articles(group: &str, rows: &mut [Row<'_>], stored: &[&ProductJson]) {
         rows_by_cell.into_values().zip(&titles).filter(|(_, title)| use_counts[title] == 1)
     {
         for (parsed, _) in variants {
-            parsed.api_fields["article"] = title.as_str().into();
+            parsed.api_fields.article = Some(Some(title.clone()));
         }
     }
 }

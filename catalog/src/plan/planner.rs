@@ -4,7 +4,8 @@
 use std::collections::HashMap;
 use std::num::NonZeroU16;
 
-use api_model::{PriceJson, ProductJson};
+use api_model::request::{PriceBody, ProductBody};
+use api_model::{PriceJson, ProductJson, Word};
 use engine::{ProductStatus, ShardId, limits};
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -181,7 +182,7 @@ impl<'a> Planner<'a> {
             RowKey { id: &parsed.id, id_is_explicit: parsed.id_is_explicit, sku: parsed.sku.as_deref() };
         let has_other_name = |name: &str| {
             !parsed.earlier_texts.contains(&("name", name.to_owned()))
-                && parsed.api_fields.get("name").is_some_and(|new_name| new_name != name)
+                && parsed.api_fields.name.as_ref().is_some_and(|new_name| new_name != name)
         };
         self.index.find(key, self.options.group.as_deref(), has_other_name)
     }
@@ -214,42 +215,42 @@ impl<'a> Planner<'a> {
             true => (field, format!("{MISSING}; fill it in{remedy}").into()),
             false => (field, message::MISSING_COLUMN.about(field, format!("{MISSING}{remedy}"))),
         };
-        if parsed.api_fields.get("name").is_none() {
+        if parsed.api_fields.name.is_none() {
             return Err(missing("name", " (check the SKU if the product should exist)"));
         }
 
         let mut product = self.build_body(parsed, None)?;
-        product.get("price").ok_or_else(|| missing("price", ""))?;
+        product.price.as_ref().ok_or_else(|| missing("price", ""))?;
         let stock = parsed
             .stock
             .or(self.options.default_stock)
             .ok_or_else(|| ("stock", self.stock_doubt.clone().unwrap_or(message::STOCK.after(MISSING))))?;
-        product["stock"] =
-            check_range(stock, 0..=limits::STOCK_MAX).map_err(|error| ("stock", error))?.into();
+        product.stock = Some(check_range(stock, 0..=limits::STOCK_MAX).map_err(|error| ("stock", error))?);
 
-        if product.get("payment").is_none() {
-            product["payment"] = self.options.default_payment_mode.as_deref().unwrap_or("provider").into();
-        }
-        if let Some(time) = self.options.default_opens_at.filter(|_| product["opens_at"].is_null()) {
-            parsed.warnings.extend(self.options.opens_at_warning.clone().map(Message::from));
-            product["opens_at"] = format_api_time(time).map_err(|error| ("opens_at", error))?.into();
-        }
-
-        if parsed.paused == Some(true) {
-            product["paused"] = true.into();
-            parsed.warnings.push("created paused because the file marks it as unpublished".into());
-        } else if self.is_within_schedule(&product)
-            && self.is_group_on_sale.get(product_id::group_of(&parsed.id)) == Some(&false)
+        let default_payment = self.options.default_payment_mode.as_deref().unwrap_or("provider");
+        product.payment.get_or_insert_with(|| Word::new(default_payment.to_owned()));
+        if let Some(time) =
+            self.options.default_opens_at.filter(|_| matches!(product.opens_at, None | Some(None)))
         {
-            product["paused"] = true.into();
+            parsed.warnings.extend(self.options.opens_at_warning.clone().map(Message::from));
+            product.opens_at = Some(Some(format_api_time(time).map_err(|error| ("opens_at", error))?));
+        }
+
+        let is_on_sale = self.is_within_schedule(&json!(product));
+        if parsed.paused == Some(true) {
+            product.paused = Some(true);
+            parsed.warnings.push("created paused because the file marks it as unpublished".into());
+        } else if is_on_sale && self.is_group_on_sale.get(product_id::group_of(&parsed.id)) == Some(&false) {
+            product.paused = Some(true);
             parsed.warnings.push(
                 "created paused because no other variant of its group is on sale; schedule and resume it"
                     .into(),
             );
-        } else if self.is_within_schedule(&product) {
+        } else if is_on_sale {
             parsed.warnings.push(message::OPENS_NOW.after(""));
         }
 
+        let product = json!(product);
         self.validate(&product, None)?;
         if self.add_to_shard(&parsed.id) > limits::PRODUCTS_PER_SHARD {
             let message = format!(
@@ -266,10 +267,9 @@ impl<'a> Planner<'a> {
         parsed: &mut ParsedProduct,
         product: &ProductJson,
     ) -> Result<ImportAction, FieldError> {
-        let old_product_json = json!(product);
-        parsed.keep_earlier_texts(&old_product_json);
+        parsed.keep_earlier_texts(product);
         let mut body = self.build_body(parsed, Some(product))?;
-        if body.get("lanes").is_some_and(|lanes| *lanes != product.lanes) {
+        if body.lanes.is_some_and(|lanes| lanes != product.lanes) {
             let message =
                 format!("cannot be changed after creation; use {} or leave it empty", product.lanes);
             return Err(("lanes", message.into()));
@@ -279,7 +279,7 @@ impl<'a> Planner<'a> {
             matches!(product.status.known(), Some(ProductStatus::Archived | ProductStatus::Frozen));
         match (parsed.paused, product.status == ProductStatus::Paused) {
             (Some(true), false) if !is_read_only => {
-                body["paused"] = true.into();
+                body.paused = Some(true);
                 parsed.warnings.push("paused because the file marks it as unpublished".into());
             }
             (Some(false), true) => parsed
@@ -295,7 +295,8 @@ impl<'a> Planner<'a> {
         }
         self.warn_about_unused_options(parsed, &body, product);
 
-        let mut changes = product::diff(&old_product_json, &body);
+        let old_product_json = json!(product);
+        let mut changes = product::diff(&old_product_json, &json!(body));
         let patch = (!changes.is_empty()).then(|| {
             changes.iter().map(|change| (change.field.clone(), change.to.clone())).collect::<Value>()
         });
@@ -339,14 +340,19 @@ impl<'a> Planner<'a> {
         Ok(ImportAction::Update { changes, revision: product.revision, patch, adjustment })
     }
 
-    fn warn_about_unused_options(&self, parsed: &mut ParsedProduct, body: &Value, product: &ProductJson) {
+    fn warn_about_unused_options(
+        &self,
+        parsed: &mut ParsedProduct,
+        body: &ProductBody,
+        product: &ProductJson,
+    ) {
         let ParseOptions { default_opens_at, default_payment_mode, .. } = self.options;
-        if body.get("opens_at").is_none()
+        if body.opens_at.is_none()
             && default_opens_at.is_some_and(|time| format_api_time(time).ok() != product.opens_at)
         {
             parsed.warnings.push(message::OPENING_UNUSED.after(""));
         }
-        if body.get("payment").is_none()
+        if body.payment.is_none()
             && default_payment_mode.as_ref().is_some_and(|mode| *mode != *product.payment)
         {
             parsed.warnings.push(message::PAYMENT_UNUSED.after(""));
@@ -358,20 +364,21 @@ impl<'a> Planner<'a> {
         &self,
         parsed: &mut ParsedProduct,
         existing: Option<&ProductJson>,
-    ) -> Result<Value, FieldError> {
-        let mut body = parsed.api_fields.take();
+    ) -> Result<ProductBody, FieldError> {
+        let mut body = std::mem::take(&mut parsed.api_fields);
         let current_opening = existing.map_or(self.options.default_opens_at, |product| {
             product.opens_at.as_ref().and_then(|time| time.parse().ok())
         });
-        let opens_at = body.get("opens_at").map_or(current_opening, |time| time.as_str()?.parse().ok());
+        let opens_at = body.opens_at.as_ref().map_or(current_opening, |time| time.as_ref()?.parse().ok());
         let price_time = opens_at.map_or(self.now, |time| time.max(self.now));
         if let Some(price) = self.resolve_price(parsed, existing.map(|product| &product.price), price_time)? {
-            body["price"] = json!(price);
+            body.price = Some(PriceBody::new(price.amount, &price.currency));
         }
         if !parsed.metadata.is_empty() {
             let mut metadata = existing.map(|product| product.metadata.clone()).unwrap_or_default();
             metadata.append(&mut parsed.metadata);
-            body["metadata"] = json!(metadata);
+            let entries = metadata.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
+            body.metadata = Some(Some(entries.collect()));
             engine::Metadata::new(metadata)
                 .map_err(|error| ("metadata", format!("is invalid: {error}").into()))?;
         }

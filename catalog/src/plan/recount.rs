@@ -1,8 +1,8 @@
 //! Plans the stock adjustment that gives an existing product the count in its row.
 
+use api_model::request::StockAdjustmentBody;
 use api_model::{ProductJson, StockJson};
 use engine::limits;
-use serde_json::{Value, json};
 
 use crate::options::ParseOptions;
 use crate::plan::product::FieldChange;
@@ -31,7 +31,7 @@ pub(crate) fn plan(
     product: &ProductJson,
     options: &ParseOptions,
     changes: &mut Vec<FieldChange>,
-) -> Result<Option<Value>, FieldError> {
+) -> Result<Option<StockAdjustmentBody>, FieldError> {
     let Some(units) = parsed.stock.filter(|_| options.stock_meaning.is_some()) else {
         if parsed.stock.is_some() {
             parsed.warnings.push(message::STOCK_MEANING.after("existing stock is left unchanged"));
@@ -54,7 +54,7 @@ pub(crate) fn plan_adjustment(
     options: &ParseOptions,
     changes: &mut Vec<FieldChange>,
     warnings: &mut Vec<Message>,
-) -> Result<Option<Value>, FieldError> {
+) -> Result<Option<StockAdjustmentBody>, FieldError> {
     let stock = &product.current_stock;
     if options.deducts_sales
         && let Some(problem) = check_deduction(row, stock)
@@ -147,10 +147,10 @@ pub(crate) fn plan_adjustment(
 
     // Servers up to 0.4.0 refuse these fields, even if they are false.
     if count < committed {
-        body["allow_shortfall"] = true.into();
+        body.allow_shortfall = Some(true);
     }
     if deducts_sales {
-        body["deduct_sales"] = true.into();
+        body.deduct_sales = Some(true);
     }
     Ok(Some(if protects_payments { with_protection(body) } else { body }))
 }
@@ -168,10 +168,8 @@ fn check_deduction(row: Count, stock: &StockJson) -> Option<Message> {
 }
 
 /// Holds can outgrow a count after the plan is made, so the options are sent even if it has no shortfall.
-fn with_protection(mut body: Value) -> Value {
-    body["allow_shortfall"] = true.into();
-    body["protect_payments"] = true.into();
-    body
+fn with_protection(body: StockAdjustmentBody) -> StockAdjustmentBody {
+    StockAdjustmentBody { allow_shortfall: Some(true), protect_payments: Some(true), ..body }
 }
 
 fn check_total(total: u64, &StockJson { held, sold, .. }: &StockJson) -> Result<(), FieldError> {
@@ -180,14 +178,15 @@ fn check_total(total: u64, &StockJson { held, sold, .. }: &StockJson) -> Result<
     })
 }
 
-fn total_body(total: u64, expected_sold: Option<u64>) -> Value {
-    let mut body = json!({"total": total, "reason": REASON});
-    if let Some(sold) = expected_sold {
-        body["expected_sold"] = sold.into();
-    }
-    body
+fn total_body(total: u64, expected_sold: Option<u64>) -> StockAdjustmentBody {
+    StockAdjustmentBody { total: Some(total), expected_sold, reason: REASON.to_owned(), ..Default::default() }
 }
 
-fn on_hand_body(units: u64, expected_sold: u64) -> Value {
-    json!({"on_hand": units, "reason": REASON, "expected_sold": expected_sold})
+fn on_hand_body(units: u64, expected_sold: u64) -> StockAdjustmentBody {
+    StockAdjustmentBody {
+        on_hand: Some(units),
+        expected_sold: Some(expected_sold),
+        reason: REASON.to_owned(),
+        ..Default::default()
+    }
 }

@@ -2,9 +2,12 @@
 //! cluster's existing products are in the `plan` module.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
+use api_model::request::ProductBody;
+use api_model::{ProductJson, Word};
 use engine::limits;
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use crate::column_layout::ColumnLayout;
 use crate::report::FieldError;
@@ -31,8 +34,8 @@ pub(crate) struct ParsedProduct {
     pub(crate) is_article_from_group: bool,
     pub(crate) article_hint: ArticleHint,
     pub(crate) sku: Option<String>,
-    /// A JSON object with the fields that are sent to the API unchanged.
-    pub(crate) api_fields: Value,
+    /// The fields that are sent to the API unchanged.
+    pub(crate) api_fields: ProductBody,
     /// Fields, and other texts that earlier versions made of the same cells.
     pub(crate) earlier_texts: Vec<(&'static str, String)>,
     pub(crate) price_text: Option<PriceText>,
@@ -54,12 +57,7 @@ impl ParsedProduct {
         id: String,
         option_values: &[&str],
     ) -> Result<ParsedProduct, FieldError> {
-        let read_count = |field, range| {
-            record.parse(field, |text| {
-                check_range(number::parse(text, 0, record.decimal_separator(field))?, range)
-            })
-        };
-        let read_limit = |field| read_count(field, 1..=u32::MAX.into());
+        let read_limit = |field| read_count(record, field, 1..=u32::MAX.into());
 
         let mut warnings = Vec::new();
         let mut read_time = |field| {
@@ -108,28 +106,31 @@ impl ParsedProduct {
         let description = record.or_warn(read_description(record, &mut warnings), &mut warnings)?;
         let image_url = record.or_warn(read_image_url(record, &mut warnings), &mut warnings)?;
 
-        let fields = [
-            ("article", json!(article)),
-            ("position", json!(read_count("position", 0..=u32::MAX.into())?)),
-            ("requires_code", json!(record.parse("requires_code", parse_bool)?)),
-            ("sku", json!(sku)),
-            ("name", json!(name)),
-            ("description", json!(description)),
-            ("image_url", json!(image_url)),
-            ("payment", json!(record.parse("payment", parse_payment_mode)?)),
-            ("opens_at", json!(opens_at)),
-            ("closes_at", json!(closes_at)),
-            ("hold_seconds", json!(read_seconds("hold_seconds")?)),
-            ("max_per_buyer", json!(read_limit("max_per_buyer")?)),
-            ("max_per_buyer_in_group", json!(read_limit("max_per_buyer_in_group")?)),
-            ("buyer_can_edit", json!(record.parse("buyer_can_edit", parse_bool)?)),
-            ("require_charges", json!(record.parse("require_charges", parse_bool)?)),
-            ("waitlist", json!(record.parse("waitlist", parse_bool)?)),
-            ("offer_seconds", json!(read_seconds("offer_seconds")?)),
-            ("lanes", json!(read_count("lanes", 1..=limits::LANES_MAX.into())?)),
-        ];
-        let is_cleared = |field: &str| {
-            CLEARABLE_FIELDS.contains(&field) && record.cell_kind(field) == Some(CellKind::Null)
+        // The first invalid cell is the one that is reported, so the order matters.
+        let api_fields = ProductBody {
+            article: or_cleared(record, "article", article.clone()),
+            position: or_cleared(record, "position", read_count(record, "position", 0..=u32::MAX.into())?),
+            requires_code: record.parse("requires_code", parse_bool)?.map(Some),
+            sku: sku.clone().map(Some),
+            name: name.clone(),
+            description: or_cleared(record, "description", description.clone()),
+            image_url: or_cleared(record, "image_url", image_url),
+            payment: record.parse("payment", parse_payment_mode)?.map(Word::new),
+            opens_at: or_cleared(record, "opens_at", opens_at),
+            closes_at: or_cleared(record, "closes_at", closes_at),
+            hold_seconds: read_seconds("hold_seconds")?,
+            max_per_buyer: read_limit("max_per_buyer")?,
+            max_per_buyer_in_group: or_cleared(
+                record,
+                "max_per_buyer_in_group",
+                read_limit("max_per_buyer_in_group")?,
+            ),
+            buyer_can_edit: record.parse("buyer_can_edit", parse_bool)?.map(Some),
+            require_charges: record.parse("require_charges", parse_bool)?.map(Some),
+            waitlist: record.parse("waitlist", parse_bool)?.map(Some),
+            offer_seconds: or_cleared(record, "offer_seconds", read_seconds("offer_seconds")?),
+            lanes: read_count(record, "lanes", 1..=limits::LANES_MAX.into())?,
+            ..ProductBody::default()
         };
 
         Ok(ParsedProduct {
@@ -141,10 +142,7 @@ impl ParsedProduct {
                 && record.text("article").is_none(),
             article_hint: ArticleHint::read(record),
             sku,
-            api_fields: fields
-                .into_iter()
-                .filter(|(field, value)| !value.is_null() || is_cleared(field))
-                .collect(),
+            api_fields,
             earlier_texts: earlier_texts(record, name.as_deref(), description.as_deref()),
             price_text: PriceText::read(record, "price"),
             discount: record.or_warn(Discount::read(record), &mut warnings)?,
@@ -160,12 +158,19 @@ impl ParsedProduct {
     }
 
     /// Keeps each text of the `stored` product that an earlier version made of the same cells.
-    pub(crate) fn keep_earlier_texts(&mut self, stored: &Value) {
+    pub(crate) fn keep_earlier_texts(&mut self, stored: &ProductJson) {
         for &(field, ref text) in &self.earlier_texts {
-            if stored[field] != *text || self.api_fields[field] == *text {
+            let stored_text = if field == "name" { Some(&stored.name) } else { stored.description.as_ref() };
+            if stored_text != Some(text) {
                 continue;
             }
-            self.api_fields[field] = text.as_str().into();
+
+            let fields = &mut self.api_fields;
+            let new_text =
+                if field == "name" { &mut fields.name } else { fields.description.get_or_insert(None) };
+            if new_text.replace(text.clone()).as_ref() == Some(text) {
+                continue;
+            }
 
             let outdated = Message::from(if field == "name" { EXTENDED } else { CONVERTED });
             self.warnings.retain(|warning| *warning != outdated);
@@ -241,17 +246,20 @@ fn place_in_group(
     Ok((product_id::move_to_group(&id, group), article.or(title)))
 }
 
-/// The fields that a JSON `null` clears.
-const CLEARABLE_FIELDS: [&str; 8] = [
-    "article",
-    "position",
-    "description",
-    "image_url",
-    "opens_at",
-    "closes_at",
-    "max_per_buyer_in_group",
-    "offer_seconds",
-];
+fn read_count<T: TryFrom<u64>>(
+    record: &ProductRecord<'_>,
+    field: &'static str,
+    range: RangeInclusive<u64>,
+) -> Result<Option<T>, FieldError> {
+    let count = record
+        .parse(field, |text| check_range(number::parse(text, 0, record.decimal_separator(field))?, range))?;
+    Ok(count.map(|count| T::try_from(count).ok().expect("the range fits the type")))
+}
+
+/// Returns the change to a field that a JSON `null` clears, while an empty cell keeps it.
+fn or_cleared<T>(record: &ProductRecord<'_>, field: &str, value: Option<T>) -> Option<Option<T>> {
+    (value.is_some() || record.cell_kind(field) == Some(CellKind::Null)).then_some(value)
+}
 
 /// Returns whether one of the columns for publication takes the product off sale, or `None` if all are empty.
 fn read_paused(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result<Option<bool>, FieldError> {

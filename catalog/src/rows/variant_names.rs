@@ -30,11 +30,11 @@ pub(crate) fn make_distinct(
     let mut namesakes = HashMap::<_, Vec<_>>::new();
     // JSON with ids can be the API's own output, whose names must come back unchanged.
     for product in products.iter_mut().filter(|product| !(sheet.is_json && product.id_is_explicit)) {
-        let Some(name) = product.api_fields["name"].as_str() else { continue };
+        let Some(name) = product.api_fields.name.as_deref() else { continue };
         let record = records[&product.row_number];
         let parent = record.named_parent.map(|row| row.number);
         let group = product.id.split_once('.').map(|(group, _)| group.to_owned());
-        let article = product.api_fields["article"].as_str().map(str::to_owned);
+        let article = product.api_fields.article.clone().flatten();
         namesakes.entry((name.to_owned(), parent, group, article)).or_default().push((product, record));
     }
 
@@ -52,7 +52,7 @@ pub(crate) fn make_distinct(
             let warning = match validate_as::<engine::ProductName>(&text::to_single_line(&parts.join(" - ")))
             {
                 Ok(extended) => {
-                    product.api_fields["name"] = extended.into();
+                    product.api_fields.name = Some(extended);
                     product.earlier_texts.push(("name", name.clone()));
                     EXTENDED
                 }

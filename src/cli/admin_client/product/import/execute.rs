@@ -5,6 +5,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use api_model::request::StockAdjustmentBody;
 use catalog::{ImportAction, PlannedProduct};
 use futures_util::{StreamExt, stream};
 use indicatif::{ProgressBar, ProgressFinish};
@@ -112,7 +113,7 @@ async fn import_product(api: &ApiClient, planned: &PlannedProduct) -> Result<u64
         ImportAction::Unchanged => {}
         ImportAction::Create { product } => {
             let create = async |product: &Value| {
-                let request = ApiRequest::put(&path, product.clone()).header("If-None-Match", "*");
+                let request = ApiRequest::put(&path, product).header("If-None-Match", "*");
                 write_conditionally(api, request, &path, product).await
             };
             match create(product).await {
@@ -127,8 +128,7 @@ async fn import_product(api: &ApiClient, planned: &PlannedProduct) -> Result<u64
         }
         ImportAction::Update { revision, patch, adjustment, .. } => {
             if let Some(patch) = patch {
-                let request =
-                    ApiRequest::patch(&path, patch.clone()).header("If-Match", format!("\"{revision}\""));
+                let request = ApiRequest::patch(&path, patch).header("If-Match", format!("\"{revision}\""));
                 write_conditionally(api, request, &path, patch).await?;
             }
             if let Some(adjustment) = adjustment {
@@ -141,18 +141,21 @@ async fn import_product(api: &ApiClient, planned: &PlannedProduct) -> Result<u64
 
 /// Holds can outgrow an on-hand count after the plan is made. Only `--only-stock` allows for that in advance,
 /// because older servers refuse `allow_shortfall`.
-async fn adjust_stock(api: &ApiClient, planned: &PlannedProduct, body: &Value) -> Result<u64, Error> {
+async fn adjust_stock(
+    api: &ApiClient,
+    planned: &PlannedProduct,
+    body: &StockAdjustmentBody,
+) -> Result<u64, Error> {
     let shortfall_of = |adjustment: &Value| adjustment["stock"]["shortfall"].as_u64().unwrap_or(0);
     let path = product_path(&planned.id, "/stock-adjustments");
-    let result = api.call_with_backoff(ApiRequest::post(&path, body.clone())).await;
+    let result = api.call_with_backoff(ApiRequest::post(&path, body)).await;
     let result = result.map(|response| shortfall_of(&response.body));
     let is_committed = matches!(&result, Err(Error::Refused { code, .. }) if code == "stock_committed");
-    if !is_committed || body.get("on_hand").is_none() {
+    if !is_committed || body.on_hand.is_none() {
         return result;
     }
 
-    let mut body = body.clone();
-    body["allow_shortfall"] = true.into();
+    let body = StockAdjustmentBody { allow_shortfall: Some(true), ..body.clone() };
     let response = match api.call_with_backoff(ApiRequest::post(&path, body)).await {
         // The server or the product cannot have a shortfall, so the first refusal names the cause.
         Err(Error::Refused { status: 400 | 409 | 422, .. }) => return result,
