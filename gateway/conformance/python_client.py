@@ -19,12 +19,15 @@ from flashsale_client.models import (
     ProblemCode,
     Product,
     ProductDescription,
+    ProductEvent,
     Purchase,
     ReplacementStatus,
     Reservation,
+    UnknownEvent,
     WaitingReplacementShard,
 )
 from jsonschema import Draft202012Validator
+from later_release import NEW_VALUE, close, later_events
 
 T = TypeVar("T")
 
@@ -72,6 +75,13 @@ def parse_replacement() -> None:
     assert expect(WaitingReplacementShard, status.shards[0]).reason == "no leader"
 
 
+def parse_later_release(document: dict[str, Any]) -> None:
+    product, order, unknown = EventList.from_dict(later_events(document)).data
+    assert expect(ProductEvent, product).data.status == NEW_VALUE
+    assert expect(OrderEvent, order).data.do_not_ship == [NEW_VALUE]
+    assert expect(UnknownEvent, unknown).type_ == NEW_VALUE
+
+
 def examples(node: Any) -> Iterator[tuple[dict[str, Any], Any]]:
     """Yields each example of a media type or a schema, together with its schema."""
     if isinstance(node, dict):
@@ -98,7 +108,10 @@ def main() -> None:
     with AuthenticatedClient(base_url=sys.argv[1], token=token, raise_on_unexpected_status=True) as client:
         buy(client)
         parse_replacement()
-        validate_examples(client.get_httpx_client().get("/openapi.json").json())
+
+        response = client.get_httpx_client().get("/openapi.json")
+        parse_later_release(response.json())
+        validate_examples(response.json(object_hook=close))
 
 
 if __name__ == "__main__":

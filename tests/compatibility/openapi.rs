@@ -134,14 +134,15 @@ impl<'a> DocumentFlattener<'a> {
     }
 
     /// Adds the facts of `oneOf` or `anyOf` alternatives. A property is required only if every alternative
-    /// requires it.
+    /// requires it. An alternative for what later releases add promises nothing about this one.
     fn add_alternatives(&mut self, location: &str, alternatives: &'a [Value]) {
         let facts_of = |schema| {
             let mut flattener = DocumentFlattener { document: self.document, facts: BTreeSet::new() };
             flattener.add_schema(location, schema);
             flattener.facts
         };
-        let facts_per_alternative: Vec<_> = alternatives.iter().map(facts_of).collect();
+        let is_current = |schema: &&Value| resolve_ref(self.document, schema)["x-later-release"] != true;
+        let facts_per_alternative: Vec<_> = alternatives.iter().filter(is_current).map(facts_of).collect();
         let is_guaranteed = |fact: &&String| {
             !fact.ends_with(REQUIRED_SUFFIX)
                 || facts_per_alternative.iter().all(|facts| facts.contains(*fact))
@@ -169,4 +170,19 @@ fn breaking_changes_are_detected() {
         parameters.push(json!({"in": "query", "name": "added", "required": required}));
         assert_eq!(breaking_changes(V0_1, &document).len(), usize::from(required));
     }
+}
+
+#[test]
+fn value_removed_from_an_open_enumeration_is_detected() {
+    let mut document = released_document(V0_1);
+    let status = &mut document["components"]["schemas"]["Reservation"]["properties"]["status"];
+    let mut known = status.take();
+    let open = |known: &Value| json!({"anyOf": [known, {"type": "string", "x-later-release": true}]});
+
+    *status = open(&known);
+    assert_eq!(breaking_changes(V0_1, &document), Vec::<String>::new());
+
+    known["enum"].as_array_mut().expect("a list").pop();
+    document["components"]["schemas"]["Reservation"]["properties"]["status"] = open(&known);
+    assert!(!breaking_changes(V0_1, &document).is_empty());
 }

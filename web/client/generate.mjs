@@ -13,7 +13,11 @@ import { format, resolveConfig } from "prettier";
 
 /**
  * @typedef {{ operationId: string, parameters?: { in?: string }[] }} Operation
- * @typedef {{ paths: Record<string, Record<string, Operation>>, components: { schemas: object } }} Document
+ * @typedef {{
+ *     $ref?: string, anyOf?: Schema[], enum?: string[], discriminator?: object,
+ *     "x-later-release"?: true, "x-later-fields"?: true, "x-copy-of"?: string,
+ * }} Schema
+ * @typedef {{ paths: Record<string, Record<string, Operation>>, components: { schemas: Record<string, Schema> } }} Document
  */
 
 const OUTPUT = fileURLToPath(new URL("src/schema.generated.ts", import.meta.url));
@@ -72,8 +76,39 @@ function reduce(document) {
     return { ...document, paths, components: { schemas: document.components.schemas } };
 }
 
+/**
+ * Takes out what the document allows for later releases: unknown fields, values and variants, and the copies of
+ * request schemas that exist for them. Types are not checked at run time, so the client survives those anyway, and
+ * with them no `switch` on a status or an event's type would narrow.
+ * @param {Document} document
+ */
+function closeSchemas(document) {
+    const { schemas } = document.components;
+    /** @param {Schema} schema */
+    const resolve = (schema) => schemas[schema.$ref?.split("/").pop() ?? ""] ?? schema;
+
+    /** @param {Schema} schema */
+    const close = (schema) => {
+        const { anyOf = [], ...closed } = schema;
+        const current = anyOf.filter((alternative) => !resolve(alternative)["x-later-release"]);
+        if (current.length < anyOf.length)
+            return schema.discriminator
+                ? { ...closed, oneOf: current }
+                : { ...closed, enum: current[0]?.enum };
+
+        if (schema["x-later-fields"]) return { ...schema, additionalProperties: undefined };
+
+        return schema.$ref ? { ...schema, $ref: resolve(schema)["x-copy-of"] ?? schema.$ref } : schema;
+    };
+
+    return JSON.stringify(document, (_, /** @type {unknown} */ value) => {
+        if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
+        return "x-later-release" in value || "x-copy-of" in value ? undefined : close(value);
+    });
+}
+
 const { values } = parseArgs({ options: { check: { type: "boolean" } } });
-const types = await openapiTS(JSON.stringify(reduce(await fetchDocument())), {
+const types = await openapiTS(closeSchemas(reduce(await fetchDocument())), {
     defaultNonNullable: false,
     emptyObjectsUnknown: true,
 });

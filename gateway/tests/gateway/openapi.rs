@@ -1,6 +1,6 @@
 //! Tests that the OpenAPI document is self-contained and consistent with the router and `docs/reference/api.md`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use gateway::{BuyerAuth, Config, ErrorCode, OperatorListener};
 use serde_json::{Value, json};
@@ -95,7 +95,8 @@ fn error_codes(document: &Value, operation: &Value) -> BTreeSet<String> {
     let responses = operation["responses"].as_object().expect("`responses` is an object").values();
     let problems = responses.filter_map(|response| {
         let shared_response = document.pointer(response["$ref"].as_str()?.strip_prefix('#')?)?;
-        shared_response.pointer("/content/application~1problem+json/schema/properties/code/enum")?.as_array()
+        let schema = shared_response.pointer("/content/application~1problem+json/schema")?;
+        schema.pointer("/properties/code/anyOf/0/enum")?.as_array()
     });
     problems.flatten().filter_map(|code| code.as_str().map(str::to_owned)).collect()
 }
@@ -167,4 +168,89 @@ async fn document_lists_error_codes_from_api_reference() {
         }
     }
     assert!(checked_count > 25, "{checked_count}");
+}
+
+/// Returns every object in `part` of the operations, and in the components that it refers to, by JSON pointer.
+fn reachable_objects<'d>(document: &'d Value, part: &str) -> BTreeMap<String, &'d Value> {
+    let roots = operations(document).into_iter();
+    let mut pending = Vec::from_iter(roots.map(|(route, operation)| (route, &operation[part])));
+    let mut objects = BTreeMap::new();
+
+    while let Some((location, value)) = pending.pop() {
+        if let Some(items) = value.as_array() {
+            pending
+                .extend(items.iter().enumerate().map(|(index, item)| (format!("{location}/{index}"), item)));
+        }
+        let Some(members) = value.as_object() else { continue };
+        if objects.insert(location.clone(), value).is_some() {
+            continue;
+        }
+
+        if let Some(reference) = value["$ref"].as_str() {
+            pending.push((reference.to_owned(), document.pointer(&reference[1..]).expect("local reference")));
+        }
+        let members = members.iter().filter(|(name, _)| !name.starts_with("example"));
+        pending.extend(members.map(|(name, member)| (format!("{location}/{name}"), member)));
+    }
+    objects
+}
+
+#[tokio::test]
+async fn license_has_an_identifier() {
+    let document = fetch_document(&gateway_without_buyer_auth()).await;
+    assert_eq!(document["info"]["license"]["identifier"], "Apache-2.0");
+}
+
+#[tokio::test]
+async fn generated_clients_omit_unset_request_fields() {
+    let document = fetch_document(&gateway_without_buyer_auth()).await;
+
+    for (location, schema) in reachable_objects(&document, "requestBody") {
+        for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+            let is_required = schema["required"].as_array().is_some_and(|names| names.contains(&json!(name)));
+            assert_eq!(field["x-omitempty"] == true, !is_required, "{location}: {name}");
+            assert!(
+                is_required || field["type"] != "array" || field["x-nullable"] == true,
+                "{location}: {name}"
+            );
+            // A generated client would send the default, and overwrite the stored value.
+            assert!(!location.contains("Patch") || field.get("default").is_none(), "{location}: {name}");
+        }
+    }
+
+    let patch = &document["components"]["schemas"]["ProductPatch"];
+    assert_eq!(patch["properties"]["opens_at"]["type"], json!(["string", "null"]));
+    assert_eq!(patch["additionalProperties"], false);
+}
+
+#[tokio::test]
+async fn responses_can_grow_and_requests_cannot() {
+    let document = fetch_document(&gateway_without_buyer_auth()).await;
+    let requests = reachable_objects(&document, "requestBody");
+    let responses = reachable_objects(&document, "responses");
+    for (location, schema) in &requests {
+        assert!(schema.get("x-later-release").is_none(), "{location}");
+    }
+
+    let mut enumeration_count = 0;
+    for (location, schema) in &responses {
+        assert!(schema["format"] != "int32" || schema.get("maximum").is_some(), "{location} could overflow");
+
+        if schema["type"] == "object" && schema.get("properties").is_some() {
+            assert_eq!(schema["additionalProperties"], true, "{location}");
+        }
+
+        // An enumeration with one value is the tag of a variant.
+        if schema["type"] == "string" && schema["enum"].as_array().is_some_and(|values| values.len() > 1) {
+            let parent = location.strip_suffix("/anyOf/0").unwrap_or_else(|| panic!("{location} is closed"));
+            assert_eq!(responses[parent]["anyOf"][1]["x-later-release"], true, "{location}");
+            enumeration_count += 1;
+        }
+
+        if schema.get("discriminator").is_some() {
+            let last = schema["anyOf"].as_array().and_then(|variants| variants.last()?["$ref"].as_str());
+            assert_eq!(responses[last.expect("a list of variants")]["x-later-release"], true, "{location}");
+        }
+    }
+    assert!(enumeration_count > 40, "{enumeration_count}");
 }

@@ -677,7 +677,7 @@ export interface components {
             /** @description The product of a waitlist or draw entry. */
             product_id: string | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description The quantity of a waitlist or draw entry.
              */
             quantity: number | null;
@@ -724,7 +724,7 @@ export interface components {
          */
         AddingReplacementShard: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -960,9 +960,15 @@ export interface components {
         };
         /** @description The result of one attempt. If `status` is 201, it has `reservation`, or with `Prefer: return=minimal`, `reservation_id` and either `expires_at` or `order_id`. Otherwise it has `code` and the other members of the error. */
         BatchResult: {
-            /** @description The total to pay, which differs from `expected_amount`. */
+            /**
+             * Format: int64
+             * @description The total to pay, which differs from `expected_amount`.
+             */
             amount?: number;
-            /** @description The number of units currently available. */
+            /**
+             * Format: int64
+             * @description The number of units currently available.
+             */
             available?: number;
             /** @description The challenge to solve before retrying the request: an ALTCHA proof of work, or the `site_key` of a CAPTCHA service. */
             challenge?: {
@@ -1015,13 +1021,22 @@ export interface components {
             detail?: string;
             /** Format: date-time */
             expires_at?: string;
-            /** @description The number of units held by reservations. */
+            /**
+             * Format: int64
+             * @description The number of units held by reservations.
+             */
             held?: number;
             in_article?: boolean;
             in_group?: boolean;
-            /** @description The maximum number of units per buyer, or of entries in a queue, waitlist or draw. */
+            /**
+             * Format: int64
+             * @description The maximum number of units per buyer, or of entries in a queue, waitlist or draw.
+             */
             limit?: number;
-            /** @description The position of the cart's line that was refused, from 0. */
+            /**
+             * Format: int64
+             * @description The position of the cart's line that was refused, from 0.
+             */
             line?: number;
             may_return?: boolean;
             /** @description The group's access mode, which does not allow this operation. */
@@ -1043,18 +1058,30 @@ export interface components {
             reservation_id?: string;
             /** @description IDs of the buyer's active reservations. */
             reservations?: string[];
-            /** @description The number of seconds to wait before retrying. */
+            /**
+             * Format: int64
+             * @description The number of seconds to wait before retrying.
+             */
             retry_after?: number;
-            /** @description The product's current revision. */
+            /**
+             * Format: int64
+             * @description The product's current revision.
+             */
             revision?: number;
-            /** @description The number of units sold. */
+            /**
+             * Format: int64
+             * @description The number of units sold.
+             */
             sold?: number;
             /** @description The HTTP status that the attempt would have had as a separate request. */
             status: number;
             title?: string;
             /** @description Path of a page that documents the error code. */
             type?: string;
-            /** @description The number of places and entries that the change would discard. */
+            /**
+             * Format: int64
+             * @description The number of places and entries that the change would discard.
+             */
             waiting?: number;
         };
         /**
@@ -1273,7 +1300,7 @@ export interface components {
              */
             behind?: number | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -1362,7 +1389,7 @@ export interface components {
             /** @description Whether to only check the change and return the replica moves that it would make. */
             dry_run?: boolean | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description The ID of the node. Required for `remove_node` and `rejoin`.
              */
             node?: number | null;
@@ -1390,7 +1417,7 @@ export interface components {
             /** @description The nodes of `add_nodes` or `set_address`. Empty otherwise. */
             nodes: components["schemas"]["NewNode"][];
             /**
-             * Format: int32
+             * Format: int64
              * @description The requested number of replicas per shard. Null if the change keeps the number.
              */
             replicas?: number | null;
@@ -1501,7 +1528,7 @@ export interface components {
             /** @description What is wrong, the most severe first. A node of 0.6.0 or earlier omits the list. */
             problems: components["schemas"]["ClusterProblem"][];
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of replicas per shard.
              */
             replicas: number;
@@ -1512,7 +1539,10 @@ export interface components {
              */
             round_trip_limit_micros: number;
             rules?: components["schemas"]["RulesStatus"] | null;
-            /** @description The number of groups that `sales` would have without its limit. */
+            /**
+             * Format: int64
+             * @description The number of groups that `sales` would have without its limit.
+             */
             sale_count: number;
             /**
              * @description Up to 100 product groups and their shards, from the responding node's own copy. Groups on sale come first, then
@@ -1531,7 +1561,7 @@ export interface components {
         /** @description The result of adding or revoking codes. */
         CodeChange: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of codes that were added or revoked. The others already were.
              */
             changed: number;
@@ -1572,11 +1602,11 @@ export interface components {
         /** @description The size and use of a set of codes. */
         CodeCounts: {
             /**
-             * Format: int32
+             * Format: int64
              * @description Includes the revoked codes.
              */
             codes: number;
-            /** Format: int32 */
+            /** Format: int64 */
             revoked: number;
             /**
              * Format: int64
@@ -1728,7 +1758,7 @@ export interface components {
             /** @description The name under which the shard's snapshot can be downloaded. */
             capture: string;
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -1783,7 +1813,7 @@ export interface components {
          */
         DoneReplacementShard: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -1815,12 +1845,12 @@ export interface components {
             /** @description The closing times that the operator moved later before they passed, oldest first. */
             earlier_closing_times: string[];
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of buyers who have entered the draw.
              */
             entries: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of entries that the operator excluded before entries closed. They are not in `entries` or the proof.
              */
             excluded: number;
@@ -1854,7 +1884,7 @@ export interface components {
             /** @enum {string} */
             status: "scheduled" | "open" | "closed" | "committed" | "allocating" | "done" | "purged";
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of entries that have won so far.
              */
             winners: number;
@@ -1886,7 +1916,7 @@ export interface components {
             /** @example sample */
             group: string;
             product_id: string;
-            /** Format: int32 */
+            /** Format: int64 */
             quantity: number;
             /** Format: uuid */
             reservation_id: string | null;
@@ -1960,7 +1990,7 @@ export interface components {
         EntryCluster: {
             /** @description The first 1,000 entrants. */
             buyer_ids: string[];
-            /** Format: int32 */
+            /** Format: int64 */
             entries: number;
             name: string;
         };
@@ -2144,31 +2174,31 @@ export interface components {
             bypass: string[];
             bypass_networks?: string[];
             bypass_well_known?: boolean;
-            /** Format: int32 */
+            /** Format: int64 */
             challenge_percent?: number | null;
             cookie_domain?: string | null;
             count_absent?: boolean;
             exit: string[];
             fail_open: boolean;
-            /** Format: int32 */
+            /** Format: int64 */
             fail_open_per_minute?: number | null;
             group: string | null;
-            /** Format: int32 */
+            /** Format: int64 */
             guest_requests_per_minute?: number | null;
             /** Format: int64 */
             idle_seconds: number;
             /** Format: int64 */
             keep_place_seconds?: number | null;
             link_origins?: boolean;
-            /** Format: int32 */
+            /** Format: int64 */
             max_active: number;
             /** Format: int64 */
             max_age_seconds: number;
-            /** Format: int32 */
+            /** Format: int64 */
             max_missed_turns?: number | null;
-            /** Format: int32 */
+            /** Format: int64 */
             max_per_address?: number | null;
-            /** Format: int32 */
+            /** Format: int64 */
             max_waiting: number;
             message: string | null;
             name: string;
@@ -2177,7 +2207,7 @@ export interface components {
             origins: string[];
             paused: boolean;
             protect: string[];
-            /** Format: int32 */
+            /** Format: int64 */
             requests_per_minute: number;
             /**
              * Format: int64
@@ -2188,19 +2218,19 @@ export interface components {
             silence_grace_seconds?: number | null;
             site_name?: string | null;
             status: components["schemas"]["GateStatus"];
-            /** Format: int32 */
+            /** Format: int64 */
             visitors_per_unit: number;
             /** Format: date-time */
             waiting_starts_at?: string | null;
-            /** Format: int32 */
+            /** Format: int64 */
             well_known_requests_per_minute?: number | null;
         };
         /** @description The visitors from one IPv4 address or IPv6 /48. */
         GateAddress: {
-            /** Format: int32 */
+            /** Format: int64 */
             active: number;
             address: string;
-            /** Format: int32 */
+            /** Format: int64 */
             waiting: number;
         };
         /**
@@ -2359,7 +2389,7 @@ export interface components {
         /** @description A visitor's place at a gate. */
         GatePlace: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The visitors in front. Null before the shuffle.
              */
             ahead: number | null;
@@ -2394,9 +2424,9 @@ export interface components {
         };
         /** @description A part of a gate's status at one time. */
         GateSample: {
-            /** Format: int32 */
+            /** Format: int64 */
             absent: number;
-            /** Format: int32 */
+            /** Format: int64 */
             active: number;
             /** Format: int64 */
             arrived_total: number;
@@ -2404,23 +2434,23 @@ export interface components {
             entered_total: number;
             /** Format: date-time */
             time: string;
-            /** Format: int32 */
+            /** Format: int64 */
             waiting: number;
         };
         /** @description The visitors of a gate. The totals start again when it gets a new opening time. */
         GateStatus: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The visitors who have stopped polling, and still have a position. `waiting` does not count them.
              */
             absent: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The slots in use.
              */
             active: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The passes from codes that are in use. They take no slots.
              */
             active_by_code: number;
@@ -2452,7 +2482,7 @@ export interface components {
             /** @description Up to ten addresses that have several visitors, the largest first. */
             largest_addresses: components["schemas"]["GateAddress"][];
             /**
-             * Format: int32
+             * Format: int64
              * @description `max_active`, or fewer while stock is short.
              */
             slots: number;
@@ -2470,7 +2500,7 @@ export interface components {
              * @description The units of `group` that can be bought.
              */
             units_left: number | null;
-            /** Format: int32 */
+            /** Format: int64 */
             waiting: number;
         };
         /** @description All gates. */
@@ -2538,18 +2568,18 @@ export interface components {
          */
         GroupChange: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of products that changed.
              */
             changed: number;
             group: string;
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of products in the group.
              */
             products: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of products skipped because they are archived, or frozen after a failed stock check.
              */
             skipped: number;
@@ -2630,7 +2660,7 @@ export interface components {
          */
         HandingOverReplacementShard: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -2679,7 +2709,10 @@ export interface components {
             missing_products?: string[] | null;
             /** @description One item for each valid row. The API requests of different rows can be sent in any order. */
             products: components["schemas"]["ImportRow"][];
-            /** @description With `only_stock`, the number of skipped rows, whose products are unknown, archived or outside `group`. */
+            /**
+             * Format: int64
+             * @description With `only_stock`, the number of skipped rows, whose products are unknown, archived or outside `group`.
+             */
             unknown_rows?: number | null;
             /** @description The warnings about rows that can be imported. */
             warnings: components["schemas"]["ImportWarning"][];
@@ -2703,7 +2736,10 @@ export interface components {
              * @description For `update`, the revision to send in `If-Match` with `patch`.
              */
             revision?: number | null;
-            /** @description The row as a spreadsheet numbers it, or the line of a JSON Lines file. */
+            /**
+             * Format: int64
+             * @description The row as a spreadsheet numbers it, or the line of a JSON Lines file.
+             */
             row: number;
             sku?: string | null;
         };
@@ -2722,7 +2758,10 @@ export interface components {
             column?: string | null;
             /** @description What is wrong with the row, and how to fix it. */
             message: string;
-            /** @description The row as a spreadsheet numbers it, or the line of a JSON Lines file. */
+            /**
+             * Format: int64
+             * @description The row as a spreadsheet numbers it, or the line of a JSON Lines file.
+             */
             row: number;
         };
         /** @description A change of a shard's leader. */
@@ -2736,7 +2775,7 @@ export interface components {
              */
             from: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             shard: number;
@@ -2773,13 +2812,13 @@ export interface components {
             /** @enum {string} */
             outcome?: "held" | "paying" | "paid" | "expired" | "cancelled";
             /**
-             * Format: int32
+             * Format: int64
              * @description Null unless the entry is waiting in a waitlist or a shuffled queue.
              */
             position: number | null;
             /** @description Null in a queue. */
             product_id: string | null;
-            /** Format: int32 */
+            /** Format: int64 */
             quantity: number | null;
             /** Format: uuid */
             reservation_id: string | null;
@@ -2857,7 +2896,7 @@ export interface components {
         /** @description A running node. For `add_nodes`, its data directory must be empty. */
         NewNodeRequest: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The ID of the node. For `add_nodes`, one that the cluster has never used.
              */
             id: number;
@@ -2931,7 +2970,7 @@ export interface components {
             /** @description The address that other nodes connect to. */
             peer: string;
             /**
-             * Format: int32
+             * Format: int64
              * @description The node's process ID, if known.
              */
             pid?: number | null;
@@ -2943,7 +2982,7 @@ export interface components {
              */
             recorded_peer?: string | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of its rejoins up to that one that followed each other within a day.
              */
             rejoin_streak: number;
@@ -2990,7 +3029,7 @@ export interface components {
             /** @description The ID of the reservation. */
             reservation_id: string;
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of the payment attempt, starting at 1.
              */
             try: number;
@@ -3094,7 +3133,7 @@ export interface components {
             payment_id?: string | null;
             /** @description The product of the first line. `quantity`, `sku` and `returned_quantity` describe that line too. */
             product_id: string;
-            /** Format: int32 */
+            /** Format: int64 */
             quantity: number;
             reference?: string | null;
             /** Format: int64 */
@@ -3102,7 +3141,7 @@ export interface components {
             /** Format: uuid */
             reservation_id: string;
             /**
-             * Format: int32
+             * Format: int64
              * @description The units that are back on sale after returns, a refund with `restock` or a failed capture.
              */
             returned_quantity: number;
@@ -3164,20 +3203,20 @@ export interface components {
         /** @description The units of one product in an order. */
         OrderLine: {
             product_id: string;
-            /** Format: int32 */
+            /** Format: int64 */
             quantity: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The units that are neither returned nor refunded, or 0 if the order or its sale is void.
              */
             quantity_to_ship: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The units in the `lines` of refunds that have not failed. Do not ship them.
              */
             refunded_quantity: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The units that are back on sale.
              */
             returned_quantity: number;
@@ -3304,7 +3343,7 @@ export interface components {
                 | "cancelling"
                 | "unsettled";
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of this payment attempt, starting at 1.
              */
             try: number;
@@ -3388,7 +3427,7 @@ export interface components {
          */
         Place: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of waiting buyers in front. Null unless the buyer is waiting and the shuffle is complete.
              */
             ahead: number | null;
@@ -3411,13 +3450,13 @@ export interface components {
              */
             poll_after_seconds: number | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description Set if the buyer's turn is far off. The place then need not be retrieved while the `departed` of the queue's
              *     status is lower.
              */
             poll_at_departed?: number | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description `ahead` plus one.
              */
             position: number | null;
@@ -3453,9 +3492,15 @@ export interface components {
         };
         /** @description An error response in RFC 9457 format. */
         Problem: {
-            /** @description The total to pay, which differs from `expected_amount`. */
+            /**
+             * Format: int64
+             * @description The total to pay, which differs from `expected_amount`.
+             */
             amount?: number;
-            /** @description The number of units currently available. */
+            /**
+             * Format: int64
+             * @description The number of units currently available.
+             */
             available?: number;
             /** @description The challenge to solve before retrying the request: an ALTCHA proof of work, or the `site_key` of a CAPTCHA service. */
             challenge?: {
@@ -3506,13 +3551,22 @@ export interface components {
             current_status?: string;
             /** @description A human-readable explanation of the error and how to resolve it. */
             detail: string;
-            /** @description The number of units held by reservations. */
+            /**
+             * Format: int64
+             * @description The number of units held by reservations.
+             */
             held?: number;
             in_article?: boolean;
             in_group?: boolean;
-            /** @description The maximum number of units per buyer, or of entries in a queue, waitlist or draw. */
+            /**
+             * Format: int64
+             * @description The maximum number of units per buyer, or of entries in a queue, waitlist or draw.
+             */
             limit?: number;
-            /** @description The position of the cart's line that was refused, from 0. */
+            /**
+             * Format: int64
+             * @description The position of the cart's line that was refused, from 0.
+             */
             line?: number;
             may_return?: boolean;
             /** @description The group's access mode, which does not allow this operation. */
@@ -3527,15 +3581,24 @@ export interface components {
             reason?: string;
             /** @description IDs of the buyer's active reservations. */
             reservations?: string[];
-            /** @description The product's current revision. */
+            /**
+             * Format: int64
+             * @description The product's current revision.
+             */
             revision?: number;
-            /** @description The number of units sold. */
+            /**
+             * Format: int64
+             * @description The number of units sold.
+             */
             sold?: number;
             status: number;
             title: string;
             /** @description Path of a page that documents the error code. */
             type: string;
-            /** @description The number of places and entries that the change would discard. */
+            /**
+             * Format: int64
+             * @description The number of places and entries that the change would discard.
+             */
             waiting?: number;
         };
         /**
@@ -3598,13 +3661,13 @@ export interface components {
             id: string;
             image_url?: string | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of shards that share the stock.
              */
             lanes: number;
-            /** Format: int32 */
+            /** Format: int64 */
             max_per_buyer: number;
-            /** Format: int32 */
+            /** Format: int64 */
             max_per_buyer_in_group?: number | null;
             metadata: {
                 [key: string]: string;
@@ -3991,7 +4054,7 @@ export interface components {
         /** @description A queue's settings and state. */
         Queue: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of admitted buyers who count against `max_active`.
              */
             active: number;
@@ -4004,9 +4067,9 @@ export interface components {
              * @description The number of admissions so far, not counting those by an operator.
              */
             admitted_total: number;
-            /** Format: int32 */
+            /** Format: int64 */
             max_active: number;
-            /** Format: int32 */
+            /** Format: int64 */
             max_waiting: number;
             message: string | null;
             /**
@@ -4030,7 +4093,7 @@ export interface components {
                 | "sold_out"
                 | "ended";
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of waiting buyers.
              */
             waiting: number;
@@ -4088,7 +4151,7 @@ export interface components {
              */
             admitted_total: number | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of buyers who have stopped waiting for any reason. Compare it with a place's `poll_at_departed`.
              *     While it is null, poll the place.
              */
@@ -4120,7 +4183,7 @@ export interface components {
             /** @description Whether the buyers who wait will probably take every unit before a buyer who joins now is admitted. */
             stock_unlikely_to_last: boolean | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of buyers who wait for admission.
              */
             waiting: number | null;
@@ -4247,10 +4310,10 @@ export interface components {
         /** @description The units of one product in a refund. */
         RefundLine: {
             product_id: string;
-            /** Format: int32 */
+            /** Format: int64 */
             quantity: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description Present if the request said how many of these units go back on sale.
              */
             restock_quantity?: number;
@@ -4310,7 +4373,7 @@ export interface components {
              */
             refundable_amount: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The units that would go back on sale.
              */
             restocked_quantity: number;
@@ -4319,12 +4382,12 @@ export interface components {
         RefundPreviewLine: {
             product_id: string;
             /**
-             * Format: int32
+             * Format: int64
              * @description The highest `restock_quantity` for this line.
              */
             restockable_quantity: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The units that would go back on sale.
              */
             restocked_quantity: number;
@@ -4631,7 +4694,7 @@ export interface components {
             /** @description The product of the first line. */
             product_id: string;
             /**
-             * Format: int32
+             * Format: int64
              * @description The units of the first line.
              */
             quantity: number;
@@ -4676,7 +4739,7 @@ export interface components {
         /** @description The units of one product in a reservation. */
         ReservationLine: {
             product_id: string;
-            /** Format: int32 */
+            /** Format: int64 */
             quantity: number;
             /**
              * Format: int64
@@ -4777,12 +4840,12 @@ export interface components {
             order_id: string;
             product_id: string;
             /**
-             * Format: int32
+             * Format: int64
              * @description The units in this return.
              */
             quantity: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description The `returned_quantity` of the order's line after this return.
              */
             returned_quantity: number;
@@ -4849,14 +4912,14 @@ export interface components {
         /** @description The rules version of the cluster, and the nodes that are behind. */
         RulesStatus: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The lowest version that a shard runs.
              */
             active: number;
             /** @description The IDs of the nodes that keep `newest` from being activated, because they run an older release or are unreachable. */
             held_back_by: number[];
             /**
-             * Format: int32
+             * Format: int64
              * @description The highest version that a reachable node supports.
              */
             newest: number;
@@ -4914,9 +4977,9 @@ export interface components {
             hold_seconds: number;
             id: string;
             image_url: string | null;
-            /** Format: int32 */
+            /** Format: int64 */
             max_per_buyer: number;
-            /** Format: int32 */
+            /** Format: int64 */
             max_per_buyer_in_group: number | null;
             name: string;
             /**
@@ -4988,7 +5051,7 @@ export interface components {
         /** @description A shard that holds stock of a sale. */
         SaleShard: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -5084,7 +5147,7 @@ export interface components {
              */
             index?: number | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             shard: number;
@@ -5096,7 +5159,7 @@ export interface components {
             /** @description Whether the shard goes on without them. If not, too few of its voters are reachable. */
             accepted: boolean;
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -5113,7 +5176,7 @@ export interface components {
             /** @description The condition that the move is waiting for, if the stage is `waiting`. */
             reason?: string | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             shard: number;
@@ -5130,7 +5193,7 @@ export interface components {
              */
             awaited_voters: number[];
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -5159,7 +5222,7 @@ export interface components {
         /** @description How one shard's log time compares with the nodes' clocks. */
         ShardTime: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -5284,7 +5347,7 @@ export interface components {
              */
             leader?: number | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             shard: number;
@@ -5444,7 +5507,7 @@ export interface components {
          */
         SwappingReplacementShard: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -5552,7 +5615,7 @@ export interface components {
          */
         WaitingReplacementShard: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The shard number.
              */
             id: number;
@@ -5578,19 +5641,19 @@ export interface components {
          */
         WaitlistEntry: {
             /**
-             * Format: int32
+             * Format: int64
              * @description The number of waiting entries in front. Null unless `status` is `waiting`.
              */
             ahead: number | null;
             /** Format: date-time */
             expires_at: string | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description `ahead` plus one.
              */
             position: number | null;
             product_id: string;
-            /** Format: int32 */
+            /** Format: int64 */
             quantity: number;
             /** Format: uuid */
             reservation_id: string | null;

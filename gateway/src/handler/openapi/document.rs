@@ -32,7 +32,8 @@ pub(crate) fn base_document(operations: &[&ApiOperation], tags: Vec<Tag>, buyer_
         components = components
             .response(responses::problem_component_name(&codes), responses::problem_response(&codes));
     }
-    let license = LicenseBuilder::new().name("Apache-2.0").build();
+    // The identifier is optional, but openapi-generator rejects a document without it.
+    let license = LicenseBuilder::new().name("Apache-2.0").identifier(Some("Apache-2.0")).build();
     let info = InfoBuilder::new()
         .title("flashsale")
         .version(env!("CARGO_PKG_VERSION"))
@@ -46,6 +47,7 @@ pub(crate) fn to_json(document: &OpenApi) -> Vec<u8> {
     let mut document = serde_json::to_value(document).expect("the document has only string keys");
     client_schemas::adjust_for_generators(&mut document);
     examples::add_to_document(&mut document);
+    client_schemas::adjust_for_each_direction(&mut document);
     document.to_string().into_bytes()
 }
 
