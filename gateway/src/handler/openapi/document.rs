@@ -5,7 +5,7 @@ use utoipa::openapi::{ComponentsBuilder, InfoBuilder, LicenseBuilder, OpenApi, O
 
 use super::auth_requirement::{SESSION_SCHEME, TOKEN_SCHEME};
 use super::operation::ApiOperation;
-use super::{client_schemas, examples, responses};
+use super::{client_schemas, directions, examples, responses};
 use crate::http::identity::BuyerAuth;
 
 const INTRODUCTION: &str = include_str!("introduction.md");
@@ -47,7 +47,7 @@ pub(crate) fn to_json(document: &OpenApi) -> Vec<u8> {
     let mut document = serde_json::to_value(document).expect("the document has only string keys");
     client_schemas::adjust_for_generators(&mut document);
     examples::add_to_document(&mut document);
-    client_schemas::adjust_for_each_direction(&mut document);
+    directions::adjust_for_each_direction(&mut document);
     document.to_string().into_bytes()
 }
 

@@ -5,6 +5,7 @@
 
 mod auth_requirement;
 mod client_schemas;
+mod directions;
 mod document;
 mod examples;
 mod links;
