@@ -109,6 +109,11 @@ pub(crate) fn plan_adjustment(
     if is_outdated {
         let cause = format!("{} units are sold by now", stock.sold);
         let message = match is_on_hand {
+            // Deducting sales cannot help, because there are none beyond `expected_sold`.
+            _ if expected_sold > stock.sold => {
+                let cause = format!("expected_sold is above the units sold ({})", stock.sold);
+                message::COUNT_AHEAD.about(&stock.sold.to_string(), cause)
+            }
             true => message::OUTDATED_COUNT.after(cause),
             false => format!("{cause}; count the stock again").into(),
         };
@@ -157,14 +162,16 @@ pub(crate) fn plan_adjustment(
 
 /// Returns the reason if the row does not allow any sale to be deducted.
 fn check_deduction(row: Count, stock: &StockJson) -> Option<Message> {
-    let cause = match row.expected_sold {
-        None => "no sale can be deducted, because the row has no expected_sold",
+    match row.expected_sold {
+        None => Some(
+            message::EXPECTED_SOLD.after("no sale can be deducted, because the row has no expected_sold"),
+        ),
         Some(units) if units > stock.sold => {
-            "no sale can be deducted, because expected_sold is above the units sold"
+            let cause = "no sale can be deducted, because expected_sold is above the units sold";
+            Some(message::DEDUCTION_AHEAD.about(&stock.sold.to_string(), cause))
         }
-        Some(_) => return None,
-    };
-    Some(message::EXPECTED_SOLD.after(cause))
+        Some(_) => None,
+    }
 }
 
 /// Holds can outgrow a count after the plan is made, so the options are sent even if it has no shortfall.

@@ -86,7 +86,7 @@ fn failed_row_names_its_product_and_keeps_all_its_rows_from_applying() {
         ("sku,stock\na,#REF!", 2, "stock", "formula"),
         ("sku,stock\na,1,000", 2, "", ""),
         ("sku,stock,expected_sold\na,3,0\na,3,1", 3, "expected_sold", "differ"),
-        ("sku,stock,expected_sold\na,3,1", 2, "expected_sold", "--deduct-sales"),
+        ("sku,stock,expected_sold\na,3,1", 2, "expected_sold", "set expected_sold to 0"),
         ("ID,sku,stock\n17,a,3", 2, "ID", "--ignore"),
     ] {
         let plan = count(file, &[product(50, 0, 0)]);
@@ -216,4 +216,18 @@ fn product_with_lanes_is_counted_without_the_servers_options() {
     let plan = count("sku,stock\na,-1", &[ProductJson { lanes: 2, ..product(6, 4, 5) }]);
     assert_adjustment(&plan, json!({"on_hand": 4, "expected_sold": 5}));
     assert_eq!(warned_rows(&plan, "pause it"), json!([2]));
+}
+
+#[test]
+fn advice_for_too_many_expected_sales_works() {
+    let products = [product(4, 0, 1)];
+    for deducts_sales in [false, true] {
+        let options = || ParseOptions { deducts_sales, ..ParseOptions::default() };
+        let refused = try_count("sku,stock,expected_sold\na,2,2", options(), &products).expect("a plan");
+        assert_first_invalid_row(&refused, 2, "expected_sold", "set expected_sold to 1");
+
+        let corrected = try_count("sku,stock,expected_sold\na,2,1", options(), &products).expect("a plan");
+        assert_eq!(corrected["invalid"], json!([]));
+        assert_eq!(planned_values(&corrected, "/adjustment/on_hand"), json!([2]));
+    }
 }

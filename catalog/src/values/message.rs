@@ -157,6 +157,12 @@ remedies! {
     OUTDATED_COUNT = "count_outdated",
         "count the stock again, or pass --deduct-sales",
         "count the stock again, or turn on the `deduct_sales` option";
+    COUNT_AHEAD = "count_outdated",
+        "count the stock again, and set expected_sold to {}",
+        "count the stock again, and set expected_sold to {}";
+    DEDUCTION_AHEAD = "expected_sold_needed",
+        "count the stock again, and set expected_sold to {}",
+        "count the stock again, and set expected_sold to {}";
     SOLD_AGAIN = "sold_units_counted",
         "add a column expected_sold with the sold units that the count leaves out, and pass --deduct-sales",
         "add a column expected_sold with the sold units that the count leaves out, and turn on the `deduct_sales` option";
