@@ -326,10 +326,15 @@ fn read_image_url(
 ) -> Result<Option<String>, FieldError> {
     let Some(urls) = record.text("variant_image").or(record.text("image_url")) else { return Ok(None) };
     // Take the first URL of a list. A bare comma is not a separator, because it can be part of a URL.
-    let end = ["|", ", ", ",http"].iter().filter_map(|separator| urls.find(separator)).min();
+    let end = ["|", ", ", ",http", ";http"].iter().filter_map(|separator| urls.find(separator)).min();
+
+    // Wix's export is a plain sheet apart from this header, under which it lists the names of its own files.
+    let header = record.columns.headers.get("image_url");
+    let is_wix = header.is_some_and(|header| header.text.trim() == "productImageUrl");
+
     match parse_image_url(urls[..end.unwrap_or(urls.len())].trim()) {
         Ok(url) => Ok(Some(url)),
-        Err(error) if record.layout == ColumnLayout::Plain => Err(("image_url", error.into())),
+        Err(error) if record.layout == ColumnLayout::Plain && !is_wix => Err(("image_url", error.into())),
         // A shop's export may name image files on the shop's own disk, so this is only a warning.
         Err(_) => {
             warnings.push("the image is not imported because it is not an http(s) URL".into());

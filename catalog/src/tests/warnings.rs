@@ -87,3 +87,16 @@ fn group_that_outgrows_its_page_gets_a_warning() {
         assert_eq!(warned_rows(&plan, "sale page shows only 500"), warned, "{rows}");
     }
 }
+
+#[test]
+fn wix_photos_that_are_file_names_are_skipped() {
+    let plan = plan_import(
+        "handleId,fieldType,name,productImageUrl,sku,price,inventory\n\
+         p1,Product,Tee,22e53e_1~mv2.jpg;22e53e_2~mv2.jpg,t,5,3\n\
+         p2,Product,Cap,https://img.example/a.jpg;https://img.example/b.jpg,c,5,3",
+    );
+
+    assert_eq!(plan["invalid"], json!([]));
+    assert_eq!(planned_values(&plan, "/product/image_url"), json!([null, "https://img.example/a.jpg"]));
+    assert_eq!(warned_rows(&plan, "the image is not imported"), json!([2]));
+}
