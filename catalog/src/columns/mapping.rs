@@ -58,6 +58,8 @@ impl<'a> ColumnMap<'a> {
         if !options.only_stock {
             columns.warnings.extend(prices.filter_map(|header| minor_units_warning(&header.text)));
         }
+        columns.warn_about_unread_counts(sheet, options);
+
         // JSON has no header row.
         let header_row = sheet.header.number.max(1);
         for warning in BTreeSet::from_iter(columns.warnings.drain(..)) {

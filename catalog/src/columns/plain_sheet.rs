@@ -21,6 +21,10 @@ use crate::values::text;
 const OPTIONAL_FIELDS: &str = "committed unavailable on_hand_new in_stock location description image_url published \
     visibility paused article option1 option2 option3";
 
+const COUNTED_WORDS: &str =
+    "counted recount stocktake gezahlt gezahlte istbestand zahlmenge comptee contada contado";
+const CORRECTING_WORDS: &str = "actual physical new corrected found shelf ist neuer neue";
+
 impl<'a> ColumnMap<'a> {
     /// Returns whether the sheet is no shop's export, and identifies, names and prices products by basic headers.
     pub(crate) fn is_plain_sheet(&self, layout: ColumnLayout) -> bool {
@@ -153,6 +157,35 @@ impl<'a> ColumnMap<'a> {
         }
     }
 
+    /// A stocktake's sheet has the counted units beside those on the books, and only the latter have a known header.
+    pub(crate) fn warn_about_unread_counts(&mut self, sheet: &Sheet, options: &ParseOptions) {
+        let Some((_, used)) = self.stock_column().filter(|(field, _)| !self.mapped_fields.contains(field))
+        else {
+            return;
+        };
+        let is_unread = |header: &&Cell| {
+            !self.named_columns.contains(&header.column) && self.field_of(header.column).is_none()
+        };
+        let unread =
+            Vec::from_iter(sheet.header.cells.iter().filter(is_unread).filter(|it| names_count(&it.text)));
+        if unread.is_empty() {
+            return;
+        }
+
+        let separator = self.decimal_separator(sheet, options);
+        let count = |row: &Row, header: &Cell| read_count(row.cell(header.column)?, separator);
+        for header in unread {
+            let differs = |row: &Row| count(row, header).is_some_and(|units| Some(units) != count(row, used));
+            if sheet.rows.iter().any(differs) {
+                let name = text::abbreviate(&header.text);
+                let used_name = text::abbreviate(&used.text);
+                let cause =
+                    format!("the stock is read from the column {used_name:?}, although {name:?} differs");
+                self.warnings.push(message::CHOOSE_COUNT.about(&name, cause));
+            }
+        }
+    }
+
     fn stock_column(&self) -> Option<(&'static str, &'a Cell)> {
         ["stock", "on_hand"].into_iter().find_map(|field| Some((field, *self.headers.get(field)?)))
     }
@@ -233,6 +266,19 @@ impl<'a> ColumnMap<'a> {
             optional.map(|(&field, header)| (field, text::abbreviate(&header.text))).collect(),
         );
     }
+}
+
+/// Returns whether a header such as `Counted Quantity` or `New stock` says that units were counted.
+fn names_count(header: &str) -> bool {
+    let words =
+        header.split(|c: char| !c.is_alphabetic()).map(normalize_header).filter(|word| !word.is_empty());
+    let words = Vec::from_iter(words);
+    let has = |list: &str| words.iter().any(|word| is_among(word, list));
+
+    has(COUNTED_WORDS)
+        || words == ["count"]
+        || (has(CORRECTING_WORDS) && (has(BASIC_STOCK_HEADERS) || has("count units bestand menge")))
+        || (has("count") && has(BASIC_STOCK_HEADERS))
 }
 
 fn read_count(cell: &Cell, separator: DecimalSeparator) -> Option<u64> {

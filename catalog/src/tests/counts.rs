@@ -231,3 +231,25 @@ fn advice_for_too_many_expected_sales_works() {
         assert_eq!(planned_values(&corrected, "/adjustment/on_hand"), json!([2]));
     }
 }
+
+#[test]
+fn counted_units_beside_the_stock_get_a_warning() {
+    let products = [product(50, 0, 0)];
+    for header in ["Counted Quantity", "Count", "Physical count", "New qty", "Gezählt"] {
+        let file = format!("sku,Quantity,{header}\na,10,4");
+        let plan = count(&file, &products);
+        assert_on_hand(&plan, 10, 0);
+        assert_eq!(warned_rows(&plan, &format!("--map \"{header}=stock\"")), json!([1]), "{header}");
+
+        let mapped_columns = vec![(header.to_owned(), "stock".to_owned())];
+        let options = ParseOptions { mapped_columns, ..ParseOptions::default() };
+        let mapped = try_count(&file, options, &products).expect("a plan");
+        assert_on_hand(&mapped, 4, 0);
+        assert_eq!(mapped["warnings"], json!({}), "{header}");
+    }
+
+    for columns in ["Counted\na,10,10", "Counted by\na,10,Ann", "Thread count\na,10,400", "Discount\na,10,4"]
+    {
+        assert_eq!(count(&format!("sku,Quantity,{columns}"), &products)["warnings"], json!({}), "{columns}");
+    }
+}

@@ -100,6 +100,9 @@ remedies! {
     CHOOSE_STOCK = "mapping_needed",
         "pass --ignore with the one that is not the stock to sell",
         "skip the one that is not the stock to sell with the `ignore` option";
+    CHOOSE_COUNT = "mapping_needed",
+        "sell that one with --map \"{}=stock\", or pass --ignore \"{}\"",
+        "read that one as the stock with the `map` option, or skip it with the `ignore` option";
     CHOOSE_PRICE = "mapping_needed",
         "name the column to charge with --map \"HEADER=price\"",
         "name the column to charge with the `map` option";
