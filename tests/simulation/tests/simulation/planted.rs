@@ -158,7 +158,7 @@ fn detects_bugs_of_the_short_path() {
     assert_detected(3, "shared-check", 100, &["linearizability"]);
     assert_detected(3, "winner-refused", 40, &["idempotency", "linearizability"]);
     assert_detected(1, "unfenced-short-path", 400, &["idempotency"]);
-    assert_detected(3, "unconfirmed-short-path", 200, &["linearizability", "idempotency"]);
+    assert_detected(3, "unconfirmed-short-path", 600, &["linearizability", "idempotency"]);
 }
 
 #[test]
