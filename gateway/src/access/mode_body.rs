@@ -15,15 +15,16 @@ pub(super) fn to_mode(
     body: AccessModeBody,
     access_backend: &dyn AccessBackend,
 ) -> Result<(AccessMode, bool), Problem> {
-    let sent = body.to_json();
-    let body = body.check()?;
-    if let Some(name) = sent.keys().find(|name| !applies_to(name, body.mode)) {
+    // A setting of another mode is named first, because correcting its value would not help.
+    let kind = body.mode.known().ok_or_else(|| AccessModeBody::invalid_field("mode"))?;
+    if let Some(name) = body.to_json().keys().find(|name| !applies_to(name, kind)) {
         return Err(Problem::invalid_request(format!(
             "`{name}` does not apply to the mode \"{}\"; remove it, or change `mode`",
-            body.mode.api_name()
+            kind.api_name()
         )));
     }
 
+    let body = body.check()?;
     let mode = match body.mode {
         AccessModeKind::Open => AccessMode::Open,
         AccessModeKind::Queue => AccessMode::Queue(QueueSettings {

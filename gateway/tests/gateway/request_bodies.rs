@@ -74,6 +74,10 @@ fn errors_name_the_value_within_lists_and_objects() {
         "`lines[1].quantity` must be an integer from 1 to 1000000"
     );
     assert_eq!(
+        CartBody::invalid_field("metadata.size").0,
+        "`metadata.size` must be a string of up to 500 characters (quote numbers), or null"
+    );
+    assert_eq!(
         error_of::<SalePatch>(json!({"shipping": {"DE": 1, "AT": -1}})),
         "`shipping.AT` must be an integer from 0 to 5000000000 in the smallest currency unit, or null"
     );

@@ -40,7 +40,9 @@ bodies! {
         pickup: Omittable<Option<Nested<PickupBody>>>,
         tax_rates: Omittable<Option<ByCountry<TaxRate>>>
             => "an object of percentages by country, like {\"DE\": 19, \"AT\": 20}",
-        tax_included: Option<bool> => "true if prices and shipping include the tax, or false if it is added",
+        tax_included: Option<bool>
+            => "true if prices and shipping include the tax, or false if it is added; null keeps the setting, so it \
+                is refused with the first tax rate",
         no_delivery: Omittable<Flag> => "true if nothing is shipped or collected, or false",
         tax_country: Omittable<Clearable<Trimmed<Country>>> => "{}, whose rate every buyer pays with `no_delivery`",
         max_orders_per_card: Omittable<Option<Positive>> => "{}, or null for no limit",

@@ -18,7 +18,7 @@ use serde::{Deserialize, Deserializer};
 use utoipa::openapi::schema::ObjectBuilder;
 use utoipa::openapi::{Object, RefOr, Schema};
 
-use super::rule::{Description, Fault, Rule, derived_rule};
+use super::rule::{Content, Description, Fault, Rule, derived_rule};
 use crate::schemas::{self, MULTILINE_PATTERN, SINGLE_LINE_PATTERN, VISIBLE_ASCII_PATTERN, string};
 use crate::{ApiEnum, Word};
 
@@ -239,18 +239,19 @@ impl Rule for Metadata {
     type Valid = Metadata;
 
     fn describe() -> Description {
-        let value = string().pattern(Some(r"^[^\x00]*$")).max_length(Some(METADATA_VALUE_CHARS_MAX));
+        let key = schemas::bounded_string(SINGLE_LINE_PATTERN, METADATA_KEY_CHARS_MAX).build();
         let schema = ObjectBuilder::new()
-            .property_names(Some(
-                schemas::bounded_string(SINGLE_LINE_PATTERN, METADATA_KEY_CHARS_MAX).build(),
-            ))
-            .additional_properties(Some(ObjectBuilder::from(schemas::or_null(value.build()))));
+            .property_names(Some(key))
+            .additional_properties(Some(describe_metadata_value().schema));
         let expected = format!(
             "an object with up to {METADATA_KEYS_MAX} keys and string values of up to {METADATA_VALUE_CHARS_MAX} \
              characters (quote numbers)"
         );
 
-        Description::new(schema.build(), expected)
+        Description {
+            content: Content::Items(describe_metadata_value),
+            ..Description::new(schema.build(), expected)
+        }
     }
 
     fn read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<MetadataInput, D::Error> {
@@ -288,6 +289,12 @@ derived_rule! {
             Metadata::check(changes.collect()).map(MetadataPatch::Merge)
         }
     }
+}
+
+fn describe_metadata_value() -> Description {
+    let schema = string().pattern(Some(r"^[^\x00]*$")).max_length(Some(METADATA_VALUE_CHARS_MAX));
+    let expected = format!("a string of up to {METADATA_VALUE_CHARS_MAX} characters (quote numbers)");
+    Description::new(schema.build(), expected).or_null(", or null")
 }
 
 fn time_schema(example: &str) -> Object {
