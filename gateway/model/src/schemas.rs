@@ -1,10 +1,11 @@
 //! OpenAPI schemas of parameters and of the fields of responses. Those of request bodies come from [`crate::request`].
 
-use engine::{ActivityText, BuyerId, GroupId, ProductId, QuotaName};
+use engine::{ActivityText, BuyerId, GroupId, ProductId, QuotaName, Sku};
 use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder, SchemaFormat, SchemaType, Type};
 use utoipa::openapi::{KnownFormat, Object};
 
 use crate::ApiEnum;
+use crate::request::IDEMPOTENCY_KEY_CHARS_MAX;
 
 /// Text without control characters, as defined by [`char::is_control`].
 pub const SINGLE_LINE_PATTERN: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
@@ -78,7 +79,7 @@ pub fn name_in_group() -> Object {
 
 /// An id from the merchant's own systems: a SKU or a reservation's `reference`.
 pub fn external_id() -> Object {
-    bounded_string(SINGLE_LINE_PATTERN, 255).build()
+    bounded_string(SINGLE_LINE_PATTERN, Sku::CHARS_MAX).build()
 }
 
 pub fn metadata() -> Object {
@@ -117,7 +118,9 @@ pub fn stream_url() -> Object {
 
 /// An idempotency key, without surrounding quotes.
 pub fn idempotency_key() -> Object {
-    bounded_string(r"^([ !#-~][ -~]*)?$", 255).examples(["6f1c9f0e-0c1b-4d6f-9d0f-6a2d0b9c7a11"]).build()
+    bounded_string(r"^([ !#-~][ -~]*)?$", IDEMPOTENCY_KEY_CHARS_MAX)
+        .examples(["6f1c9f0e-0c1b-4d6f-9d0f-6a2d0b9c7a11"])
+        .build()
 }
 
 pub fn integer(min: u64, max: u64) -> Object {

@@ -1,14 +1,12 @@
 //! The `Idempotency-Key` header. A bare value and its quoted form (RFC 9651) are the same key.
 
-use api_model::request::EXPECTED_IDEMPOTENCY_KEY;
+use api_model::request::{EXPECTED_IDEMPOTENCY_KEY, IDEMPOTENCY_KEY_CHARS_MAX};
 use axum::http::HeaderMap;
 use engine::{AttemptKey, ScopedIdempotencyKey};
 use smol_str::SmolStr;
 
 use super::header::{Headers, Known};
 use super::problem::{ErrorCode, Problem};
-
-const KEY_LENGTH_MAX: usize = 255;
 
 /// An idempotency key, with quoting removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +53,7 @@ impl IdempotencyKey {
 
     #[inline]
     pub(crate) fn parse(text: &str) -> Option<IdempotencyKey> {
-        unquote(text).filter(|key| (1..=KEY_LENGTH_MAX).contains(&key.len())).map(IdempotencyKey)
+        unquote(text).filter(|key| (1..=IDEMPOTENCY_KEY_CHARS_MAX).contains(&key.len())).map(IdempotencyKey)
     }
 
     /// Builds a key for a route on which the client may omit `key`. The result combines `key`, if any, with

@@ -22,6 +22,7 @@ use crate::schemas::{self, SINGLE_LINE_PATTERN, string};
 
 /// The most attempts in one batch.
 pub const BATCH_ATTEMPTS_MAX: usize = 1_000;
+pub const IDEMPOTENCY_KEY_CHARS_MAX: usize = 255;
 pub const EXPECTED_IDEMPOTENCY_KEY: &str =
     "1 to 255 visible ASCII characters or spaces, optionally in double quotes";
 const CONTACT_FIELD_CHARS_MAX: usize = 255;

@@ -1,6 +1,7 @@
 //! Error responses for the refusals of queues, waitlists and draws.
 
 use api_model::ApiEnum;
+use api_model::request::{AccessModeBody, Body, ProductBody};
 use engine::access::{AccessConflict, AccessField, AccessModeKind, DrawPhase};
 use engine::limits::{ACCESS_ENTRIES_MAX, ADMIT_BUYERS_MAX, EXCLUDED_DOMAINS_MAX};
 
@@ -122,16 +123,11 @@ pub(super) fn invalid_field_problem(field: AccessField) -> Problem {
         AccessField::AdmitPerMinute => {
             Problem::invalid_field("admit_per_minute", "an integer of at least 1, or null")
         }
-        AccessField::AdmissionSeconds => {
-            Problem::invalid_field("admission_seconds", "an integer from 1 to 86400")
-        }
+        AccessField::AdmissionSeconds => AccessModeBody::invalid_field("admission_seconds").into(),
         AccessField::DrawClosesAt => {
             Problem::invalid_field("closes_at", "in the future and after `opens_at`")
         }
-        AccessField::OfferSeconds => Problem::invalid_field(
-            "offer_seconds",
-            "an integer from 1 to 86400, or to 1209600 if `payment` is \"external\"",
-        ),
+        AccessField::OfferSeconds => ProductBody::invalid_field("offer_seconds").into(),
         AccessField::Gate => Problem::invalid_request(
             "the shard of this name has 50 gates; delete one, or choose another name",
         ),

@@ -7,6 +7,7 @@ mod carts_and_codes;
 use std::borrow::Cow;
 
 use api_model::ApiEnum;
+use api_model::request::{Body, ProductBody, ReservationBody};
 use engine::sale::AddressProblem;
 use engine::sign_in::SignInConflict;
 use engine::view::{OrderStatus, ReservationStatus};
@@ -450,19 +451,16 @@ fn stock_committed_problem(held: u64, sold: u64) -> Problem {
 
 fn invalid_field_problem(field: InvalidField) -> Problem {
     match field {
-        InvalidField::Quantity => Problem::invalid_field("quantity", "an integer from 1 to 1000000"),
-        InvalidField::Stock => Problem::invalid_field("stock", "an integer from 0 to 1000000000"),
-        InvalidField::Price => Problem::invalid_field("price.amount", "an integer from 0 to 5000000000"),
+        InvalidField::Quantity => ReservationBody::invalid_field("quantity").into(),
+        InvalidField::Stock => ProductBody::invalid_field("stock").into(),
+        InvalidField::Price => ProductBody::invalid_field("price.amount").into(),
         InvalidField::MaxPerBuyer => Problem::invalid_field("max_per_buyer", "an integer of at least 1"),
         InvalidField::MaxPerBuyerInGroup => {
             Problem::invalid_field("max_per_buyer_in_group", "an integer of at least 1, or null")
         }
-        InvalidField::HoldSeconds => Problem::invalid_field(
-            "hold_seconds",
-            "an integer from 1 to 86400, or to 1209600 if `payment` is \"external\"",
-        ),
+        InvalidField::HoldSeconds => ProductBody::invalid_field("hold_seconds").into(),
         InvalidField::ClosesAt => Problem::invalid_field("closes_at", "a time after `opens_at`, or null"),
-        InvalidField::Lanes => Problem::invalid_field("lanes", "an integer from 1 to 64"),
+        InvalidField::Lanes => ProductBody::invalid_field("lanes").into(),
         InvalidField::Delta => Problem::invalid_field(
             "delta",
             "an integer other than 0 that does not raise the stock above 1000000000",
