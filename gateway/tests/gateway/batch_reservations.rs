@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_model::request::{BatchAttemptBody, Body as _, ReservationBody};
 use axum::body::Body;
 use futures_util::future::OptionFuture;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -78,6 +79,22 @@ async fn minimal_results_have_only_ids_and_the_deadline() {
 
 fn statuses(results: &[Value]) -> Vec<u64> {
     results.iter().map(|result| result["status"].as_u64().expect("a status")).collect()
+}
+
+/// The batch has its own parser, which does not follow from the declaration.
+#[tokio::test]
+async fn attempt_takes_each_declared_field_and_each_field_of_a_hold() {
+    let declared = BatchAttemptBody::declaration().paths();
+    for name in ReservationBody::declaration().paths() {
+        assert!(declared.contains(&name), "{name}");
+    }
+
+    let mut attempt = attempt_json("phone", "b-1");
+    for name in declared {
+        attempt.as_object_mut().expect("an object").entry(name).or_insert(Value::Null);
+    }
+    let fixture = service_auth_gateway().with_phone_product().await;
+    assert_eq!(statuses(&run_batch(&fixture, &[attempt]).await), [201]);
 }
 
 #[tokio::test]
