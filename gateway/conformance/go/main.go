@@ -63,7 +63,7 @@ func connect(nodes []string, token string) *api.ClientWithResponses {
 		request.Header.Set("Authorization", "Bearer "+token)
 		return nil
 	}
-	retrying := &http.Client{Transport: NewRetry(nodes)}
+	retrying := &http.Client{Transport: NewRetry(nodes, nil)}
 	return must(api.NewClientWithResponses(
 		"http://"+nodes[0], api.WithHTTPClient(retrying), api.WithRequestEditorFn(authorize),
 	))

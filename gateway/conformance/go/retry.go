@@ -1,6 +1,8 @@
 package main
 
 import (
+	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
 	"strconv"
@@ -21,18 +23,22 @@ type Retry struct {
 	transport http.RoundTripper
 }
 
-// NewRetry takes the nodes as "host:port". One address of a load balancer works too.
-func NewRetry(nodes []string) *Retry {
+// NewRetry takes the nodes as "host:port". One address of a load balancer works too. With a nil
+// tlsConfig, the system's certificate authorities are trusted.
+func NewRetry(nodes []string, tlsConfig *tls.Config) *Retry {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.DialContext = (&net.Dialer{Timeout: time.Second}).DialContext
 	transport.ResponseHeaderTimeout = attemptTimeout
+	if tlsConfig != nil {
+		transport.TLSClientConfig = tlsConfig
+	}
 	return &Retry{nodes: nodes, transport: transport}
 }
 
 func (retry *Retry) RoundTrip(request *http.Request) (*http.Response, error) {
 	for attempt := 1; ; attempt++ {
 		response, err := retry.sendToNextNode(request)
-		if attempt == attemptsMax || !shouldRetry(request, response) {
+		if attempt == attemptsMax || !shouldRetry(request, response, err) {
 			return response, err
 		}
 
@@ -68,10 +74,16 @@ func (retry *Retry) sendToNextNode(request *http.Request) (*http.Response, error
 }
 
 // shouldRetry takes a nil response for a request that got none.
-func shouldRetry(request *http.Request, response *http.Response) bool {
+func shouldRetry(request *http.Request, response *http.Response, err error) bool {
 	isStream := request.Body != nil && request.GetBody == nil
 	if isStream {
 		return false
+	}
+
+	// Nothing was sent, so another node can take any request.
+	var networkError *net.OpError
+	if errors.As(err, &networkError) && networkError.Op == "dial" {
+		return true
 	}
 
 	// Without a key, a POST whose outcome is unknown could take effect twice.

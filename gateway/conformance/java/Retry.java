@@ -1,5 +1,6 @@
 import java.io.IOException;
 import java.io.InterruptedIOException;
+import java.net.ConnectException;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicInteger;
 import okhttp3.HttpUrl;
@@ -38,7 +39,8 @@ final class Retry implements Interceptor {
                 delayMs = delayMs(response);
                 response.close();
             } catch (IOException error) {
-                if (isLast || !canRepeat || chain.call().isCanceled()) {
+                boolean mayHaveArrived = !(error instanceof ConnectException);
+                if (isLast || (mayHaveArrived && !canRepeat) || chain.call().isCanceled()) {
                     throw error;
                 }
             }
