@@ -596,8 +596,7 @@ export interface components {
             waitlisted: number;
         };
         /**
-         * @description A product group's mode and its settings. A queue requires `max_active`, and a draw requires `closes_at`.
-         *     Setting a field that belongs to another mode is an error.
+         * @description A product group's mode and its settings. A queue requires `max_active`, and a draw requires `closes_at`. Setting a field that belongs to another mode is an error.
          * @example {
          *       "admission_seconds": 120,
          *       "max_active": 200,
@@ -616,20 +615,20 @@ export interface components {
              */
             admit_per_minute?: number | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, in the future and after `opens_at`.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", in the future and after `opens_at` for a draw, and null otherwise.
              * @example 2026-11-29T18:00:00Z
              */
             closes_at?: string | null;
             /**
              * Format: int64
-             * @description Must be an integer from 60 (1 if the beacon is not drand quicknet) to 604800, or null for the default of 300.
+             * @description Must be an integer from 1 to 604800 (at least 60 if the beacon is drand quicknet), or null for the default of 300.
              */
             draw_delay_seconds?: number | null;
             /** @description Must be true to discard waiting buyers if the change requires it, or false. */
             force?: boolean | null;
             /**
              * Format: int32
-             * @description Must be an integer from 1 to 2000000.
+             * @description Must be an integer from 1 to 2000000 for a queue, and null otherwise.
              */
             max_active?: number | null;
             /**
@@ -637,7 +636,7 @@ export interface components {
              * @description Must be an integer from 1 to 2000000, or null for the default of 2000000.
              */
             max_waiting?: number | null;
-            /** @description Must be up to 1000 characters of text without control characters other than line breaks and tabs, or null. */
+            /** @description Must be 1 to 1000 characters of text without control characters other than line breaks and tabs, or null. */
             message?: string | null;
             /**
              * @description Must be one of "open", "queue", "draw".
@@ -652,7 +651,7 @@ export interface components {
             /** @description Must be true to treat addresses that differ only by a `+tag` or Gmail's dots as one, or false. */
             one_entry_per_mailbox?: boolean | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, or null to open immediately.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open immediately.
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
@@ -807,9 +806,10 @@ export interface components {
          *     }
          */
         AdmissionRequest: {
+            /** @description Must be a list of 1 to 1000 buyer ids. */
             buyer_ids: string[];
             /**
-             * @description Must be an RFC 3339 time in the future, or null for `admission_seconds` after now or after the queue's `opens_at`, whichever is later.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", in the future, or null for `admission_seconds` after now or after the queue's `opens_at`, whichever is later.
              * @example 2026-11-29T18:00:00Z
              */
             expires_at?: string | null;
@@ -866,9 +866,12 @@ export interface components {
          *     }
          */
         Attempt: {
-            /** @description Must be a code of up to 64 characters, not counting spaces and hyphens, or null. */
+            /**
+             * @description Must be a code of 1 to 64 characters, not counting spaces and hyphens, or null.
+             * @example K7QM-2XWD-9HTB
+             */
             access_code?: string | null;
-            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
+            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
             metadata?: {
                 [key: string]: string | null;
             } | null;
@@ -941,21 +944,41 @@ export interface components {
         };
         /** @description One attempt of a batch: the path, headers and body of a request to create a reservation. */
         BatchAttempt: {
+            /**
+             * @description Must be a code of 1 to 64 characters, not counting spaces and hyphens, or null.
+             * @example K7QM-2XWD-9HTB
+             */
             access_code?: string | null;
-            /** @example alice */
+            /**
+             * @description Must be 1 to 255 visible ASCII characters.
+             * @example alice
+             */
             buyer_id: string;
             /** @description The solution to the `challenge` from a `challenge_required` result. */
             challenge_solution?: string | null;
-            /** @example 6f1c9f0e-0c1b-4d6f-9d0f-6a2d0b9c7a11 */
+            /**
+             * @description Must be 1 to 255 visible ASCII characters or spaces, optionally in double quotes.
+             * @example 6f1c9f0e-0c1b-4d6f-9d0f-6a2d0b9c7a11
+             */
             idempotency_key: string;
+            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
             metadata?: {
                 [key: string]: string | null;
             } | null;
-            /** @example sample */
+            /**
+             * @description Must be 1 to 64 characters of A-Z a-z 0-9 _ . -.
+             * @example sample
+             */
             product_id: string;
-            /** Format: int32 */
+            /**
+             * Format: int32
+             * @description Must be an integer from 1 to 1000000.
+             */
             quantity: number;
-            /** @example cart-77 */
+            /**
+             * @description Must be 1 to 255 characters of text without control characters, or null.
+             * @example cart-77
+             */
             reference?: string | null;
         };
         /** @description The result of one attempt. If `status` is 201, it has `reservation`, or with `Prefer: return=minimal`, `reservation_id` and either `expires_at` or `order_id`. Otherwise it has `code` and the other members of the error. */
@@ -1130,9 +1153,9 @@ export interface components {
         };
         /** @description A beacon round's signature. The answer of a drand relay is a valid body. */
         BeaconRequest: {
-            /** @description Must be a string, which is ignored. */
+            /** @description Must be a string, which is ignored, or null. */
             previous_signature?: string | null;
-            /** @description Must be a string, which is ignored. */
+            /** @description Must be a string, which is ignored, or null. */
             randomness?: string | null;
             /**
              * Format: int64
@@ -1221,8 +1244,7 @@ export interface components {
             service: "turnstile" | "hcaptcha" | "recaptcha";
         };
         /**
-         * @description Parameters for paying for a reservation. Exactly one of `payment_method` and `confirmation_token` is
-         *     required. `customer` and `account` require a `service` token.
+         * @description Parameters for paying for a reservation. Exactly one of `payment_method` and `confirmation_token` is required. `customer` and `account` require a `service` token.
          * @example {
          *       "expected_amount": 1999,
          *       "payment_method": "pm_card_visa"
@@ -1269,10 +1291,14 @@ export interface components {
          *     }
          */
         Cart: {
-            /** @description Must be a code of up to 64 characters, not counting spaces and hyphens, or null. */
+            /**
+             * @description Must be a code of 1 to 64 characters, not counting spaces and hyphens, or null.
+             * @example K7QM-2XWD-9HTB
+             */
             access_code?: string | null;
+            /** @description Must be a list of 1 to 20 objects with `product_id` and `quantity`, with at most 1000000 units in total. */
             lines: components["schemas"]["CartLine"][];
-            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
+            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
             metadata?: {
                 [key: string]: string | null;
             } | null;
@@ -1284,9 +1310,15 @@ export interface components {
         };
         /** @description A product and the units to reserve. */
         CartLine: {
-            /** @example sample */
+            /**
+             * @description Must be 1 to 64 characters of A-Z a-z 0-9 _ . -.
+             * @example sample
+             */
             product_id: string;
-            /** Format: int32 */
+            /**
+             * Format: int32
+             * @description Must be an integer from 1 to 1000000.
+             */
             quantity: number;
         };
         /**
@@ -1337,7 +1369,10 @@ export interface components {
              * @description The amount in the smallest currency unit. Negative for a discount.
              */
             amount: number;
-            /** @enum {string} */
+            /**
+             * @description Must be one of "shipping", "tax", "fee", "discount".
+             * @enum {string}
+             */
             type: "shipping" | "tax" | "fee" | "discount";
         };
         /** @description Order counts by capture status. */
@@ -1623,6 +1658,7 @@ export interface components {
          *     }
          */
         CodeList: {
+            /** @description Must be a list of 1 to 1000 codes, as strings. */
             codes: string[];
         };
         /** @description Access codes with the same terms. The codes themselves are not stored. */
@@ -1660,14 +1696,15 @@ export interface components {
             reusable_after_refund?: boolean | null;
             /** @description Must be true to admit a code's holder ahead of the queue, or false. */
             skips_queue?: boolean | null;
+            /** @description Must be a list of up to 1000 ids of the group's products that have `requires_code`. */
             unlocks?: string[];
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, or null.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null.
              * @example 2026-11-27T18:00:00Z
              */
             valid_from?: string | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, after `valid_from`, or null.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `valid_from`, or null.
              * @example 2026-11-29T18:00:00Z
              */
             valid_until?: string | null;
@@ -1729,6 +1766,7 @@ export interface components {
             city?: string | null;
             /** @description Must be up to 255 characters of text without control characters, or null. */
             country?: string | null;
+            /** @description Must be "shipping" or "pickup", or null. */
             delivery?: ("shipping" | "pickup") | null;
             /**
              * @description Must be an email address of at most 254 characters, with only ASCII before the @, or null.
@@ -2136,6 +2174,7 @@ export interface components {
          *     }
          */
         ExclusionRequest: {
+            /** @description Must be a list of up to 1000 buyer ids, with at least one unless there are `domains`. */
             buyer_ids?: string[];
             /** @description Excludes every address at these domains and their subdomains, also those that try to enter later. */
             domains?: string[] | null;
@@ -2248,12 +2287,15 @@ export interface components {
              * @description Must be an integer from 1 to 4294967295, or null for no limit.
              */
             admit_per_minute?: number | null;
+            /** @description Must be a list of up to 200 addresses or networks, or null (kept if omitted). */
             block_networks?: string[] | null;
+            /** @description Must be a list of up to 50 paths that need no pass, or null. */
             bypass?: string[] | null;
+            /** @description Must be a list of up to 200 addresses or networks, or null (kept if omitted). */
             bypass_networks?: string[] | null;
             /** @description Must be 16 to 128 visible ASCII characters, or null for none (kept if omitted). */
             bypass_secret?: string | null;
-            /** @description Must be true or false (kept if omitted). */
+            /** @description Must be true or false (kept if omitted or null). */
             bypass_well_known?: boolean | null;
             /**
              * Format: int32
@@ -2262,8 +2304,9 @@ export interface components {
             challenge_percent?: number | null;
             /** @description Must be a domain of yours like "shop.example" that covers one or more of `origins`, all with the same scheme, or null for none, as with `--cookie-domain off` (kept if omitted). */
             cookie_domain?: string | null;
-            /** @description Must be true or false (kept if omitted). */
+            /** @description Must be true or false (kept if omitted or null). */
             count_absent?: boolean | null;
+            /** @description Must be a list of up to 50 paths that end a pass, or null. */
             exit?: string[] | null;
             /** @description Must be true to let newcomers pass during an outage, or false. */
             fail_open?: boolean | null;
@@ -2274,7 +2317,10 @@ export interface components {
             fail_open_per_minute?: number | null;
             /** @description Must be true to end all places and passes if a new `opens_at` requires it, or false. */
             force?: boolean | null;
-            /** @description Must be the name of a group that has products, or null to follow no stock. */
+            /**
+             * @description Must be the name of a group that has products, or null to follow no stock.
+             * @example sample
+             */
             group?: string | null;
             /**
              * Format: int32
@@ -2282,16 +2328,16 @@ export interface components {
              */
             guest_requests_per_minute?: number | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description Must be an integer from 10 to 86400, or null for the default of 300.
              */
             idle_seconds?: number | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description Must be an integer from 10 to 86400, or null to skip nobody (kept if omitted).
              */
             keep_place_seconds?: number | null;
-            /** @description Must be true or false (kept if omitted). */
+            /** @description Must be true or false (kept if omitted or null). */
             link_origins?: boolean | null;
             /**
              * Format: int32
@@ -2299,7 +2345,7 @@ export interface components {
              */
             max_active: number;
             /**
-             * Format: int32
+             * Format: int64
              * @description Must be an integer from 10 to 86400, or null for the default of 3600.
              */
             max_age_seconds?: number | null;
@@ -2318,16 +2364,18 @@ export interface components {
              * @description Must be an integer from 1 to 2000000, or null for the default of 2000000.
              */
             max_waiting?: number | null;
-            /** @description Must be up to 1000 characters of text without control characters other than line breaks and tabs, or null. */
+            /** @description Must be 1 to 1000 characters of text without control characters other than line breaks and tabs, or null. */
             message?: string | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, or null to open immediately.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open immediately.
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
+            /** @description Must be a list of 1 to 50 origins of the site, like "https://shop.example". */
             origins: string[];
             /** @description Must be true to stop admissions, or false. */
             paused?: boolean | null;
+            /** @description Must be a list of up to 50 paths that need a pass, or null for the whole site. */
             protect?: string[] | null;
             /**
              * Format: int32
@@ -2340,11 +2388,11 @@ export interface components {
              */
             revision?: number | null;
             /**
-             * Format: int32
+             * Format: int64
              * @description Must be an integer from 10 to 600, or null for no grace (kept if omitted).
              */
             silence_grace_seconds?: number | null;
-            /** @description Must be a text of up to 200 characters, or null for the shop's name (kept if omitted). */
+            /** @description Must be 1 to 200 characters of text without control characters, or null for the shop's name (kept if omitted). */
             site_name?: string | null;
             /**
              * Format: int32
@@ -2352,7 +2400,7 @@ export interface components {
              */
             visitors_per_unit?: number | null;
             /**
-             * @description Must be an RFC 3339 time that is not after `opens_at`, or null for now (kept if omitted).
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", not after `opens_at`, or null for now (kept if omitted).
              * @example 2026-11-27T18:00:00Z
              */
             waiting_starts_at?: string | null;
@@ -2383,7 +2431,10 @@ export interface components {
          *     }
          */
         GateJoinRequest: {
-            /** @description Must be a code of 1 to 64 characters, not counting spaces and hyphens. */
+            /**
+             * @description Must be a code of 1 to 64 characters, not counting spaces and hyphens, or null.
+             * @example K7QM-2XWD-9HTB
+             */
             access_code?: string | null;
         };
         /** @description A visitor's place at a gate. */
@@ -2587,8 +2638,7 @@ export interface components {
             warnings?: string[];
         };
         /**
-         * @description The settings to change. An omitted field keeps its value, and null clears it. `shipping` and `tax_rates` are
-         *     merged by country.
+         * @description The settings to change. An omitted field keeps its value, and null clears it. `shipping` and `tax_rates` are merged by country.
          * @example {
          *       "listed": true,
          *       "title": "Winter sale"
@@ -2599,14 +2649,14 @@ export interface components {
             buyers_cancel_free_orders?: boolean | null;
             /** @description Must be true to allow several products in one order, once everything that ships orders reads `lines`; or false. */
             carts?: boolean | null;
-            /** @description Must be up to 20000 characters of plain text, or null. */
+            /** @description Must be 1 to 20000 characters of text without control characters other than line breaks and tabs, or null. */
             description?: string | null;
             /**
              * Format: int64
              * @description Must be an integer from 0 to 5000000000 in the smallest currency unit, or null.
              */
             free_shipping_from?: number | null;
-            /** @description Must be an https:// or http:// URL of up to 2048 characters, or null. */
+            /** @description Must be an http or https URL of at most 2048 characters, or null. */
             image_url?: string | null;
             /** @description Must be a language that has a message file, like "de", or null for `shop.language`. */
             language?: string | null;
@@ -2621,20 +2671,21 @@ export interface components {
             max_orders_per_card?: number | null;
             /** @description Must be true if nothing is shipped or collected, or false. */
             no_delivery?: boolean | null;
+            /** @description Must be an object with `country` and `instructions`, or null. */
             pickup?: components["schemas"]["PickupDescription"] | null;
             /** @description Must be an object of amounts by country, like {"DE": 490, "EU": 990, "*": 1990}, or null. */
             shipping?: {
                 [key: string]: number | null;
             } | null;
-            /** @description Must be a two-letter code like DE, whose rate every buyer pays with `no_delivery`; or null. */
+            /** @description Must be a two-letter ISO 3166-1 country code, like DE, whose rate every buyer pays with `no_delivery`, or null. */
             tax_country?: string | null;
-            /** @description Must be true if prices and shipping include the tax, or false if it is added. */
+            /** @description Must be true if prices and shipping include the tax, or false if it is added; null keeps the setting, so it is refused with the first tax rate. */
             tax_included?: boolean | null;
             /** @description Must be an object of percentages by country, like {"DE": 19, "AT": 20}, or null. */
             tax_rates?: {
                 [key: string]: number | string | null;
             } | null;
-            /** @description Must be up to 200 characters of text without control characters, or null. */
+            /** @description Must be 1 to 200 characters of text without control characters, or null. */
             title?: string | null;
         };
         /** @description The totals of one product group. */
@@ -2900,7 +2951,10 @@ export interface components {
              * @description The ID of the node. For `add_nodes`, one that the cluster has never used.
              */
             id: number;
-            /** @example 10.0.0.4:9080 */
+            /**
+             * @description Must be the node's own peer address as host:port, with a port from 1 to 65535.
+             * @example 10.0.0.4:9080
+             */
             peer: string;
         };
         /** @description The result of compacting one node's log. */
@@ -3289,6 +3343,7 @@ export interface components {
          *     }
          */
         OrderNote: {
+            /** @description Must be 1 to 1000 characters of text without control characters other than line breaks and tabs, or null. */
             note: string | null;
         };
         /**
@@ -3300,7 +3355,7 @@ export interface components {
          *     }
          */
         OrderPatch: {
-            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
+            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
             metadata: {
                 [key: string]: string | null;
             } | null;
@@ -3484,10 +3539,17 @@ export interface components {
             /** @example usd */
             currency: string;
         };
+        /** @description The gross price of one unit. */
         PriceDescription: {
-            /** Format: int64 */
+            /**
+             * Format: int64
+             * @description Must be an integer from 0 to 5000000000, in the smallest currency unit.
+             */
             amount: number;
-            /** @example usd */
+            /**
+             * @description Must be a three-letter ISO 4217 code, like "usd" or "EUR".
+             * @example usd
+             */
             currency: string;
         };
         /** @description An error response in RFC 9457 format. */
@@ -3781,28 +3843,27 @@ export interface components {
          *     }
          */
         ProductDescription: {
-            /** @description Must be up to 200 characters of text without control characters, or null. */
+            /** @description Must be 1 to 200 characters of text without control characters, or null. */
             article?: string | null;
             /** @description Must be true to let buyers change their own reservations, or false. */
             buyer_can_edit?: boolean | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, after `opens_at`, or null to never close.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to never close.
              * @example 2026-11-29T18:00:00Z
              */
             closes_at?: string | null;
-            /** @description Must be 1 to 20000 characters of text without control characters other than line breaks and tabs. */
+            /** @description Must be 1 to 20000 characters of text without control characters other than line breaks and tabs, or null. */
             description?: string | null;
             /**
              * Format: int64
              * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external"), or null for the default of 600.
              */
             hold_seconds?: number | null;
-            /** @description Must be an http or https URL of at most 2048 characters. */
+            /** @description Must be an http or https URL of at most 2048 characters, or null. */
             image_url?: string | null;
             /**
-             * Format: int64
-             * @description The number of shards that share the stock, at most the cluster's number of shards. It cannot be
-             *     changed.
+             * Format: int32
+             * @description The number of shards that share the stock, at most the cluster's number of shards. It cannot be changed.
              */
             lanes?: number | null;
             /**
@@ -3815,7 +3876,7 @@ export interface components {
              * @description Must be an integer from 1 to 4294967295, or null for no limit.
              */
             max_per_buyer_in_group?: number | null;
-            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
+            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
             metadata?: {
                 [key: string]: string | null;
             } | null;
@@ -3831,7 +3892,7 @@ export interface components {
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
-            /** @description Must be true to pause the sale or false to resume it. */
+            /** @description Must be true to pause the sale or false to resume it, or null. */
             paused?: boolean | null;
             /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
             payment?: ("provider" | "external" | "none") | null;
@@ -3845,7 +3906,7 @@ export interface components {
             require_charges?: boolean | null;
             /** @description Must be true to hide the product from buyers without an access code, or false. */
             requires_code?: boolean | null;
-            /** @description Must be 1 to 255 characters of text without control characters. */
+            /** @description Must be 1 to 255 characters of text without control characters, or null. */
             sku?: string | null;
             /**
              * Format: int64
@@ -3930,23 +3991,23 @@ export interface components {
          *     }
          */
         ProductPatch: {
-            /** @description Must be up to 200 characters of text without control characters, or null. */
+            /** @description Must be 1 to 200 characters of text without control characters, or null. */
             article?: string | null;
             /** @description Must be true to let buyers change their own reservations, or false. */
             buyer_can_edit?: boolean | null;
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, after `opens_at`, or null to never close.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to never close.
              * @example 2026-11-29T18:00:00Z
              */
             closes_at?: string | null;
-            /** @description Must be 1 to 20000 characters of text without control characters other than line breaks and tabs. */
+            /** @description Must be 1 to 20000 characters of text without control characters other than line breaks and tabs, or null. */
             description?: string | null;
             /**
              * Format: int64
              * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external"), or null for the default of 600.
              */
             hold_seconds?: number | null;
-            /** @description Must be an http or https URL of at most 2048 characters. */
+            /** @description Must be an http or https URL of at most 2048 characters, or null. */
             image_url?: string | null;
             /**
              * Format: int64
@@ -3958,7 +4019,7 @@ export interface components {
              * @description Must be an integer from 1 to 4294967295, or null for no limit.
              */
             max_per_buyer_in_group?: number | null;
-            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
+            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
             metadata?: {
                 [key: string]: string | null;
             } | null;
@@ -3974,7 +4035,7 @@ export interface components {
              * @example 2026-11-27T18:00:00Z
              */
             opens_at?: string | null;
-            /** @description Must be true to pause the sale or false to resume it. */
+            /** @description Must be true to pause the sale or false to resume it, or null. */
             paused?: boolean | null;
             /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
             payment?: ("provider" | "external" | "none") | null;
@@ -3983,18 +4044,24 @@ export interface components {
              * @description Must be an integer from 0 to 4294967295 by which the sale page sorts, or null.
              */
             position?: number | null;
-            /** @description Must be an object with `amount` and `currency`. */
+            /** @description The gross price of one unit. */
             price?: {
-                /** Format: int64 */
+                /**
+                 * Format: int64
+                 * @description Must be an integer from 0 to 5000000000, in the smallest currency unit.
+                 */
                 amount?: number;
-                /** @example usd */
+                /**
+                 * @description Must be a three-letter ISO 4217 code, like "usd" or "EUR".
+                 * @example usd
+                 */
                 currency?: string;
             };
             /** @description Must be true to refuse payment until a reservation's `charges` are set, or false. */
             require_charges?: boolean | null;
             /** @description Must be true to hide the product from buyers without an access code, or false. */
             requires_code?: boolean | null;
-            /** @description Must be 1 to 255 characters of text without control characters. */
+            /** @description Must be 1 to 255 characters of text without control characters, or null. */
             sku?: string | null;
             /** @description Must be true to let buyers join a waitlist, or false. */
             waitlist?: boolean | null;
@@ -4008,7 +4075,10 @@ export interface components {
          *     }
          */
         Purchase: {
-            /** @description Must be a code of up to 64 characters, not counting spaces and hyphens, or null. */
+            /**
+             * @description Must be a code of 1 to 64 characters, not counting spaces and hyphens, or null.
+             * @example K7QM-2XWD-9HTB
+             */
             access_code?: string | null;
             /** @description Must be the name of the configured provider account that owns `customer`, or null for the buyer's. */
             account?: string | null;
@@ -4021,7 +4091,7 @@ export interface components {
              * @description Must be the total that the buyer agreed to, as an integer in the smallest currency unit, or null.
              */
             expected_amount?: number | null;
-            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
+            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
             metadata?: {
                 [key: string]: string | null;
             } | null;
@@ -4125,7 +4195,7 @@ export interface components {
              * @description Must be an integer from 1 to 2000000, or null for the default of 2000000.
              */
             max_waiting?: number | null;
-            /** @description Must be up to 1000 characters of text without control characters other than line breaks and tabs, or null. */
+            /** @description Must be 1 to 1000 characters of text without control characters other than line breaks and tabs, or null. */
             message?: string | null;
             /** @description Must be true to stop admissions, or false. */
             paused?: boolean | null;
@@ -4234,6 +4304,7 @@ export interface components {
              * @description Must be an integer from 0 to 1000000000.
              */
             capacity: number;
+            /** @description Must be a list of 1 to 1000 ids of the group's products. */
             products: string[];
         };
         /** @description The units of all products of a quota. They add up to its `capacity`. */
@@ -4320,14 +4391,19 @@ export interface components {
         };
         /** @description A product of an order, and the units to refund. */
         RefundLineRequest: {
-            /** @example sample */
+            /**
+             * @description Must be 1 to 64 characters of A-Z a-z 0-9 _ . -.
+             * @example sample
+             */
             product_id: string;
-            /** Format: int32 */
+            /**
+             * Format: int32
+             * @description Must be an integer from 1 to 1000000.
+             */
             quantity: number;
             /**
              * Format: int32
-             * @description Exactly how many of these units go back on sale, beside any that were returned earlier. Set it in every line or
-             *     in none. It replaces `restock`.
+             * @description Exactly how many of these units go back on sale, beside any that were returned earlier. Set it in every line or in none. It replaces `restock`.
              */
             restock_quantity?: number | null;
         };
@@ -4414,11 +4490,11 @@ export interface components {
         Replacement: {
             /**
              * Format: int64
-             * @description Must be the ID of the new node, from 1 to 4294967295.
+             * @description Must be the ID of the new node, an integer from 1 to 4294967295.
              */
             new: number;
             /**
-             * @description Must be the new node's peer address as host:port, with a port from 1 to 65535.
+             * @description Must be the node's own peer address as host:port, with a port from 1 to 65535.
              * @example 10.0.0.4:9080
              */
             peer: string;
@@ -4810,13 +4886,13 @@ export interface components {
              * @description With `charges`: the tax within the total. The default follows from the group's `tax_rates`.
              */
             included_tax_amount?: number | null;
-            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers). */
+            /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
             metadata?: {
                 [key: string]: string | null;
             } | null;
             /**
              * Format: int32
-             * @description Must be an integer from 1 to 1000000.
+             * @description Must be an integer from 1 to 1000000, or null.
              */
             quantity?: number | null;
         };
@@ -5097,8 +5173,7 @@ export interface components {
             title?: string | null;
         };
         /**
-         * @description The times at which the sale of a product group opens and closes. If a field is omitted, each product keeps
-         *     its current value.
+         * @description The times at which the sale of a product group opens and closes. If a field is omitted, each product keeps its current value.
          * @example {
          *       "closes_at": "2026-11-29T18:00:00Z",
          *       "opens_at": "2026-11-27T18:00:00Z"
@@ -5106,7 +5181,7 @@ export interface components {
          */
         Schedule: {
             /**
-             * @description Must be an RFC 3339 time with `Z` or an offset, after `opens_at`, or null to never close.
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to never close.
              * @example 2026-11-29T18:00:00Z
              */
             closes_at?: string | null;
@@ -5459,15 +5534,16 @@ export interface components {
             allow_shortfall?: boolean | null;
             /** @description Must be true to deduct the sales since `expected_sold` from `on_hand`, which it needs, or false. */
             deduct_sales?: boolean | null;
+            /** @description Must be an integer other than 0, from -1000000000 to 1000000000, or null. */
             delta?: number | null;
             /**
              * Format: int64
-             * @description Must be a non-negative integer (the `sold` value that the new quantity is based on).
+             * @description Must be a non-negative integer (the `sold` value that the new quantity is based on), or null.
              */
             expected_sold?: number | null;
             /**
              * Format: int64
-             * @description Must be an integer from 0 to 1000000000 (available + held).
+             * @description Must be an integer from 0 to 1000000000 (available + held), or null.
              */
             on_hand?: number | null;
             /** @description Must be true to start a payment only while a real unit is left for it, or false. */
@@ -5476,7 +5552,7 @@ export interface components {
             reason: string;
             /**
              * Format: int64
-             * @description Must be an integer from 0 to 1000000000 (available + held + sold).
+             * @description Must be an integer from 0 to 1000000000 (available + held + sold), or null.
              */
             total?: number | null;
         };
@@ -5588,10 +5664,10 @@ export interface components {
          *     }
          */
         TokenRequest: {
-            /** @description Must be a person's name of up to 100 characters, with a letter or digit. */
+            /** @description Must be a person's name of 1 to 100 characters of text without control characters, with a letter or digit. */
             name: string;
             /**
-             * @description Must be "viewer", "support", "stock" or "admin"; a service token belongs in `auth.tokens`.
+             * @description Must be one of "viewer", "support", "admin", "stock"; a service token belongs in `auth.tokens`.
              * @enum {string}
              */
             role: "viewer" | "support" | "admin" | "stock";
