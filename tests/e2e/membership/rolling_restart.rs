@@ -48,7 +48,20 @@ async fn start_clients(cluster: &Cluster) -> Vec<BackgroundTask<Vec<RetryResult>
     let spawn = |(index, product)| {
         BackgroundTask::spawn(|stop| run_client(cluster.api.clone(), product, index, stop))
     };
-    (0..).zip(products).map(spawn).collect()
+    let clients = (0..).zip(products.clone()).map(spawn).collect();
+
+    // Creating a product is a change, and a new leader rejects the attempts that arrived before it applied one. Once a
+    // node shows a product's later holds, its client's attempts are newer than that.
+    for node in NODE_IDS {
+        for product in &products {
+            wait_until("the clients have begun", BALANCE_TIMEOUT, async || {
+                let stock = cluster.api.fetch_stock(node, product).await;
+                stock.is_some_and(|stock| stock["held"].as_u64() >= Some(20))
+            })
+            .await;
+        }
+    }
+    clients
 }
 
 #[tokio::test]
