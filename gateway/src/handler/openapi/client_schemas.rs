@@ -79,7 +79,7 @@ fn reuse_problem_schema(response: &mut Value) -> Option<()> {
     let schema = response.pointer_mut(PROBLEM_POINTER)?;
     let mut codes = schema["allOf"].as_array_mut()?.pop()?;
     schema["properties"] = codes["properties"].take();
-    // oapi-codegen copies `Problem` even so, unless it is told the type.
+    // oapi-codegen still creates a copy of `Problem` for each response, unless `x-go-type` names the type.
     schema["x-go-type"] = PROBLEM_SCHEMA_NAME.into();
     Some(())
 }
