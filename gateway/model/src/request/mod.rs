@@ -1,5 +1,5 @@
 //! The request bodies. Each is declared once, with a [`Rule`] for each field, and its parser, its check, its schema and
-//! the text of its errors come from that declaration.
+//! the text of its errors come from that declaration. Batches are the exception: the gateway has its own parser for them.
 //!
 //! A body's struct holds what is sent, so clients fill it with plain strings and numbers and leave the verdict to the
 //! server, which may be of another release. A field that is `None` is not sent. [`Body::check`] turns the struct
