@@ -325,13 +325,14 @@ fn read_image_url(
     warnings: &mut Vec<Message>,
 ) -> Result<Option<String>, FieldError> {
     let Some(urls) = record.text("variant_image").or(record.text("image_url")) else { return Ok(None) };
-    // Take the first URL of a list. A bare comma is not a separator, because it can be part of a URL.
-    let end = ["|", ", ", ",http", ";http"].iter().filter_map(|separator| urls.find(separator)).min();
 
     // Wix's export is a plain sheet apart from this header, under which it lists the names of its own files.
     let header = record.columns.headers.get("image_url");
     let is_wix = header.is_some_and(|header| header.text.trim() == "productImageUrl");
 
+    // Take the first URL of a list. A bare comma is not a separator, because it can be part of a URL.
+    let separators = ["|", ", ", ",http"].into_iter().chain(is_wix.then_some(";http"));
+    let end = separators.filter_map(|separator| urls.find(separator)).min();
     match parse_image_url(urls[..end.unwrap_or(urls.len())].trim()) {
         Ok(url) => Ok(Some(url)),
         Err(error) if record.layout == ColumnLayout::Plain && !is_wix => Err(("image_url", error.into())),

@@ -99,4 +99,8 @@ fn wix_photos_that_are_file_names_are_skipped() {
     assert_eq!(plan["invalid"], json!([]));
     assert_eq!(planned_values(&plan, "/product/image_url"), json!([null, "https://img.example/a.jpg"]));
     assert_eq!(warned_rows(&plan, "the image is not imported"), json!([2]));
+
+    let url = "https://img.example/fetch;https://shop.example/a.jpg";
+    let other = plan_import(format!("sku,name,price,stock,image_url\nt,Tee,5,3,{url}"));
+    assert_eq!(planned_values(&other, "/product/image_url"), json!([url]));
 }
