@@ -71,6 +71,7 @@ impl Gateway {
             sale_page: config.sale_page,
             waiting_page: config.waiting_page,
             storefront: RwLock::default(),
+            image_lookup: Default::default(),
             backend,
             assets: config.assets,
             is_tls: config.connection_config.tls.is_some(),

@@ -77,6 +77,8 @@ pub(crate) struct HandlerState {
     /// Its profile is the default brand, because it is set even if the sale page is off.
     pub(crate) waiting_page: SalePageConfig,
     pub(crate) storefront: RwLock<LocalStorefront>,
+    /// Held while an image that this node lacks is looked for. It has the start of the last read from the leader.
+    pub(crate) image_lookup: tokio::sync::Mutex<Option<Instant>>,
     /// Each shard's key for signing the access tickets in the URLs of server-sent event streams.
     pub(crate) stream_ticket_keys: StreamTicketKeys,
     pub(crate) request_timeout: Duration,

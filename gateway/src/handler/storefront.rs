@@ -14,12 +14,14 @@ use engine::storefront::{ImageFormat, ImageId, StorefrontCommand, StorefrontView
 use engine::{Command, Feature, Query, ShardResponse};
 use futures_util::stream;
 
-use super::context::HandlerContext;
+use super::context::{HandlerContext, with_deadline};
 use crate::backend_api::{OPERATOR_SHARD, SubmitError};
 use crate::http::problem::Problem;
 
 /// How often a node whose images take memory of their own asks whether a replica could share it.
 const SHARING_PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// The least time between two reads from the leader on behalf of requests for unknown images.
+const LEADER_READ_INTERVAL: Duration = Duration::from_millis(50);
 const CACHE_FOREVER: &str = "public, max-age=31536000, immutable";
 
 #[derive(Default)]
@@ -161,20 +163,36 @@ impl HandlerContext {
     }
 
     async fn image_parts(&self, id: ImageId) -> Result<Vec<Bytes>, Problem> {
-        let copied = self.local_storefront().images.get(&id).map(|image| image.parts.clone());
-        let parts = match copied {
-            Some(parts) => parts,
-            // It may just have been uploaded to another node.
-            None if self.admit_anonymous_read() => {
-                let deadline = Instant::now() + self.request_timeout;
-                self.current_storefront(deadline).await?;
-                self.copy_image(id, deadline).await?
+        if let Some(parts) = self.copied_image(id) {
+            return Ok(parts);
+        }
+        let deadline = Instant::now() + self.request_timeout;
+        with_deadline(deadline, self.look_for_image(id, deadline)).await.ok_or(SubmitError::Unavailable)?
+    }
+
+    fn copied_image(&self, id: ImageId) -> Option<Vec<Bytes>> {
+        self.local_storefront().images.get(&id).map(|image| image.parts.clone())
+    }
+
+    /// Finds an image that may just have been uploaded. A browser or a CDN keeps a 404, so that answer needs a read from
+    /// the leader that began after the request. Requests share such reads, because anyone can ask for made-up ids.
+    async fn look_for_image(&self, id: ImageId, deadline: Instant) -> Result<Vec<Bytes>, Problem> {
+        let arrived_at = Instant::now();
+        let mut last_read_at = self.image_lookup.lock().await;
+        if let Some(parts) = self.copied_image(id) {
+            return Ok(parts);
+        }
+
+        let is_known = self.storefront().images.get(&id).is_some_and(|image| image.is_complete);
+        if !is_known && last_read_at.is_none_or(|time| time < arrived_at) {
+            if let Some(time) = *last_read_at {
+                tokio::time::sleep_until((time + LEADER_READ_INTERVAL).into()).await;
             }
-            // A CDN could keep a 404.
-            None if self.storefront().images.contains_key(&id) => return Err(SubmitError::Overloaded.into()),
-            None => return Err(Problem::not_found()),
-        };
-        Ok(parts)
+            let started_at = Instant::now();
+            self.current_storefront(deadline).await?;
+            *last_read_at = Some(started_at);
+        }
+        self.copy_image(id, deadline).await
     }
 }
 

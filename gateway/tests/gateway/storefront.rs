@@ -53,6 +53,20 @@ async fn another_node_serves_an_upload_at_once_with_the_type_of_its_content() {
 }
 
 #[tokio::test]
+async fn upload_is_served_at_once_although_made_up_ids_are_asked_for() {
+    let node = GatewayFixture::new(config());
+    let url = upload(&node, &webp("photo")).await.string_field("url");
+    let other = node.other_node(config());
+    let made_up = (0..100).map(|_| other.get(&url.replace("webp", "png")).send());
+    for response in futures_util::future::join_all(made_up).await {
+        response.assert_problem(404, "not_found");
+    }
+
+    let url = upload(&node, &webp("later photo")).await.string_field("url");
+    assert!(other.get(&url).await.text() == webp("later photo"));
+}
+
+#[tokio::test]
 async fn thumbnail_is_the_appended_copy_or_else_the_photo() {
     let node = GatewayFixture::new(config());
     let small = webp("tiny");
