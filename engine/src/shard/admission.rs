@@ -156,7 +156,7 @@ impl Shard {
             ResultKind::CheckedOut => CommandSuccess::CheckedOut {
                 reservation: reservation().id,
                 // A retry must get the original response, even if the hold's deadline was edited since.
-                pay_by: reservation().before_edits().confirm_by(),
+                pay_by: reservation().before_edits(&self.products).confirm_by(),
             },
             ResultKind::Confirmed => CommandSuccess::Confirmed(reservation().id),
             ResultKind::CheckoutAbandoned => CommandSuccess::CheckoutAbandoned(reservation().id),

@@ -237,6 +237,7 @@ impl Command {
             | Command::ChangeStock(_)
             | Command::SyncLane(_)
             | Command::SetSale(_)
+            | Command::CreateSale(_)
             | Command::SetQuota(_)
             | Command::Code(_)
             | Command::CancelSale(_)

@@ -79,9 +79,10 @@ impl Shard {
             Some(reservation)
         };
         match *success {
-            CommandSuccess::Reserved(reservation) => {
-                Some(Grant::Hold { reservation, expires_at: find(reservation)?.before_edits().expires_at() })
-            }
+            CommandSuccess::Reserved(reservation) => Some(Grant::Hold {
+                reservation,
+                expires_at: find(reservation)?.before_edits(&self.products).expires_at(),
+            }),
             CommandSuccess::Ordered(reservation) => {
                 Some(Grant::Order { reservation, order: self.orders.get(find(reservation)?.order_slot)?.id })
             }
@@ -101,8 +102,11 @@ impl Shard {
         // If the command left the reservation `Held` or `Paying`, it ran before any edit, so show the
         // unedited reservation. (Had it run after an edit, its whole response would have been stored, and
         // this function would not be called.) Any other status is final, so the command ran after all edits.
-        let reservation =
-            if status.is_live() { reservation.before_edits() } else { Cow::Borrowed(reservation) };
+        let reservation = if status.is_live() {
+            reservation.before_edits(&self.products)
+        } else {
+            Cow::Borrowed(reservation)
+        };
         let payment = payment_view(self.sagas.find(id), reservation.release_by());
         ShardResponse::Reservation(Box::new(self.reservation_view_with(&reservation, status, payment)))
     }
@@ -166,6 +170,7 @@ impl Shard {
             Query::ShopId => self.shop_id().map(ShardResponse::ShopId),
             Query::Sale(group) => Some(ShardResponse::Sale(Box::new(self.sale(group)?))),
             Query::ListedSales => Some(ShardResponse::Sales(self.listed_sales())),
+            Query::SaleTitles(after) => Some(ShardResponse::SaleTitles(self.sale_titles(after.as_ref()))),
             Query::Withdrawals { after, limit } => {
                 let page = self.orders.sale_index.open_withdrawals(*after).take(usize::from(*limit));
                 let slots = page.filter_map(|id| self.orders.find(id));

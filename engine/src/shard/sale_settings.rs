@@ -1,15 +1,16 @@
-//! Changes a group's settings, and applies its rates and its limit per card to reservations.
+//! Changes a group's settings, and applies its rates and its limits to reservations.
 
 use super::Shard;
 use super::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::containers::StorageSlot;
 use crate::containers::hashing;
+use crate::state::products::product::Product;
 use crate::types::idempotency::keyed_hash;
-use crate::types::limits::LISTED_SALES_MAX;
+use crate::types::limits::{LISTED_SALES_MAX, SALE_TITLES_PER_PAGE};
 use crate::types::sale::{AddressProblem, CardHash, Quote, SaleSettings, SaleView, SetSale};
 use crate::types::{
     BuyerId, CommandSuccess, ConflictingStatus, GroupFeature, GroupId, InvalidField, Metadata, ProductId,
-    Refusal, SaleTerms,
+    ProductName, Refusal, SaleTerms,
 };
 
 pub(super) fn set(ctx: &mut ApplyContext<'_>, command: &SetSale) -> HandlerResult {
@@ -30,11 +31,17 @@ pub(super) fn set(ctx: &mut ApplyContext<'_>, command: &SetSale) -> HandlerResul
     if settings.allows_carts {
         ctx.shard.check_feature_allowed(group, GroupFeature::Carts)?;
     }
-    if sale.settings.limits_per_article != settings.limits_per_article
-        && let Some(product) = ctx.shard.products.oldest_in_group(group)
-    {
+
+    let product = ctx.shard.products.oldest_in_group(group).ok_or(Refusal::NotFound)?;
+    // The orders of archived products count too, so their lanes matter.
+    if settings.extension.max_per_buyer.is_some() && ctx.shard.products.has_lanes_in_group_of(product) {
+        return Err(Refusal::Conflict(ConflictingStatus::LanesWithGroupLimit));
+    }
+    let limits = |settings: &SaleSettings| (settings.limits_per_article, settings.extension.max_per_buyer);
+    if limits(&sale.settings) != limits(settings) {
         ctx.shard.check_no_draw_in_progress(product)?;
     }
+
     if sale.settings != *settings {
         sale.revision += 1;
         sale.settings = settings.clone();
@@ -43,7 +50,10 @@ pub(super) fn set(ctx: &mut ApplyContext<'_>, command: &SetSale) -> HandlerResul
     Ok((CommandSuccess::Sale(Box::new(sale)), IdempotencyTarget::Admin))
 }
 
-fn check_terms(settings: &SaleSettings, terms: &SaleTerms) -> Result<(), Refusal> {
+pub(super) fn check_terms(settings: &SaleSettings, terms: &SaleTerms) -> Result<(), Refusal> {
+    if terms.lane_count > 1 && settings.extension.max_per_buyer.is_some() {
+        return Err(Refusal::Conflict(ConflictingStatus::LanesWithGroupLimit));
+    }
     if terms.lane_count > 1 && settings.excludes_lanes() {
         return Err(Refusal::Conflict(ConflictingStatus::LanesWithSaleSettings));
     }
@@ -76,6 +86,25 @@ impl Shard {
             |group| self.products.group_slots(group).into_iter().any(|slot| !self.products.at(slot).archived);
         let listed = self.sales.iter().filter(|sale| sale.settings.is_listed && is_running(&sale.group));
         listed.take(LISTED_SALES_MAX).map(|sale| SaleView::clone(sale)).collect()
+    }
+
+    pub(super) fn sale_titles(&self, after: Option<&GroupId>) -> Vec<(GroupId, ProductName)> {
+        let titled = self
+            .sales
+            .iter_after(after)
+            .filter_map(|it| Some((it.group.clone(), it.settings.title.clone()?)));
+        titled.take(SALE_TITLES_PER_PAGE).collect()
+    }
+
+    /// Returns the most units of the whole group that a buyer of `product` can have: the lower of the product's
+    /// limit and the sale's.
+    #[inline(always)]
+    pub(super) fn group_limit(&self, product: &Product) -> Option<u32> {
+        let own = product.terms.max_per_buyer_in_group;
+        match self.sales.max_per_buyer(|| product.id.group()) {
+            Some(limit) => Some(limit.min(own.unwrap_or(limit))),
+            None => own,
+        }
     }
 
     /// Returns whether the buyer holds or has bought units in the product's group.

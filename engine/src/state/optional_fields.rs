@@ -13,7 +13,9 @@ use crate::types::limits::ACTIVITIES_PER_ORDER;
 use crate::types::operator::Activity;
 use crate::types::sale::{CardHash, Tax};
 use crate::types::text::CodeSetName;
-use crate::types::{ExtraChargeLine, MerchantReference, Metadata, OrderNote, ReservationId, UnixMillis};
+use crate::types::{
+    ExtraChargeLine, MerchantReference, Metadata, OrderNote, ProductId, ReservationId, UnixMillis,
+};
 
 /// The optional reference (an id chosen by the merchant), metadata and details of a reservation or an order.
 /// The value is one pointer wide, and allocates nothing if all three are absent. An order usually shares its
@@ -146,8 +148,16 @@ impl OrderHistory {
 pub(crate) struct OriginalHold {
     pub(crate) quantity: u32,
     pub(crate) amount: u64,
+    pub(crate) extension: OriginalHoldExtension,
     pub(crate) hold_ms: u32,
     pub(crate) metadata: Metadata,
+}
+
+crate::extension! {
+    pub(crate) struct OriginalHoldExtension {
+        /// A cart's first product and its further lines, once its lines have been edited.
+        1 => pub(crate) cart: Option<Box<(ProductId, Vec<Line>)>>,
+    }
 }
 
 impl OptionalFields {

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use super::optional_fields::{OptionalFields, OriginalHold, PurchaseDetails};
+use super::products::product::Products;
 use super::state_hash::{DigestKind, DigestMixer};
 use crate::codec::OmittedIfDefault;
 use crate::containers::hash_index::{DuplicateKey, HashIndex};
@@ -99,19 +100,28 @@ impl Reservation {
     }
 
     /// Returns the reservation as it was before its first edit.
-    pub(crate) fn before_edits(&self) -> Cow<'_, Reservation> {
+    pub(crate) fn before_edits(&self, products: &Products) -> Cow<'_, Reservation> {
         let Some(original) = self.original_hold() else { return Cow::Borrowed(self) };
-        let OriginalHold { quantity, amount, hold_ms, metadata } = original.clone();
-        let more_lines = OmittedIfDefault(self.optional.more_lines().to_vec());
+        let OriginalHold { quantity, amount, extension, hold_ms, metadata } = original.clone();
+        let cart = extension.cart.as_deref();
+        let product_slot = cart.and_then(|(first, _)| products.slot_of(first)).unwrap_or(self.product_slot);
+        let more_lines = OmittedIfDefault(cart.map_or(self.optional.more_lines(), |(_, more)| more).to_vec());
+
         let details = PurchaseDetails { more_lines, ..PurchaseDetails::default() };
         let optional = OptionalFields::new(self.optional.reference().cloned(), metadata, details);
-        Cow::Owned(Reservation { quantity, amount, hold_ms, optional, ..*self })
+        Cow::Owned(Reservation { product_slot, quantity, amount, hold_ms, optional, ..*self })
     }
 
     /// Returns the values before the first edit, which are the current ones if there was none.
     pub(crate) fn to_original(&self) -> OriginalHold {
         let Reservation { quantity, amount, hold_ms, .. } = *self;
-        let current = || OriginalHold { quantity, amount, hold_ms, metadata: self.optional.metadata() };
+        let current = || OriginalHold {
+            quantity,
+            amount,
+            extension: Default::default(),
+            hold_ms,
+            metadata: self.optional.metadata(),
+        };
         self.original_hold().cloned().unwrap_or_else(current)
     }
 

@@ -93,7 +93,7 @@ extension! {
 }
 
 /// The round of a public randomness beacon that decides a draw.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct BeaconRound {
     /// The hash that identifies the beacon.
     pub chain_hash: [u8; 32],

@@ -43,8 +43,12 @@ impl Line {
         self.quantity.saturating_sub(self.returned_units)
     }
 
+    pub(crate) fn total(lines: &[Line]) -> u64 {
+        lines.iter().map(Line::amount).fold(0, u64::saturating_add)
+    }
+
     /// Returns all lines of a record, whose `total` gives the price of `first`.
-    pub(super) fn all(
+    pub(crate) fn all(
         mut first: Line,
         more: &[Line],
         total: u64,

@@ -17,7 +17,7 @@ use super::product::{ProductDetails, SaleTerms};
 use super::quota::SetQuota;
 use super::reservation_edit::{EditReservation, ExtraChargeLine, MetadataPatch};
 use super::saga::{PaymentParams, PaymentTaskReport};
-use super::sale::SetSale;
+use super::sale::{CreateSale, DrawClosing, SetSale};
 use super::sign_in::SignInCommand;
 use super::storefront::StorefrontCommand;
 use super::text::{
@@ -133,6 +133,7 @@ pub enum Command {
     RecordLoss(RecordLoss),
     /// Records a refund whose outcome is unknown as failed, so that its amount can be refunded again.
     AbandonRefund(OrderId, RefundId),
+    CreateSale(Box<CreateSale>),
 }
 
 /// Records a [`Loss`](super::recovery::Loss), unless the shard knows its id.
@@ -259,8 +260,22 @@ pub enum StatusChange {
 /// or [frozen](super::ProductStatus::Frozen) (stopped after an invariant violation).
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct ChangeGroup {
+    pub extension: ChangeGroupExtension,
     pub group: GroupId,
     pub change: GroupChange,
+}
+
+crate::extension! {
+    pub struct ChangeGroupExtension {
+        /// Moves the group's draw too. It opens with the products, unless it already has entries.
+        1 => pub draw: Option<Box<DrawClosing>>,
+    }
+}
+
+impl ChangeGroup {
+    pub fn new(group: GroupId, change: GroupChange) -> ChangeGroup {
+        ChangeGroup { extension: ChangeGroupExtension::default(), group, change }
+    }
 }
 
 /// The values to set on each product of a group. `None` keeps the product's value.

@@ -6,7 +6,7 @@
 //! needs.
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use super::access::{AccessCommand, AccessMode, DrawTicket, JoinRequest};
+use super::access::{AccessCommand, AccessMode, BeaconRound, DrawTicket, JoinRequest};
 use super::access_code::CodeAction;
 use super::command::{
     AbandonCheckout, AbandonPayment, Cancel, Checkout, Command, Confirm, Pay, Purchase, RecountOptions,
@@ -111,6 +111,16 @@ impl Command {
                 Feature::PaymentSync.version().max(event.marks.required_state_machine_version())
             }
             Command::PutProduct(put) => state_machine_version_for_terms(&put.terms),
+            Command::EditReservation(edit) if !edit.extension.lines.is_empty() => {
+                Feature::CartEdits.version()
+            }
+            Command::ChangeGroup(change) if change.extension.draw.is_some() => Feature::WholeSales.version(),
+            Command::CreateSale(sale) => {
+                let of_products = sale.products.iter().map(|it| it.details.required_state_machine_version());
+                let of_sale =
+                    Feature::WholeSales.version().max(sale.settings.required_state_machine_version());
+                of_products.fold(of_sale, u16::max)
+            }
             Command::EditReservation(edit) if edit.included_tax.is_some() => Feature::IncludedTax.version(),
             Command::SaveProduct(save) => save.details.required_state_machine_version(),
             Command::SyncLane(sync) => Feature::Lanes
@@ -289,6 +299,7 @@ impl Command {
             | Command::SaveProduct(_)
             | Command::ChangeStatus(_)
             | Command::ChangeGroup(_)
+            | Command::CreateSale(_)
             | Command::ChangeStock(_)
             | Command::SetQuota(_)
             | Command::Code(_)
@@ -359,6 +370,12 @@ impl Command {
                     extension.skips_default_options = false;
                 }
             }
+            Command::ChangeGroup(change) => {
+                // The round follows from the draw's delay, which a retry reads again.
+                if let Some(draw) = &mut change.extension.draw {
+                    draw.beacon_round = BeaconRound::default();
+                }
+            }
             Command::Pay(pay) => {
                 pay.order = OrderId::default();
                 pay.params.account = placeholder_account();
@@ -388,7 +405,7 @@ impl Command {
             | Command::Unsubscribe(_)
             | Command::SaveProduct(_)
             | Command::ChangeStatus(_)
-            | Command::ChangeGroup(_)
+            | Command::CreateSale(_)
             | Command::AbandonPayment(_)
             | Command::SyncOrder(_)
             | Command::PaymentChanged(_)

@@ -184,6 +184,10 @@ features! {
         HealingAborts,
         /// A new leader grants the attempts that waited for it, in the order in which their nodes read them.
         WaitedAttempts,
+        /// A sale is created by one command, has its own limit per buyer, and is scheduled together with its draw.
+        WholeSales,
+        /// The lines of a held cart can be lowered and removed.
+        CartEdits,
     }
 }
 

@@ -137,6 +137,10 @@ pub const DRAW_POSTPONEMENTS_MAX: usize = 100;
 pub const COUNTRIES_MAX: usize = 256;
 /// Maximum sales that a shard returns for the shop's front page.
 pub const LISTED_SALES_MAX: usize = 100;
+/// Maximum products that the command that creates a sale can have. The sale can get more afterwards.
+pub const NEW_SALE_PRODUCTS_MAX: usize = 500;
+/// Maximum titles of sales in one reply.
+pub const SALE_TITLES_PER_PAGE: usize = 128;
 /// How long a sign-in's code and link work.
 pub const SIGN_IN_LIFETIME: DurationMillis = DurationMillis::from_secs(15 * 60);
 /// Maximum pending sign-ins, whatever the configuration allows.

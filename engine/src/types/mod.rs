@@ -59,7 +59,7 @@ pub use product::{PaymentMode, ProductDetails, ProductFilter, ProductStatus, Sal
 pub use query::{Query, ShardResponse};
 pub use recovery::Recovery;
 pub use refusal::{ConflictingStatus, GroupFeature, InvalidField, LineRefusal, Refusal};
-pub use reservation_edit::{EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch};
+pub use reservation_edit::{EditExtension, EditReservation, ExtraChargeKind, ExtraChargeLine, MetadataPatch};
 pub use stats::{Revenue, SalesStats};
 pub use text::{
     AccountName, ActivityText, AdjustmentReason, BuyerId, CodeSetName, ConsumerName, Country, CustomerId,

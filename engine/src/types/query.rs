@@ -20,7 +20,7 @@ use super::saga::ShopId;
 use super::sale::SaleView;
 use super::sign_in::SignInOutcome;
 use super::storefront::{ImageId, StorefrontView};
-use super::text::{BuyerId, GroupId, OrderNote, ProductId, state_machine_version_for_id};
+use super::text::{BuyerId, GroupId, OrderNote, ProductId, ProductName, state_machine_version_for_id};
 use super::time::UnixMillis;
 use super::view::{
     Adjustment, Grant, GroupSummary, OrderView, ProductView, RefundView, ReservationView, ReturnView,
@@ -110,6 +110,8 @@ pub enum Query {
     StaffTokens(usize),
     OrderNote(OrderId),
     ShopId,
+    /// A page of the groups that have a title, after the given one.
+    SaleTitles(Option<GroupId>),
 }
 
 impl Query {
@@ -147,6 +149,7 @@ impl Query {
             Query::StaffTokens(_) => Feature::StaffTokens.version(),
             Query::OrderNote(_) => Feature::OrderNotes.version(),
             Query::ShopId => Feature::ShopIds.version(),
+            Query::SaleTitles(_) => Feature::WholeSales.version(),
         }
     }
 }
@@ -201,4 +204,5 @@ pub enum ShardResponse {
     StaffTokens(Vec<(StaffToken, Option<UnixMillis>)>),
     OrderNote(Option<OrderNote>),
     ShopId(ShopId),
+    SaleTitles(Vec<(GroupId, ProductName)>),
 }

@@ -228,6 +228,8 @@ pub enum ConflictingStatus {
     TooManyTokens,
     /// The refund to abandon is queued, or the provider has made or refused it.
     RefundOutcomeKnown(super::view::RefundStatus),
+    /// The group to create already has a product.
+    GroupExists,
 }
 
 /// The invalid field in a [`Refusal::Invalid`].
@@ -321,4 +323,10 @@ pub enum InvalidField {
     RefundQuantity { index: u8, refundable: u32 },
     /// The units to restock at this position of a refund: at most its units, and only those that are still sold.
     RestockQuantity { index: u8, restockable: u32 },
+    /// The line at this position of an edit is repeated, or has more units than the reservation holds of its product.
+    KeptLine { index: u8, held: u32 },
+    /// An edit would leave a reservation no line that is paid as the reservation is.
+    NoPaidLine,
+    /// A new sale has 1 to [`NEW_SALE_PRODUCTS_MAX`](super::limits::NEW_SALE_PRODUCTS_MAX) products.
+    SaleProducts,
 }

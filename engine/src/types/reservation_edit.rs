@@ -9,7 +9,7 @@ use super::id::ReservationId;
 use super::limits::EXTRA_CHARGE_AMOUNT_MAX;
 use super::metadata::{InvalidMetadata, Metadata};
 use super::money::AmountLimits;
-use super::text::BuyerId;
+use super::text::{BuyerId, ProductId};
 use super::time::UnixMillis;
 use crate::codec::OmittedIfDefault;
 
@@ -19,7 +19,8 @@ pub struct EditReservation {
     pub reservation: ReservationId,
     /// If set, the reservation must belong to this buyer.
     pub buyer: Option<BuyerId>,
-    /// Whether the buyer sent the request, rather than the shop. A buyer can change only the quantity and the
+    pub extension: EditExtension,
+    /// Whether the buyer sent the request, rather than the shop. A buyer can change only the units and the
     /// metadata, and only if the product allows it.
     pub is_from_buyer: bool,
     /// Whether `metadata` holds contact details that the buyer entered on this server's built-in sale page. A
@@ -36,6 +37,19 @@ pub struct EditReservation {
     /// The amounts that the payment provider accepts in the reservation's currency. The reservation's total
     /// is checked against them only if the product is paid through the provider.
     pub provider_limits: Option<AmountLimits>,
+}
+
+crate::extension! {
+    pub struct EditExtension {
+        /// If it is not empty, the units to keep of each line. A line that is left out keeps none.
+        1 => pub lines: Vec<(ProductId, u32)>,
+    }
+}
+
+impl EditReservation {
+    pub fn changes_units(&self) -> bool {
+        self.quantity.is_some() || !self.extension.lines.is_empty()
+    }
 }
 
 /// A change to a metadata map.

@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 
+use super::access::{AccessMode, BeaconRound};
 use super::feature::Feature;
 use super::limits::{COUNTRIES_MAX, UNIT_PRICE_MAX};
 use super::metadata::Metadata;
 use super::money::Currency;
+use super::product::{ProductDetails, SaleTerms};
 use super::reservation_edit::{ExtraChargeKind, ExtraChargeLine};
-use super::text::{Country, GroupId, ImageUrl, Language, LongText, MessageToBuyers, ProductName};
+use super::text::{Country, GroupId, ImageUrl, Language, LongText, MessageToBuyers, ProductId, ProductName};
+use super::time::UnixMillis;
 use crate::codec::OmittedIfDefault;
 
 /// A tax rate of 100%. Rates are in millionths, which holds 8.875% exactly.
@@ -42,7 +45,16 @@ pub struct SaleSettings {
     /// Whether a product's limit per buyer counts all variants of its article.
     pub limits_per_article: OmittedIfDefault<bool>,
     pub allows_carts: bool,
+    pub extension: SaleSettingsExtension,
     pub buyers_cancel_free_orders: bool,
+}
+
+crate::extension! {
+    #[derive(Copy)]
+    pub struct SaleSettingsExtension {
+        /// The most units that a buyer can have of all the group's products, present and future.
+        1 => pub max_per_buyer: Option<u32>,
+    }
 }
 
 /// Shipping and tax. In both maps, [`Country::ANY`] stands for the countries without an entry.
@@ -138,6 +150,32 @@ pub struct SetSale {
     pub if_revision: u64,
 }
 
+/// Creates a group with its products, settings and access mode, or changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct CreateSale {
+    /// It must have no products yet.
+    pub group: GroupId,
+    pub products: Vec<NewProduct>,
+    pub settings: SaleSettings,
+    pub mode: AccessMode,
+}
+
+/// A product of a new sale. It has one lane, because one shard must create the whole sale.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct NewProduct {
+    pub id: ProductId,
+    pub terms: SaleTerms,
+    pub details: ProductDetails,
+    pub is_paused: bool,
+}
+
+/// The new end of a draw that moves with its products.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct DrawClosing {
+    pub closes_at: UnixMillis,
+    pub beacon_round: BeaconRound,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct SaleView {
     pub group: GroupId,
@@ -168,10 +206,13 @@ impl SaleSettings {
             .version()
             .max(Feature::ArticleLimits.version_if(*self.limits_per_article))
             .max(Feature::NoDelivery.version_if(*self.has_no_delivery || has_tax_country))
+            .max(Feature::WholeSales.version_if(self.extension.max_per_buyer.is_some()))
     }
 
     pub(crate) fn is_valid(&self) -> bool {
-        self.max_orders_per_card != Some(0) && self.rates.as_ref().is_none_or(Rates::is_valid)
+        self.max_orders_per_card != Some(0)
+            && self.extension.max_per_buyer != Some(0)
+            && self.rates.as_ref().is_none_or(Rates::is_valid)
     }
 }
 

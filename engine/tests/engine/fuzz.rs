@@ -383,7 +383,7 @@ fn catalog_commands() -> Vec<Command> {
         other => other,
     };
     let change = GroupChange { paused: Some(true), opens_at: Some(UnixMillis(1)), closes_at: Some(None) };
-    let group_command = Command::ChangeGroup(ChangeGroup { group: parse_valid("shoe"), change });
+    let group_command = Command::ChangeGroup(ChangeGroup::new(parse_valid("shoe"), change));
     sample_shards::base_commands().into_iter().map(to_version_2).chain([group_command]).collect()
 }
 

@@ -82,7 +82,7 @@ async fn submit_group_change(
         .into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/groups/{group}/{action}"));
 
     let shard = context.shard_of(&ProductId::from(&group));
-    let command = Command::ChangeGroup(ChangeGroup { group: group.clone(), change });
+    let command = Command::ChangeGroup(ChangeGroup::new(group.clone(), change));
     let output = context
         .submit(shard, command, Some(scoped_key), request.deadline)
         .await

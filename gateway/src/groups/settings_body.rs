@@ -41,6 +41,7 @@ pub(crate) fn apply(
         limits_per_article: patch.limit_per_article.map_or(old.limits_per_article, OmittedIfDefault),
         buyers_cancel_free_orders: patch.buyers_cancel_free_orders.unwrap_or(old.buyers_cancel_free_orders),
         language,
+        extension: old.extension,
         max_orders_per_card: patch.max_orders_per_card.unwrap_or(old.max_orders_per_card),
         has_no_delivery: patch.no_delivery.map_or(old.has_no_delivery, OmittedIfDefault),
     };

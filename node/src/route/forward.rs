@@ -298,6 +298,10 @@ fn encoded_bytes_max(request: &LeaderRequest) -> usize {
             (log_entry::command_weight(command) + 1) * log_entry::BYTES_PER_WEIGHT_UNIT
         }
         ShardOp::Command(Command::Access(command), _) if command.is_join() => ACCESS_JOIN_BYTES_MAX,
+        // A new sale can be larger than any reply.
+        ShardOp::Command(command, _) if matches!(command.unrecorded(), Command::CreateSale(_)) => {
+            REPLY_BYTES_MAX + log_entry::command_weight(command) * log_entry::BYTES_PER_WEIGHT_UNIT
+        }
         _ => REPLY_BYTES_MAX,
     }
 }

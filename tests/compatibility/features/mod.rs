@@ -118,6 +118,8 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::ShopIds => rules_7::shop_ids(case).await,
         Feature::UnknownRefunds => rules_7::unknown_refunds(case).await,
         Feature::WaitedAttempts => rules_7::waited_attempts(case).await,
+        Feature::WholeSales => rules_7::whole_sales(case).await,
+        Feature::CartEdits => rules_7::cart_edits(case).await,
     }
 }
 

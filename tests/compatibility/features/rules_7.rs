@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::TIMEOUT;
-use super::case::{Case, EMPTY};
+use super::case::{Case, EMPTY, cart};
 
 /// No request causes a loss, so `chaos/faults/lost_events.rs` covers the notice. Without one, cursors must keep the
 /// format that older releases read.
@@ -88,4 +88,27 @@ pub(super) async fn waited_attempts(case: &Case<'_>) {
     for node in NODE_IDS {
         wait_until("the hold is granted", TIMEOUT, || hold_slowly(node)).await;
     }
+}
+
+pub(super) async fn whole_sales(case: &Case<'_>) {
+    let product = json!({"id": "~-new.a", "name": "Cap", "price": {"amount": 0, "currency": "eur"}, "stock": 1, "payment": "none"});
+    case.needs_upgrade("POST groups", json!({"group": "~-new", "products": [product]})).await;
+    let sale = case.needs_upgrade("PATCH groups/~", json!({"max_per_buyer": 1})).await;
+    case.expect(&sale["max_per_buyer"], json!([null, 1]));
+
+    case.ok("PUT groups/~/access", json!({"mode": "draw", "closes_at": "2098-01-01T00:00:00Z"})).await;
+    case.needs_upgrade("POST groups/~/schedule", json!({"draw_closes_at": "2099-01-01T00:00:00Z"})).await;
+
+    // The state and the list need no upgrade.
+    let sale = case.await_field("GET groups/~", "/state", json!("entries_open")).await;
+    case.expect(&sale["closes_at"], json!(["2098-01-01T00:00:00.000Z", "2099-01-01T00:00:00.000Z"]));
+    case.await_field("GET groups?search=~", "/data/0/title", json!("Cap")).await;
+}
+
+pub(super) async fn cart_edits(case: &Case<'_>) {
+    case.ok("PATCH groups/~", json!({"carts": true})).await;
+    let hold = case.ok("POST groups/~/reservations ann", cart()).await;
+    let line = format!("PATCH reservations/{}", hold["id"].as_str().expect("an id"));
+    let hold = case.needs_upgrade(&line, json!({"lines": [{"product_id": "~.b", "quantity": 1}]})).await;
+    case.expect(&hold["amount"], json!([null, 1190]));
 }

@@ -9,12 +9,11 @@ use crate::shard::Shard;
 use crate::state::access::access_list::{AccessKind, DrawRecord, QueueRecord};
 use crate::state::products::product::Product;
 use crate::types::access::{
-    AccessCommand, AccessConflict, AccessField, AccessListId, AccessMode, DrawPhase, DrawProgress,
-    DrawSettings, QueuePatch, QueueSettings,
+    AccessConflict, AccessField, AccessListId, AccessMode, DrawPhase, DrawProgress, DrawSettings, QueuePatch,
+    QueueSettings,
 };
 use crate::types::limits::{
-    ACCESS_ENTRIES_MAX, DRAW_CANCEL_DELAY, DRAW_POSTPONEMENTS_MAX, EXTERNAL_HOLD_DURATION_MAX,
-    HOLD_DURATION_MAX, HOLD_DURATION_MIN,
+    ACCESS_ENTRIES_MAX, DRAW_CANCEL_DELAY, EXTERNAL_HOLD_DURATION_MAX, HOLD_DURATION_MAX, HOLD_DURATION_MIN,
 };
 use crate::types::{ConflictingStatus, Feature, GroupFeature, GroupId, InvalidField, Refusal, UnixMillis};
 
@@ -24,11 +23,7 @@ pub(super) fn set_access_mode(
     mode: &AccessMode,
     force: bool,
 ) -> Result<StorageSlot, Refusal> {
-    match mode {
-        AccessMode::Open => {}
-        AccessMode::Queue(settings) => validate_queue(settings)?,
-        AccessMode::Draw(settings) => validate_draw(settings)?,
-    }
+    validate_mode(mode)?;
 
     let product = shard.any_product_of_group(group)?;
     // `offer_duration`, the time that winners have to pay, cannot change while the draw is in progress.
@@ -55,33 +50,28 @@ pub(super) fn set_access_mode(
     Ok(product)
 }
 
-impl Shard {
-    /// Refuses to postpone a draw or exclude its entrants if it has closed by `wall_clock`. Log time can lag far behind
-    /// the beacon, and an operator who had seen the result could otherwise get another. Only the leader calls this,
-    /// before it proposes `command`.
-    ///
-    /// # Errors
-    /// Returns a conflict that says that the draw is closed.
-    pub fn check_draw_change(&self, command: &AccessCommand, wall_clock: UnixMillis) -> Result<(), Refusal> {
-        let (group, new_closing) = match command {
-            AccessCommand::SetMode { group, mode: AccessMode::Draw(new), .. } => (group, Some(new.closes_at)),
-            AccessCommand::ExcludeEntrants { group, .. } => (group, None),
-            _ => return Ok(()),
-        };
-        let draw = self.products.oldest_in_group(group).and_then(|product| self.draw_of(product));
-        // Not `draw_postponed_by`: its other conditions can become true before the command is applied.
-        match draw.map(|(_, draw)| draw.settings.closes_at) {
-            Some(closes_at)
-                if self.now < closes_at
-                    && closes_at <= wall_clock
-                    && new_closing.is_none_or(|new| closes_at < new) =>
-            {
-                Err(conflict_refusal(AccessConflict::DrawPhase(DrawPhase::Closed)))
-            }
-            _ => Ok(()),
-        }
-    }
+/// Checks a mode as if the group had no other.
+pub(in crate::shard) fn check_first_mode(shard: &Shard, mode: &AccessMode) -> Result<(), Refusal> {
+    validate_mode(mode)?;
+    check_draw_ends_later(shard, mode)
+}
 
+fn validate_mode(mode: &AccessMode) -> Result<(), Refusal> {
+    match mode {
+        AccessMode::Open => Ok(()),
+        AccessMode::Queue(settings) => validate_queue(settings),
+        AccessMode::Draw(settings) => validate_draw(settings),
+    }
+}
+
+fn check_draw_ends_later(shard: &Shard, mode: &AccessMode) -> Result<(), Refusal> {
+    if matches!(mode, AccessMode::Draw(settings) if settings.closes_at <= shard.now) {
+        return Err(Refusal::Invalid(InvalidField::Access(AccessField::DrawClosesAt)));
+    }
+    Ok(())
+}
+
+impl Shard {
     /// Call it after the product's opening has moved from `old`. An unopened queue with that time follows the last
     /// public product that had it, so that the shuffle still happens when the crowd is there.
     pub(in crate::shard) fn move_queue_with(&mut self, product: StorageSlot, old: UnixMillis) {
@@ -127,21 +117,6 @@ impl Shard {
             }
         }
     }
-
-    /// Returns the group's draw and its closing time, if the draw is open and `mode` moves that time later.
-    fn draw_postponed_by(
-        &self,
-        product: StorageSlot,
-        mode: &AccessMode,
-    ) -> Option<(AccessListId, UnixMillis)> {
-        let (AccessMode::Draw(new), (id, draw)) = (mode, self.draw_of(product)?) else { return None };
-        let is_postponed = self.has(Feature::DrawPostponement)
-            && super::draw::check_open(self, draw).is_ok()
-            && new.opens_at <= Some(self.now)
-            && new.closes_at > draw.settings.closes_at
-            && draw.earlier_closing_times.len() < DRAW_POSTPONEMENTS_MAX;
-        is_postponed.then_some((id, draw.settings.closes_at))
-    }
 }
 
 /// Changes the settings of the current queue or draw, unless `mode` describes a different queue or draw.
@@ -176,9 +151,7 @@ fn check_access_mode_replaceable(
     mode: &AccessMode,
     force: bool,
 ) -> Result<(), Refusal> {
-    if matches!(mode, AccessMode::Draw(settings) if settings.closes_at <= shard.now) {
-        return Err(Refusal::Invalid(InvalidField::Access(AccessField::DrawClosesAt)));
-    }
+    check_draw_ends_later(shard, mode)?;
 
     let is_queue_or_draw = *mode != AccessMode::Open;
     // A queue or draw cannot control stock that is split into lanes. An archived product is
@@ -225,7 +198,12 @@ fn check_access_mode_replaceable(
     }
 }
 
-fn replace_access_mode(shard: &mut Shard, group: &GroupId, product: StorageSlot, mode: &AccessMode) {
+pub(in crate::shard) fn replace_access_mode(
+    shard: &mut Shard,
+    group: &GroupId,
+    product: StorageSlot,
+    mode: &AccessMode,
+) {
     if let Some((id, _)) = shard.queue_of(product) {
         shard.drop_list(id);
     }

@@ -12,6 +12,7 @@ mod access_mode;
 mod commands;
 mod draw;
 mod draw_entrants;
+mod draw_schedule;
 mod entry_pages;
 mod gate;
 mod gate_presence;
@@ -21,7 +22,9 @@ mod queue;
 mod views;
 mod waitlist;
 
+pub(super) use access_mode::{check_first_mode, replace_access_mode};
 pub(super) use commands::run_command;
+pub(super) use draw_schedule::move_draw;
 pub use views::DrawSnapshot;
 
 use super::Shard;

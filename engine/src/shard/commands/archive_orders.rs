@@ -83,12 +83,12 @@ fn build_file_metadata(id: ArchiveFileId, orders: &[ArchivedOrder]) -> Option<Ar
 }
 
 /// Returns whether a per-buyer limit on the whole product group may still need to count this product's
-/// archived orders. That is so if a product in the group has such a limit, or is not archived and so can
-/// still get one. If this returns `false`, the caller forgets how many units each buyer bought. A product
+/// archived orders. That is so if the sale or one of its products has such a limit, or a product is not
+/// archived and so can still get one. If this returns `false`, the caller forgets how many units each buyer bought. A product
 /// that joins the group later then does not count these orders.
 fn may_count_against_group_limit(shard: &Shard, product_slot: StorageSlot) -> bool {
     let mut group_products = shard.products.iter_same_group(product_slot);
-    group_products.any(|member| !member.archived || member.terms.max_per_buyer_in_group.is_some())
+    group_products.any(|member| !member.archived || shard.group_limit(member).is_some())
 }
 
 fn remove_order(shard: &mut Shard, slot: StorageSlot, keeps_buyer_unit_count: bool) {

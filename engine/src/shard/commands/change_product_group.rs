@@ -1,8 +1,9 @@
-//! Pauses, resumes or schedules all products of a group.
+//! Pauses, resumes or schedules all products of a group, and can move its draw with them.
 
 use std::collections::BTreeMap;
 
 use super::product_edit;
+use crate::shard::access;
 use crate::shard::context::{ApplyContext, HandlerResult, IdempotencyTarget};
 use crate::types::command::{ChangeGroup, GroupChange};
 use crate::types::view::GroupSummary;
@@ -41,6 +42,11 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &ChangeGroup) -> HandlerR
         return Err(Refusal::NotFound);
     }
     ctx.check_idempotency_key_unused()?;
+
+    // The draw can still refuse, so it moves first.
+    if let Some(closing) = &command.extension.draw {
+        access::move_draw(ctx.shard, &command.group, opens_at, closing)?;
+    }
 
     let mut moved_by_old_opening = BTreeMap::new();
     for (slot, terms) in new_terms_by_slot {

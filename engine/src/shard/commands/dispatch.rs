@@ -2,10 +2,10 @@
 
 use super::{
     abandon_checkout, abandon_payment, adjust_stock, archive_orders, cancel, cancel_free_order,
-    change_product_group, change_status, checkout, confirm, edit_order, edit_reservation, erase_buyer,
-    event_consumers, init_shard, lane_transfer, pay, provider_event, purchase, put_product, refund,
-    report_payment_task, request_withdrawal, resend_confirmation, reserve, return_units, set_cas_value,
-    stock_lanes, sync_order_payment, upgrade_state_machine,
+    change_product_group, change_status, checkout, confirm, create_sale, edit_order, edit_reservation,
+    erase_buyer, event_consumers, init_shard, lane_transfer, pay, provider_event, purchase, put_product,
+    refund, report_payment_task, request_withdrawal, resend_confirmation, reserve, return_units,
+    set_cas_value, stock_lanes, sync_order_payment, upgrade_state_machine,
 };
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::shard::{
@@ -71,6 +71,7 @@ pub(in crate::shard) fn run(ctx: &mut ApplyContext<'_>, command: &Command) -> Ha
         Command::ResumeShard => recovery::resume(ctx),
         Command::RecordLoss(command) => recovery::record_loss(ctx, *command),
         Command::SetSale(command) => sale_settings::set(ctx, command),
+        Command::CreateSale(command) => create_sale::run(ctx, command),
         Command::RequestWithdrawal(order, buyer) => request_withdrawal::run(ctx, *order, buyer.as_ref()),
         Command::SignIn(command) => sign_in::run(ctx, command),
         Command::SetQuota(command) => quotas::set(ctx, command),

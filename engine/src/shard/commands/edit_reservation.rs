@@ -1,16 +1,18 @@
-//! Changes the quantity, metadata, deadline or charges of a hold. The unit price stays, and a refused edit
+//! Changes the quantity, lines, metadata, deadline or charges of a hold. The unit prices stay, and a refused edit
 //! leaves the hold as it was. Unless the shop has set charges, each edit applies the group's rates again.
 
-use super::reservation_checks;
+use super::{cart_edit, reservation_checks};
 use crate::codec::OmittedIfDefault;
 use crate::containers::StorageSlot;
 use crate::shard::Shard;
 use crate::shard::context::{ApplyContext, HandlerResult};
 use crate::state::InvariantViolation;
-use crate::state::optional_fields::{OptionalFields, PurchaseDetails, SaleRecord};
+use crate::state::access::access_codes::CodeUse;
+use crate::state::optional_fields::{OptionalFields, OriginalHold, PurchaseDetails, SaleRecord};
 use crate::state::products::stock::StockCounter;
 use crate::state::reservation::Reservation;
-use crate::types::limits::{BUYER_EDITS_MAX, EXTRA_CHARGES_MAX, QUANTITY_MAX};
+use crate::types::cart::Line;
+use crate::types::limits::{BUYER_EDITS_MAX, CART_LINES_MAX, EXTRA_CHARGES_MAX, QUANTITY_MAX};
 use crate::types::sale::{AddressProblem, Quote, Tax, TaxSource};
 use crate::types::view::ReservationStatus;
 use crate::types::{
@@ -30,7 +32,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     let product = hold.product_slot;
     let buyer = hold.buyer_slot;
 
-    let is_contact_only = command.is_contact_details && command.quantity.is_none();
+    let is_contact_only = command.is_contact_details && !command.changes_units();
     let can_edit = |&(slot, _): &(StorageSlot, u32)| ctx.shard.products.at(slot).details.buyer_can_edit;
     let is_shop_only_edit = command.expires_at.is_some()
         || command.charges.is_some()
@@ -54,7 +56,7 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     }
 
     let edited = build_edited_hold(ctx.shard, hold, command)?;
-    if edited.quantity > hold.quantity {
+    if command.quantity > Some(hold.quantity) {
         ctx.shard.check_may_add_units(product, ctx.shard.buyers.id(buyer), hold.optional.sale().code)?;
         reservation_checks::check_can_take_units(
             ctx.shard,
@@ -65,9 +67,13 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
     }
 
     if has_changes(hold, &edited) {
-        let move_result = ctx
-            .check_hold_invariants(hold_slot)
-            .and_then(|()| move_units_for_quantity(ctx, hold_slot, edited.quantity));
+        let move_result = ctx.check_hold_invariants(hold_slot).and_then(|()| {
+            if command.extension.lines.is_empty() {
+                move_units_for_quantity(ctx, hold_slot, edited.quantity)
+            } else {
+                cart_edit::release(ctx, hold_slot, &edited)
+            }
+        });
         ctx.freeze_on_violation(product, move_result)?;
         store_edited_hold(ctx.shard, hold_slot, edited);
         ctx.emit_reservation_event(hold_slot);
@@ -80,6 +86,10 @@ pub(super) fn run(ctx: &mut ApplyContext<'_>, command: &EditReservation) -> Hand
 pub(super) fn validate(command: &EditReservation) -> Result<(), Refusal> {
     if command.quantity.is_some_and(|quantity| !(1..=QUANTITY_MAX).contains(&quantity)) {
         return Err(Refusal::Invalid(InvalidField::Quantity));
+    }
+    let line_count = command.extension.lines.len();
+    if line_count > CART_LINES_MAX || (line_count > 0 && command.quantity.is_some()) {
+        return Err(Refusal::Invalid(InvalidField::Lines));
     }
     match &command.charges {
         Some(Some(charges))
@@ -97,12 +107,8 @@ pub(super) fn build_edited_hold(
     hold: &Reservation,
     command: &EditReservation,
 ) -> Result<Reservation, Refusal> {
-    let quantity = command.quantity.unwrap_or(hold.quantity);
-    let original = hold.to_original();
-    let subtotal = match hold.optional.more_lines() {
-        [] => (original.amount / u64::from(original.quantity.max(1))).saturating_mul(u64::from(quantity)),
-        _ => original.amount,
-    };
+    let EditedUnits { product_slot, quantity, more_lines, subtotal, code, original } =
+        edit_units(shard, hold, command)?;
 
     let old_metadata = hold.optional.metadata();
     let metadata =
@@ -136,15 +142,67 @@ pub(super) fn build_edited_hold(
     let metadata = metadata.map_err(|_| Refusal::Invalid(InvalidField::Metadata))?;
 
     let details = PurchaseDetails {
-        sale: OmittedIfDefault(SaleRecord { tax, ..hold.optional.sale() }),
+        sale: OmittedIfDefault(SaleRecord { tax, code, ..hold.optional.sale() }),
         charges,
-        more_lines: OmittedIfDefault(hold.optional.more_lines().to_vec()),
+        more_lines: OmittedIfDefault(more_lines),
         original: Some(original),
         history: OmittedIfDefault(None),
         buyer_edit_count: hold.optional.buyer_edit_count() + u8::from(command.is_from_buyer),
     };
     let optional = OptionalFields::new(hold.optional.reference().cloned(), metadata, details);
-    Ok(Reservation { quantity, amount, hold_ms, optional, ..*hold })
+    Ok(Reservation { product_slot, quantity, amount, hold_ms, optional, ..*hold })
+}
+
+/// What a hold has after an edit, apart from its charges, metadata and deadline.
+struct EditedUnits {
+    product_slot: StorageSlot,
+    quantity: u32,
+    more_lines: Vec<Line>,
+    subtotal: u64,
+    code: Option<CodeUse>,
+    original: OriginalHold,
+}
+
+fn edit_units(shard: &Shard, hold: &Reservation, command: &EditReservation) -> Result<EditedUnits, Refusal> {
+    let mut original = hold.to_original();
+    let more_lines = hold.optional.more_lines().to_vec();
+
+    if command.extension.lines.is_empty() {
+        let quantity = command.quantity.unwrap_or(hold.quantity);
+        let subtotal = if original.extension.cart.is_some() {
+            // The original amount includes lines that are gone.
+            let mut lines = cart_edit::priced_lines(shard, hold);
+            lines[0].quantity = quantity;
+            Line::total(&lines)
+        } else if more_lines.is_empty() {
+            (original.amount / u64::from(original.quantity.max(1))).saturating_mul(u64::from(quantity))
+        } else {
+            original.amount
+        };
+        let code = hold.optional.sale().code;
+        return Ok(EditedUnits {
+            product_slot: hold.product_slot,
+            quantity,
+            more_lines,
+            subtotal,
+            code,
+            original,
+        });
+    }
+
+    if original.extension.cart.is_none() && !more_lines.is_empty() {
+        let first = shard.products.at(hold.product_slot).id.clone();
+        original.extension.cart = Some(Box::new((first, more_lines)));
+    }
+    let (product_slot, lines) = cart_edit::keep_lines(shard, hold, &command.extension.lines)?;
+    Ok(EditedUnits {
+        product_slot,
+        quantity: lines[0].quantity,
+        more_lines: lines[1..].to_vec(),
+        subtotal: Line::total(&lines),
+        code: cart_edit::needed_code(shard, hold, &lines),
+        original,
+    })
 }
 
 /// Returns the tax within a total that has the shop's `charges`. `at_rate` applies if the group's prices include
@@ -203,6 +261,7 @@ fn hold_duration_ms(shard: &Shard, hold: &Reservation, expires_at: UnixMillis) -
 
 fn has_changes(hold: &Reservation, edited: &Reservation) -> bool {
     (hold.quantity, hold.hold_ms) != (edited.quantity, edited.hold_ms)
+        || hold.optional.more_lines() != edited.optional.more_lines()
         || hold.optional.charges() != edited.optional.charges()
         || hold.optional.sale() != edited.optional.sale()
         || hold.optional.metadata() != edited.optional.metadata()

@@ -123,8 +123,7 @@ fn counts_against_purchase_limit(shard: &Shard, usage: &ProductUsage) -> bool {
         let is_variant =
             || shard.products.slot_of(&other.id).is_some_and(|other| shard.is_same_article(product, other));
         is_running(other)
-            && (other.terms.max_per_buyer_in_group.is_some()
-                || (shard.limits_per_article(product) && is_variant()))
+            && (shard.group_limit(other).is_some() || (shard.limits_per_article(product) && is_variant()))
     };
 
     usage.units > 0

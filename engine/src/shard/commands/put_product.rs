@@ -10,6 +10,7 @@ use crate::state::products::stock_lane::Lane;
 use crate::types::access::AccessField;
 use crate::types::command::{PutProduct, SaveProduct};
 use crate::types::limits::{HOLD_DURATION_MIN, LANES_MAX, PRODUCTS_PER_SHARD, STOCK_MAX, UNIT_PRICE_MAX};
+use crate::types::sale::NewProduct;
 use crate::types::{ConflictingStatus, GroupFeature, InvalidField, ProductDetails, Refusal, SaleTerms};
 
 /// The fields that [`SaveProduct`] adds to [`PutProduct`].
@@ -30,11 +31,8 @@ pub(super) fn save(ctx: &mut ApplyContext<'_>, command: &SaveProduct) -> Handler
 fn put(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions<'_>) -> HandlerResult {
     ctx.check_operator_idempotency_key_limit()?;
     validate_terms(&command.terms)?;
-    let offer_duration = options.details.and_then(|details| details.offer_duration);
-    if offer_duration.is_some_and(|duration| {
-        !(HOLD_DURATION_MIN..=command.terms.payment_mode.hold_duration_max()).contains(&duration)
-    }) {
-        return Err(Refusal::Invalid(InvalidField::Access(AccessField::OfferSeconds)));
+    if let Some(details) = options.details {
+        validate_offer_duration(details, &command.terms)?;
     }
     match product_edit::find_editable(ctx, &command.product) {
         Err(Refusal::NotFound) => create(ctx, command, options),
@@ -59,16 +57,30 @@ fn create(ctx: &mut ApplyContext<'_>, command: &PutProduct, options: SaveOptions
     check_can_hide(ctx.shard, command, options)?;
     ctx.shard.check_terms_fit_sale(&command.product, &command.terms)?;
     let hash_key = ctx.shard.hash_key.ok_or(Refusal::NotReady)?;
+
+    let product = NewProduct {
+        id: command.product.clone(),
+        terms: command.terms.clone(),
+        details: options.details.cloned().unwrap_or_default(),
+        is_paused: options.paused == Some(true),
+    };
+    let slot = add(ctx, &hash_key, product);
+    product_result(ctx, slot, true)
+}
+
+/// Stores a product that has passed all checks, and announces it.
+pub(super) fn add(ctx: &mut ApplyContext<'_>, hash_key: &[u8; 16], new: NewProduct) -> StorageSlot {
     let now = ctx.now();
-    let details = options.details.cloned().unwrap_or_default();
-    let product = Product::new(command.product.clone(), command.terms.clone(), now).with_details(details);
-    let slot = ctx.shard.products.add(&hash_key, Product { paused: options.paused == Some(true), ..product });
-    if command.terms.lane_count > 1 {
-        ctx.shard.products.set_lane(slot, Lane::new(0, command.terms.lane_count));
+    let lane_count = new.terms.lane_count;
+    let product = Product::new(new.id, new.terms, now).with_details(new.details);
+    let slot = ctx.shard.products.add(hash_key, Product { paused: new.is_paused, ..product });
+    if lane_count > 1 {
+        ctx.shard.products.set_lane(slot, Lane::new(0, lane_count));
     }
+
     ctx.shard.products.set_sale_timers(slot, now);
     ctx.emit_product_event(slot);
-    product_result(ctx, slot, true)
+    slot
 }
 
 fn update(
@@ -147,6 +159,14 @@ fn check_can_hide(shard: &Shard, command: &PutProduct, options: SaveOptions<'_>)
         return Err(Refusal::Conflict(ConflictingStatus::HiddenWithWaitlist));
     }
     shard.check_feature_allowed(command.product.group(), GroupFeature::HiddenProducts)
+}
+
+pub(super) fn validate_offer_duration(details: &ProductDetails, terms: &SaleTerms) -> Result<(), Refusal> {
+    let allowed = HOLD_DURATION_MIN..=terms.payment_mode.hold_duration_max();
+    if details.offer_duration.is_some_and(|duration| !allowed.contains(&duration)) {
+        return Err(Refusal::Invalid(InvalidField::Access(AccessField::OfferSeconds)));
+    }
+    Ok(())
 }
 
 /// If several fields are invalid, reports the one declared first in [`InvalidField`].

@@ -313,7 +313,7 @@ pub(super) fn check_group_allowance(
     product: StorageSlot,
     buyer: Option<StorageSlot>,
 ) -> Result<Option<u64>, Refusal> {
-    let Some(limit) = shard.products.at(product).terms.max_per_buyer_in_group else { return Ok(None) };
+    let Some(limit) = shard.group_limit(shard.products.at(product)) else { return Ok(None) };
     let group = shard.purchase_limit_key(product).group;
     let units = buyer.map_or(0, |buyer| shard.buyers.units_of_group(buyer, group));
     let allowance = u64::from(limit).saturating_sub(units);

@@ -1,6 +1,7 @@
 //! The settings of the groups that have any.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::state::state_hash::{DigestKind, DigestMixer, DigestSum};
@@ -20,6 +21,17 @@ impl Sales {
     #[inline]
     pub(crate) fn rates<'a>(&self, group: impl FnOnce() -> &'a str) -> Option<&Rates> {
         if self.0.is_empty() { None } else { self.get(group())?.settings.rates.as_ref() }
+    }
+
+    /// Like [`Sales::rates`], for the group's limit per buyer.
+    #[inline]
+    pub(crate) fn max_per_buyer<'a>(&self, group: impl FnOnce() -> &'a str) -> Option<u32> {
+        if self.0.is_empty() { None } else { self.get(group())?.settings.extension.max_per_buyer }
+    }
+
+    pub(crate) fn iter_after(&self, group: Option<&GroupId>) -> impl Iterator<Item = &Arc<SaleView>> {
+        let start = group.map_or(Bound::Unbounded, Bound::Excluded);
+        self.0.range::<GroupId, _>((start, Bound::Unbounded)).map(|(_, sale)| sale)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<SaleView>> {

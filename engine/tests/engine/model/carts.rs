@@ -39,6 +39,8 @@ pub(super) enum Step {
     Cancel(usize),
     Confirm(usize),
     Resize(usize, u32),
+    /// Keeps this many units of each line of a hold.
+    Keep(usize, [u32; 3]),
     Return(usize, usize),
     Refund(usize),
     /// Waits until a hold expires.
@@ -228,6 +230,7 @@ pub(super) fn any_step() -> impl Strategy<Value = Step> {
         6 => choice().prop_map(Step::Cancel),
         6 => choice().prop_map(Step::Confirm),
         4 => (choice(), 1..4_u32).prop_map(|(choice, quantity)| Step::Resize(choice, quantity)),
+        6 => (choice(), prop::array::uniform3(0..3_u32)).prop_map(|(choice, units)| Step::Keep(choice, units)),
         5 => (choice(), choice()).prop_map(|(order, line)| Step::Return(order, line)),
         2 => choice().prop_map(Step::Refund),
         3 => Just(Step::Wait),
@@ -295,6 +298,10 @@ fn run_step(subject: &mut Subject, model: &mut Model, number: u64, step: Step) {
         Step::Resize(choice, quantity) => {
             let Some(index) = model.choose(choice, true) else { return };
             resize(subject, model, index, quantity);
+        }
+        Step::Keep(choice, units) => {
+            let Some(index) = model.choose(choice, true) else { return };
+            keep(subject, &mut model.records[index], units);
         }
         Step::Return(choice, line) => {
             let Some(record) = model.choose(choice, false).map(|index| &mut model.records[index]) else {
@@ -438,6 +445,31 @@ fn resize(subject: &mut Subject, model: &mut Model, index: usize, quantity: u32)
     if is_accepted {
         model.records[index].lines[0].1 = quantity;
     }
+}
+
+fn keep(subject: &mut Subject, record: &mut Record, units: [u32; 3]) {
+    let kept: Lines = record.lines.iter().zip(units).map(|(line, units)| (line.0, units)).collect();
+    let is_accepted =
+        kept.iter().zip(&record.lines).all(|(new, old)| new.1 <= old.1) && kept.iter().any(|line| line.1 > 0);
+    let command = keep_lines(record.id, kept.iter().map(|&(product, units)| (product_id(product), units)));
+    assert_eq!(subject.send(command).is_ok(), is_accepted);
+
+    if is_accepted {
+        record.lines = kept.into_iter().filter(|line| line.1 > 0).collect();
+        let has_hidden_line = record.lines.iter().any(|line| line.0 == HIDDEN);
+        record.code = record.code.filter(|&code| has_hidden_line || code == 2);
+    }
+}
+
+/// Lists the lines backwards, because their order in the edit must not matter.
+pub(super) fn keep_lines(
+    reservation: ReservationId,
+    lines: impl Iterator<Item = (ProductId, u32)>,
+) -> Command {
+    let mut edit = EditReservation { reservation, ..EditReservation::default() };
+    edit.extension.lines = lines.collect();
+    edit.extension.lines.reverse();
+    Command::EditReservation(Box::new(edit))
 }
 
 /// Lets holds expire, and makes the offers that fit.

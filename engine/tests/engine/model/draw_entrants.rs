@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use engine::access::{AccessCommand, AccessListName, AccessMode, ExclusionExtension, JoinRequest};
+use engine::command::{ChangeGroup, GroupChange};
+use engine::sale::DrawClosing;
 use engine::{Command, DurationMillis, UnixMillis};
 use proptest::prelude::*;
 
@@ -35,6 +37,8 @@ enum Step {
     ExcludeDomain,
     /// Also sets whether a mailbox gets only one entry.
     Postpone(bool),
+    /// Postpones the draw by scheduling its group.
+    Move,
     Close,
 }
 
@@ -68,6 +72,7 @@ impl Model {
                 }
             }
             Step::Postpone(has_limit) => self.has_limit = has_limit,
+            Step::Move => {}
             Step::Close => self.is_closed = true,
         }
         true
@@ -101,6 +106,13 @@ fn set_draw(closes_at: UnixMillis, has_limit: bool) -> Command {
     set_access_mode("x", AccessMode::Draw(settings))
 }
 
+fn move_draw(closes_at: UnixMillis) -> Command {
+    let AccessMode::Draw(settings) = draw_mode(closes_at) else { unreachable!() };
+    let mut command = ChangeGroup::new(parse_valid("x"), GroupChange::default());
+    command.extension.draw = Some(Box::new(DrawClosing { closes_at, beacon_round: settings.beacon_round }));
+    Command::ChangeGroup(command)
+}
+
 fn open_draw(closes_at: UnixMillis) -> Subject {
     let mut subject = Subject::new();
     subject.send(put_product("x", sale_terms(1, 1))).expect("accepted");
@@ -123,6 +135,7 @@ fn mailboxes_and_exclusions_match_model() {
         12 => (0..BUYERS.len()).prop_map(Step::Withdraw),
         5 => (0..BUYERS.len()).prop_map(Step::Exclude),
         6 => any::<bool>().prop_map(Step::Postpone),
+        4 => Just(Step::Move),
         1 => Just(Step::ExcludeDomain),
         1 => Just(Step::Close),
     ];
@@ -155,6 +168,11 @@ fn mailboxes_and_exclusions_match_model() {
                     closes_at = closes_at.after(MINUTE);
                     set_draw(closes_at, has_limit)
                 }
+                Step::Move if model.is_closed => move_draw(closes_at.after(MINUTE)),
+                Step::Move => {
+                    closes_at = closes_at.after(MINUTE);
+                    move_draw(closes_at)
+                }
                 Step::Close => {
                     subject.now = closes_at;
                     continue;
@@ -169,9 +187,11 @@ fn mailboxes_and_exclusions_match_model() {
 }
 
 #[test]
-fn lagging_log_time_allows_no_late_exclusion() {
+fn lagging_log_time_allows_no_late_exclusion_or_move() {
     let closes_at = START_TIME.after(MINUTE);
     let shard = open_draw(closes_at).shard;
-    assert!(shard.check_draw_change(&exclude(0), START_TIME).is_ok());
-    assert!(shard.check_draw_change(&exclude(0), closes_at).is_err());
+    for command in [access_command(exclude(0)), move_draw(closes_at.after(MINUTE))] {
+        assert!(shard.check_draw_change(&command, START_TIME).is_ok());
+        assert!(shard.check_draw_change(&command, closes_at).is_err());
+    }
 }

@@ -71,6 +71,7 @@ impl ActionResolver {
                     closes_at: closes.map(|closes| closes.map(from_now)),
                 };
                 Command::ChangeGroup(ChangeGroup {
+                    extension: Default::default(),
                     group: parse_valid(fixtures::product_id(*product).group()),
                     change,
                 })

@@ -42,9 +42,13 @@ enum Step {
         restock: bool,
         is_exact: bool,
     },
-    /// Confirms an external payment for an expired hold.
+    /// Confirms an external payment for an expired hold. If there is none, the holds expire first.
     ConfirmLate(usize),
+    /// Pays for an offer from a waitlist, which a choice among all holds rarely picks.
+    ConfirmOffer,
     Erase(u64),
+    /// Erases the buyer of an order.
+    EraseCustomer(usize),
     /// Counts this many units of a product on hand, and may protect its payments.
     Recount(usize, u64, bool),
     /// Counts one unit fewer than are held of a hold's product, with protection, and then pays for the hold.
@@ -76,7 +80,9 @@ fn features_keep_their_invariants_together() {
         8 => (0..99_usize, 0..3_usize, any::<bool>(), any::<bool>())
             .prop_map(|(order, line, restock, is_exact)| Step::RefundLine { order, line, restock, is_exact }),
         6 => (0..99_usize).prop_map(Step::ConfirmLate),
+        8 => Just(Step::ConfirmOffer),
         4 => (0..6_u64).prop_map(Step::Erase),
+        4 => (0..99_usize).prop_map(Step::EraseCustomer),
         6 => (0..PRODUCTS.len(), 0..6_u64, any::<bool>())
             .prop_map(|(product, units, protects)| Step::Recount(product, units, protects)),
         6 => (0..99_usize).prop_map(Step::PayAfterLoss),
@@ -237,6 +243,11 @@ impl Run {
         self.note("paid beside a shortfall", !is_denied && !protected.is_empty());
     }
 
+    fn expired_holds(&self) -> Vec<ReservationView> {
+        let snapshot = self.subject.shard.snapshot();
+        snapshot.reservation_views().filter(|hold| hold.status == ReservationStatus::Expired).collect()
+    }
+
     fn restore(&mut self, is_needed: impl Fn(&OrderView) -> bool) {
         for restore in self.files.restore_commands(&self.subject.shard) {
             if is_needed(&restore.order.view()) {
@@ -289,6 +300,14 @@ impl Run {
                 quantity: Some(quantity),
                 ..Default::default()
             }),
+            Step::Cart(CartStep::Keep(choice, units)) => {
+                let hold = choose(self.holds(), choice)?;
+                let lines = hold.lines().into_iter().zip(units);
+                carts::keep_lines(
+                    hold.id,
+                    lines.map(|(line, units)| (line.product, line.quantity.min(units))),
+                )
+            }
             Step::Cart(CartStep::Return(choice, line)) => {
                 let order = choose(self.orders(), choice)?;
                 let product =
@@ -324,10 +343,15 @@ impl Run {
                     extension: RestockOptions { exact_units, ignores_write_offs: false },
                 })
             }
+            Step::ConfirmOffer => {
+                let offer = self.holds().iter().position(|hold| hold.buyer.starts_with('w'))?;
+                return self.prepare(number, Step::Cart(CartStep::Confirm(offer)));
+            }
             Step::ConfirmLate(choice) => {
-                let mut holds = Vec::from_iter(self.subject.shard.snapshot().reservation_views());
-                holds.retain(|hold| hold.status == ReservationStatus::Expired);
-                let hold = choose(holds, choice)?;
+                if self.payment_mode == PaymentMode::External && self.expired_holds().is_empty() {
+                    self.prepare(number, Step::Cart(CartStep::Wait));
+                }
+                let hold = choose(self.expired_holds(), choice)?;
                 let options =
                     ConfirmOptions { replacement: Some(reservation_id(number)), ..Default::default() };
                 Command::Confirm(Confirm {
@@ -340,6 +364,7 @@ impl Run {
                 })
             }
             Step::Erase(buyer) => Command::ForceEraseBuyer(parse_valid(&format!("b{buyer}"))),
+            Step::EraseCustomer(choice) => Command::ForceEraseBuyer(choose(self.orders(), choice)?.buyer),
             Step::CancelSale => Command::CancelSale(parse_valid("x")),
             Step::Cart(CartStep::Wait) => {
                 self.wait(400);

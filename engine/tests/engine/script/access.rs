@@ -18,6 +18,12 @@ use super::print::{format_optional, variant_to_words};
 use super::tokenizer::Tokenizer;
 use super::{clock, id_names};
 
+pub(super) const DRAW_DELAY: DurationMillis = DurationMillis::from_secs(300);
+
+pub(super) fn beacon_round(due_at: UnixMillis) -> BeaconRound {
+    BeaconRound { chain_hash: [4; 32], round: due_at.0 / 1_000, due_at }
+}
+
 /// Parses a queue, waitlist or draw command. Returns `None` if `verb` starts another kind of command.
 pub(crate) fn parse_command(verb: &str, words: &mut Tokenizer<'_>) -> Option<AccessCommand> {
     Some(match verb {
@@ -84,9 +90,9 @@ fn parse_set_access_mode(words: &mut Tokenizer<'_>) -> AccessCommand {
         Some("open") => AccessMode::Open,
         Some("queue") => AccessMode::Queue(queue_settings(patch, opens_at)),
         Some("draw") => {
-            let due_at = beacon_due_at.unwrap_or(closes_at.after(DurationMillis::from_secs(300)));
+            let due_at = beacon_due_at.unwrap_or(closes_at.after(DRAW_DELAY));
             let message = patch.message.flatten();
-            let beacon_round = BeaconRound { chain_hash: [4; 32], round: due_at.0 / 1_000, due_at };
+            let beacon_round = beacon_round(due_at);
             AccessMode::Draw(DrawSettings {
                 opens_at,
                 closes_at,

@@ -9,6 +9,7 @@ use engine::command::{
 use engine::lane::{LaneTransfer, LaneUsage, SharedProductState, SyncLane};
 use engine::operator::RecordedCommand;
 use engine::saga::{PaymentOptions, PaymentParams};
+use engine::sale::DrawClosing;
 use engine::{
     BuyerId, Command, Metadata, OmittedIfDefault, OrderId, PaymentMode, ProductDetails, ProductId, Proposal,
     Query, ReservationId, SaleTerms, ScopedIdempotencyKey, Shard, UnixMillis,
@@ -137,6 +138,10 @@ fn parse_command(verb: &str, words: &mut Tokenizer<'_>, shard: &Shard, now: Unix
         "confirm" => Command::Confirm(parse_confirm(words)),
         "refund" => Command::Refund(parse_refund(words)),
         "sale" => sale::parse_settings(words, shard),
+        "create-sale" => sale::parse_new_sale(words, |step| {
+            let mut words = Tokenizer::new(step);
+            parse_command(words.next_word().unwrap_or_default(), &mut words, shard, now)
+        }),
         "quota" => carts::parse_quota(words),
         "codes" => carts::parse_codes(words),
         "withdraw" => {
@@ -480,17 +485,23 @@ fn parse_change_status(words: &mut Tokenizer<'_>) -> Command {
 }
 
 fn parse_change_product_group(words: &mut Tokenizer<'_>) -> Command {
-    let (group, mut change) = (words.parse("a group"), GroupChange::default());
+    let mut command = ChangeGroup::new(words.parse("a group"), GroupChange::default());
+    let change = &mut command.change;
     while let Some(word) = words.next_word() {
         match word {
             "pause" | "resume" => change.paused = Some(word == "pause"),
             "opens" => change.opens_at = Some(words.parse_time()),
             "closes" => change.closes_at = Some(Some(words.parse_time())),
             "never-closes" => change.closes_at = Some(None),
+            "draw-closes" => {
+                let closes_at = words.parse_time();
+                let beacon_round = access::beacon_round(closes_at.after(access::DRAW_DELAY));
+                command.extension.draw = Some(Box::new(DrawClosing { closes_at, beacon_round }));
+            }
             _ => words.parse_option(word),
         }
     }
-    Command::ChangeGroup(ChangeGroup { group, change })
+    Command::ChangeGroup(command)
 }
 
 fn parse_change_stock(words: &mut Tokenizer<'_>) -> Command {

@@ -88,6 +88,7 @@ pub(crate) fn format_response(response: &ShardResponse) -> String {
         ShardResponse::Buyers(buyers) => format_list(buyers, ToString::to_string),
         ShardResponse::Storefront(view) => storefront::format_view(view),
         ShardResponse::ImagePart(bytes) => format!("{} bytes", bytes.len()),
+        ShardResponse::SaleTitles(page) => format_list(page, |(group, title)| format!("{group}: {title}")),
         ShardResponse::ShopId(id) => id.to_string(),
         ShardResponse::OrderNote(note) => note.as_deref().unwrap_or("no note").to_owned(),
         ShardResponse::StaffTokens(page) => format_list(page, |(token, revoked_at)| {
@@ -491,6 +492,7 @@ fn format_conflict(conflict_state: &ConflictingStatus) -> String {
         | ConflictingStatus::MixedCart
         | ConflictingStatus::LinesFixed
         | ConflictingStatus::SaleCancelled
+        | ConflictingStatus::GroupExists
         | ConflictingStatus::OrderNotCancellable
         | ConflictingStatus::BuyerErased
         | ConflictingStatus::TooManyRevocations
@@ -547,6 +549,7 @@ fn format_invalid_field(field: &InvalidField) -> String {
             format!("the latest deadline is {}", clock::format_time(*latest))
         }
         InvalidField::ListedProduct(index) => format!("the product at {index}"),
+        InvalidField::KeptLine { index, held } => format!("the kept line at {index}, with {held} held"),
         InvalidField::UnknownCode(index) => format!("the code at {index}"),
         InvalidField::Access(field) => variant_to_words(field),
         InvalidField::ReturnQuantity { returnable } => format!("the buyer has {returnable} to return"),

@@ -14,6 +14,10 @@ pub(crate) fn parse_reservation_edit(words: &mut Tokenizer<'_>) -> EditReservati
             "by" | "for" => (edit.buyer, edit.is_from_buyer) = (Some(words.parse("a buyer")), word == "by"),
             "contact" => edit.is_contact_details = true,
             "quantity" => edit.quantity = Some(words.parse("units")),
+            "keep" => {
+                let units = words.parse("units");
+                edit.extension.lines.push((words.parse("a product"), units));
+            }
             "metadata" => edit.metadata = Some(MetadataPatch::Merge(parse::parse_metadata(words))),
             "clear-metadata" => edit.metadata = Some(MetadataPatch::Clear),
             "expires" => edit.expires_at = Some(words.parse_time()),

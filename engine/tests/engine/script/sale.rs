@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use engine::sale::{Pickup, Rates, SaleView, SetSale, Tax, percent};
+use engine::access::AccessCommand;
+use engine::command::PutProduct;
+use engine::sale::{CreateSale, NewProduct, Pickup, Rates, SaleView, SetSale, Tax, percent};
 use engine::sign_in::{SignInCommand, SignInOutcome, SignInRequest};
 use engine::{Command, Country, Shard, UnixMillis};
 
@@ -24,6 +26,8 @@ pub(crate) fn parse_settings(words: &mut Tokenizer<'_>, shard: &Shard) -> Comman
             "per-article" => settings.limits_per_article.0 = true,
             "buyers-cancel" => settings.buyers_cancel_free_orders = true,
             "per-card" => settings.max_orders_per_card = Some(words.parse("a number")),
+            "per-buyer" => settings.extension.max_per_buyer = Some(words.parse("units")),
+            "no-limit" => settings.extension.max_per_buyer = None,
             "no-rates" => settings.rates = None,
             "if-revision" => if_revision = words.parse("a number"),
             "ship" | "free-from" | "pickup" | "tax" | "taxed-in" | "included" | "added" | "step"
@@ -34,6 +38,35 @@ pub(crate) fn parse_settings(words: &mut Tokenizer<'_>, shard: &Shard) -> Comman
         }
     }
     Command::SetSale(Box::new(SetSale { group, settings, if_revision }))
+}
+
+/// Parses a `create-sale` step, whose parts are quoted `put`, `sale` and `mode` steps.
+pub(crate) fn parse_new_sale(words: &mut Tokenizer<'_>, parse_step: impl Fn(&str) -> Command) -> Command {
+    let group = words.parse("a group");
+    let mut sale =
+        CreateSale { group, products: Vec::new(), settings: Default::default(), mode: Default::default() };
+    let product = |put: PutProduct, details, is_paused| NewProduct {
+        id: put.product,
+        terms: put.terms,
+        details,
+        is_paused,
+    };
+    while let Some(word) = words.next_word() {
+        match word.contains(' ').then(|| parse_step(word)) {
+            None => words.parse_option(word),
+            Some(Command::PutProduct(put)) => sale.products.push(product(*put, Default::default(), false)),
+            Some(Command::SaveProduct(save)) => {
+                sale.products.push(product(save.put, save.details, save.paused == Some(true)))
+            }
+            Some(Command::SetSale(set)) => sale.settings = set.settings,
+            Some(Command::Access(command)) => match *command {
+                AccessCommand::SetMode { mode, .. } => sale.mode = mode,
+                _ => words.panic_expected("a mode step"),
+            },
+            Some(_) => words.panic_expected("a put, sale or mode step"),
+        }
+    }
+    Command::CreateSale(Box::new(sale))
 }
 
 fn no_rates() -> Rates {
@@ -102,6 +135,7 @@ pub(crate) fn format_settings(SaleView { group, revision, settings }: &SaleView)
         + if settings.is_listed { ", listed" } else { "" }
         + if settings.allows_carts { ", with carts" } else { "" }
         + if settings.buyers_cancel_free_orders { ", buyers cancel free orders" } else { "" }
+        + &format_optional(", units per buyer ", settings.extension.max_per_buyer)
         + &format_optional(", orders per card ", settings.max_orders_per_card)
         + &settings.rates.as_ref().map_or(String::new(), format_rates)
 }

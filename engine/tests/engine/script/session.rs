@@ -202,6 +202,7 @@ impl ScriptSession {
             "code" => {
                 vec![self.format_query_result(&Query::Code(words.parse("a group"), carts::parse_hash(words)))]
             }
+            "sale-titles" => vec![self.format_query_result(&Query::SaleTitles(None))],
             "listed-sales" => vec![self.format_query_result(&Query::ListedSales)],
             "withdrawals" => vec![self.format_query_result(&Query::Withdrawals {
                 limit: words.parse("a page size"),

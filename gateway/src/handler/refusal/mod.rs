@@ -299,6 +299,12 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
             let detail = format!("`codes[{index}]` is in another set of this group; leave it out");
             return Problem::new(ErrorCode::Conflict, detail);
         }
+        ConflictingStatus::GroupExists => {
+            let detail =
+                "this group already has products; choose another `group`, or change the existing sale";
+            let reason = ProblemExtension::Reason(Box::new(("group_exists".to_owned(), Vec::new())));
+            return Problem::new(ErrorCode::Conflict, detail).with_extension(reason);
+        }
         ConflictingStatus::SaleCancelled => {
             let detail =
                 "the sale of this group was cancelled; use a product ID with another group before the dot";
@@ -528,6 +534,19 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
             "lines",
             "1 to 20 different products of the group, with at most 1000000 units in total",
         ),
+        InvalidField::KeptLine { index, held } => Problem::invalid_field(
+            &format!("lines[{index}]"),
+            &format!(
+                "a product that is listed once, with a `quantity` of at most {held}, which the reservation holds; for \
+                 more units, create another reservation"
+            ),
+        ),
+        InvalidField::NoPaidLine => Problem::invalid_request(
+            "`lines` would leave no line that is paid for; list every line to keep, or cancel the reservation",
+        ),
+        InvalidField::SaleProducts => {
+            Problem::invalid_field("products", &format!("a list of 1 to {}", limits::NEW_SALE_PRODUCTS_MAX))
+        }
         InvalidField::ReturnLine => Problem::invalid_field(
             "product_id",
             "the product of one of the order's `lines`; only an order with one line does not need it",

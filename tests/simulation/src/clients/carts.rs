@@ -4,13 +4,14 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use engine::access_code::{CodeAction, CodeCommand, CodeTerms};
-use engine::cart::ReserveExtras;
+use engine::cart::{Line, ReserveExtras};
 use engine::command::{Reserve, SaveProduct};
 use engine::quota::{QuotaTerms, SetQuota};
 use engine::sale::{SaleSettings, SetSale};
+use engine::view::ReservationView;
 use engine::{
-    Command, CommandResult, GroupId, OmittedIfDefault, OrderId, ProductDetails, Refusal, ReservationId,
-    ScopedIdempotencyKey,
+    Command, CommandResult, EditExtension, EditReservation, GroupId, OmittedIfDefault, OrderId,
+    ProductDetails, Refusal, ReservationId, ScopedIdempotencyKey,
 };
 use node::replica::shard::request::ShardOp;
 
@@ -176,6 +177,27 @@ async fn buy_cart(buyer: &Buyer, sale: &CartSale, purchase_number: u64) {
         ShardOp::Command(Command::Reserve(reserve), Some(key.clone()))
     };
     if let Some(view) = client.send_with_retry(first.shard, make_op).await.and_then(into_reservation) {
-        buyer.pay_cancel_or_abandon(first, &view).await;
+        let edited = if rng.percent_chance(30) { lower_lines(client, &view).await } else { None };
+        buyer.pay_cancel_or_abandon(first, edited.as_ref().unwrap_or(&view)).await;
     }
+}
+
+/// Returns the cart if the edit is known to have succeeded. It is refused if it keeps no unit.
+async fn lower_lines(client: &SimClient, cart: &ReservationView) -> Option<Box<ReservationView>> {
+    let lower = |line: Line| (line.product, line.quantity.min(*client.rng.choose(&[0, 1, 2])));
+    let edit = EditReservation {
+        reservation: cart.id,
+        buyer: Some(cart.buyer.clone()),
+        extension: EditExtension { lines: cart.lines().into_iter().map(lower).collect() },
+        is_from_buyer: true,
+        ..EditReservation::default()
+    };
+    let key = ScopedIdempotencyKey {
+        principal: cart.buyer.to_string(),
+        route: format!("PATCH /v1/reservations/{}", cart.id),
+        key: "lines".to_owned(),
+    };
+    into_reservation(
+        client.submit(cart.id.shard(), Command::EditReservation(Box::new(edit)), Some(key)).await?,
+    )
 }

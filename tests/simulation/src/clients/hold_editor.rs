@@ -51,6 +51,7 @@ fn random_edit(rng: &SimRng, hold: &ReservationView) -> EditReservation {
         charges: sets_merchant_field().then(|| rng.percent_chance(80).then(|| random_charges(rng))),
         provider_limits: Some(PAYMENT_AMOUNT_LIMITS),
         included_tax: Default::default(),
+        extension: Default::default(),
     }
 }
 

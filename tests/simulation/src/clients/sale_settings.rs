@@ -1,15 +1,18 @@
-//! Simulates an operator who changes sale settings, and buyers who sign in by email.
+//! Simulates operators who create sales and change their settings, and buyers who sign in by email.
 
 use std::collections::BTreeMap;
 
-use engine::sale::{Rates, SaleSettings, SetSale};
+use engine::access::AccessMode;
+use engine::sale::{CreateSale, NewProduct, Rates, SaleSettings, SaleSettingsExtension, SetSale};
 use engine::sign_in::{SIGN_IN_SHARD, SignInCommand, SignInOutcome, SignInRequest};
 use engine::{
-    Command, CommandResult, Country, GroupId, Query, ShardResponse, SignInId, SignInSecret, UnixMillis,
+    Command, CommandResult, Country, GroupId, PaymentMode, Query, Refusal, ScopedIdempotencyKey,
+    ShardResponse, SignInId, SignInSecret, UnixMillis,
 };
 use node::replica::shard::request::ShardOp;
 
-use super::catalog::unit_price;
+use super::buyer::Buyer;
+use super::catalog::{SimProduct, random_product, unit_price};
 use super::client::SimClient;
 
 /// Sets limits per card, and a tax that is included in the price and so changes no total.
@@ -41,6 +44,60 @@ pub(super) async fn run_operator(client: SimClient) {
         let command = SetSale { group, settings, if_revision: current.revision };
         client.submit(product.shard, Command::SetSale(Box::new(command)), None).await;
     }
+}
+
+/// Creates a free sale with a limit, adds a size, and orders one of each size as one buyer. Panics if a retry finds its
+/// own sale in the way, or if the buyer exceeds the limit.
+pub(super) async fn create_sale(client: SimClient) {
+    const GROUP: &str = "whole";
+    const LIMIT: u32 = 2;
+    let sizes = ["a", "b", "c"].map(|size| {
+        let mut product =
+            random_product(&format!("{GROUP}.{size}"), &client.rng, client.env.shard_count, false);
+        product.put_command.terms.payment_mode = PaymentMode::None;
+        product
+    });
+    let shard = sizes[0].shard;
+
+    let new_product = |size: &SimProduct| NewProduct {
+        id: size.id.clone(),
+        terms: size.put_command.terms.clone(),
+        details: Default::default(),
+        is_paused: false,
+    };
+    let sale = CreateSale {
+        group: GROUP.parse().expect("valid group id"),
+        products: sizes[..2].iter().map(new_product).collect(),
+        settings: SaleSettings {
+            extension: SaleSettingsExtension { max_per_buyer: Some(LIMIT) },
+            ..Default::default()
+        },
+        mode: AccessMode::Open,
+    };
+    let key = ScopedIdempotencyKey {
+        principal: "admin".to_owned(),
+        route: format!("POST /v1/groups/{GROUP}"),
+        key: "create".to_owned(),
+    };
+    loop {
+        client.sleep_random_ms(500, 6_000).await;
+        if !client.may_start_work() {
+            return;
+        }
+        match client.submit(shard, Command::CreateSale(Box::new(sale.clone())), Some(key.clone())).await {
+            Some(CommandResult::Done { .. }) => break,
+            None | Some(CommandResult::Refused(Refusal::NotReady | Refusal::TooLate)) => {}
+            Some(refused) => panic!("the creation of a sale got {refused:?}"),
+        }
+    }
+
+    client.submit(shard, Command::PutProduct(Box::new(sizes[2].put_command.clone())), None).await;
+    let buyer = Buyer { id: format!("{GROUP}-buyer").parse().expect("valid buyer id"), client };
+    let mut unit_count = 0;
+    for size in sizes.iter().rev() {
+        unit_count += u32::from(buyer.reserve_exactly(size, 1).await.is_some());
+    }
+    assert!(unit_count <= LIMIT, "a buyer has {unit_count} units of a sale with a limit of {LIMIT}");
 }
 
 /// Signs in again and again. Panics if a wrong code works, or if a code works for two requests.

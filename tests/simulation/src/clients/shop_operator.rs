@@ -75,6 +75,7 @@ async fn edit_catalog(client: &SimClient, round: u64) {
     let pause_group = |paused| {
         let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
         Command::ChangeGroup(ChangeGroup {
+            extension: Default::default(),
             group: sim_product.id.group().parse().expect("valid group"),
             change,
         })

@@ -14,7 +14,7 @@ use super::value_history::ValueHistory;
 pub(crate) struct BuyerLimitCheck {
     units_by_buyer: BTreeMap<(ProductId, BuyerId), ValueHistory<u64>>,
     /// The units that each reservation has added to `units_by_buyer`.
-    units_by_reservation: BTreeMap<(ReservationId, ProductId), u32>,
+    units_by_reservation: BTreeMap<ReservationId, BTreeMap<ProductId, u32>>,
     restock_tracker: RestockTracker,
     /// Entries of `units_by_buyer` that changed since the last check.
     changed_keys: BTreeSet<(ProductId, BuyerId)>,
@@ -25,11 +25,19 @@ impl BuyerLimitCheck {
     pub(super) fn on_event(&mut self, log_index: u64, event: &Event) {
         if let EventPayload::Reservation(view) = &event.payload {
             let has_ended = matches!(view.status, ReservationStatus::Expired | ReservationStatus::Cancelled);
-            for line in view.lines() {
-                let units = if has_ended { 0 } else { line.quantity };
-                let before =
-                    self.units_by_reservation.insert((view.id, line.product.clone()), units).unwrap_or(0);
-                self.add_units(log_index, &line.product, &view.buyer, i64::from(units) - i64::from(before));
+            let lines = view
+                .lines()
+                .into_iter()
+                .map(|line| (line.product, if has_ended { 0 } else { line.quantity }));
+            let new = BTreeMap::from_iter(lines);
+            let old = self.units_by_reservation.insert(view.id, new.clone()).unwrap_or_default();
+
+            // An edit can remove a line.
+            for product in BTreeSet::from_iter(old.keys().chain(new.keys())) {
+                let units_in = |lines: &BTreeMap<ProductId, u32>| {
+                    lines.get(product).map_or(0, |&units| i64::from(units))
+                };
+                self.add_units(log_index, product, &view.buyer, units_in(&new) - units_in(&old));
             }
         }
         if let Some((order, lines)) = self.restock_tracker.restocked_by_event(event) {

@@ -40,17 +40,19 @@ impl CartCheck {
             }
         }
         for event in &effects.events {
-            let unpaid = match &event.payload {
+            let released = match &event.payload {
                 EventPayload::Reservation(view) => {
-                    matches!(view.status, ReservationStatus::Expired | ReservationStatus::Cancelled)
-                        .then_some(view.id)
+                    let has_ended =
+                        matches!(view.status, ReservationStatus::Expired | ReservationStatus::Cancelled);
+                    let has_hidden_line = view.lines().iter().any(|line| &*line.product == HIDDEN_PRODUCT);
+                    (has_ended || !has_hidden_line).then_some(view.id)
                 }
                 EventPayload::Order(order) => {
                     (order.status == OrderStatus::Cancelled).then_some(order.reservation)
                 }
                 _ => None,
             };
-            self.code_uses.retain(|id, _| Some(*id) != unpaid);
+            self.code_uses.retain(|id, _| Some(*id) != released);
         }
         let mut violations = Vec::new();
         for (name, QuotaTerms { capacity, products }) in &self.quotas {

@@ -14,7 +14,7 @@ use crate::clients::HIDDEN_PRODUCT;
 
 /// Counters that must be incremented at least once per 50 runs. They cover replica placement, cluster changes,
 /// restores and stock lanes. A lane is one shard's share of a product's stock.
-const COMMON_COUNTERS: [&str; 55] = [
+const COMMON_COUNTERS: [&str; 58] = [
     "waited attempts: fenced after freed stock",
     "waited attempts: fenced after a freed limit",
     "waited attempts: fenced after a command",
@@ -40,6 +40,9 @@ const COMMON_COUNTERS: [&str; 55] = [
     "paused shards resumed",
     "holds expired by a resume",
     "sale settings changed",
+    "sales created",
+    "draws moved",
+    "cart lines edited",
     "sign-in commands",
     "carts reserved",
     "hidden products reserved",
@@ -129,6 +132,9 @@ fn counter_for_command(command: &Command, state_machine_version: u16) -> Option<
         Command::UpgradeStateMachine(upgrade) if state_machine_version == 4 && upgrade.version > 4 => {
             "upgrades from rules 4"
         }
+        Command::CreateSale(_) => "sales created",
+        Command::ChangeGroup(change) if change.extension.draw.is_some() => "draws moved",
+        Command::EditReservation(edit) if !edit.extension.lines.is_empty() => "cart lines edited",
         Command::EditReservation(_) => "holds edited",
         Command::AbandonPayment(_) => "payments abandoned",
         Command::ReturnUnits(_) => "returns",

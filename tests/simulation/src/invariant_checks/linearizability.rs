@@ -274,7 +274,7 @@ fn creation_index(reference: &ReferenceShard, op: &ShardOp) -> Option<Option<u64
         ShardOp::Query(Query::CasRegister | Query::Access(_) | Query::Entry(..)) => None,
         ShardOp::Query(Query::Entries { .. } | Query::KnownBuyers(_)) => None,
         ShardOp::Query(Query::Gates | Query::Gate(_) | Query::GatePlace(..)) => None,
-        ShardOp::Query(Query::Sale(_) | Query::ListedSales) => None,
+        ShardOp::Query(Query::Sale(_) | Query::ListedSales | Query::SaleTitles(_)) => None,
         ShardOp::Query(Query::Quotas(_) | Query::CodeSets(_) | Query::Code(..)) => None,
         ShardOp::Query(Query::Withdrawals { .. } | Query::SignInRevocation) => None,
         ShardOp::Query(Query::Cancellation(_) | Query::OrdersNeedingAttention { .. }) => None,

@@ -2,6 +2,8 @@
 //! simulation's other checks trust the edited quantity and expiry time, so only this one would notice a wrong
 //! value.
 
+use std::collections::BTreeMap;
+
 use engine::view::{ReservationStatus, ReservationView};
 use engine::{ApplyOutcome, Command, CommandSuccess, EditReservation};
 
@@ -24,7 +26,11 @@ fn view_reflects_edit(edit: &EditReservation, view: &ReservationView) -> bool {
     let extra_charges_total = view.charges.iter().flatten().map(|charge| charge.amount).sum();
     let units: u32 = view.lines().iter().map(|line| line.quantity).sum();
     let expected_total = (unit_price().amount * u64::from(units)).checked_add_signed(extra_charges_total);
+    let kept = BTreeMap::from_iter(edit.extension.lines.iter().filter(|line| line.1 > 0).cloned());
+    let lines = BTreeMap::from_iter(view.lines().into_iter().map(|line| (line.product, line.quantity)));
+
     view.status == ReservationStatus::Held
+        && (edit.extension.lines.is_empty() || kept == lines)
         && expected_total == Some(view.price.amount)
         && edit.quantity.is_none_or(|quantity| quantity == view.quantity)
         && edit.expires_at.is_none_or(|expires_at| expires_at == view.expires_at)

@@ -256,8 +256,8 @@ impl<R> LeaderState<R> {
             {
                 return self.refuse(ctx, Some(key), smallvec![waiter], &refusal);
             }
-            if let Command::Access(command) = proposal.command.unrecorded()
-                && let Err(refusal) = engine.check_draw_change(command, UnixMillis(ctx.clock_reading.wall_ms))
+            if let Err(refusal) =
+                engine.check_draw_change(&proposal.command, UnixMillis(ctx.clock_reading.wall_ms))
             {
                 return self.refuse(ctx, proposal.key_fingerprint.as_ref(), smallvec![waiter], &refusal);
             }

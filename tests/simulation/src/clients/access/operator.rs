@@ -7,7 +7,8 @@ use std::rc::Rc;
 use engine::access::{
     AccessCommand, AccessMode, AccessModeKind, DrawPhase, DrawSettings, DrawView, QueuePatch, QueueSettings,
 };
-use engine::command::SaveProduct;
+use engine::command::{ChangeGroup, GroupChange, SaveProduct};
+use engine::sale::DrawClosing;
 use engine::{Command, DurationMillis, ProductDetails, Query, ShardResponse, UnixMillis};
 
 use super::{AccessSale, BUYERS_PER_SALE, SaleKind, buyer_id, into_response};
@@ -119,7 +120,9 @@ impl AccessOperator {
             (AccessModeKind::Draw, 16..30) if draw.is_some_and(|draw| self.is_beacon_round_due(draw)) => {
                 self.start_sale(true).await;
             }
-            (AccessModeKind::Draw, 30..60)
+            // This can race with the close of entries, and with a new draw.
+            (AccessModeKind::Draw, 30..42) => self.move_draw().await,
+            (AccessModeKind::Draw, 42..60)
                 if draw.is_some_and(|draw| draw.progress.phase == DrawPhase::Open) =>
             {
                 _ = self.start_sale(false).await;
@@ -143,6 +146,15 @@ impl AccessOperator {
             }
             _ => {}
         }
+    }
+
+    async fn move_draw(&self) {
+        let closes_at = self.random_future_time(1_000, 4_000);
+        let beacon_round =
+            self.sale.randomness_beacon.round_at_or_after(closes_at.after(DurationMillis(200)));
+        let mut command = ChangeGroup::new(self.sale.group.clone(), GroupChange::default());
+        command.extension.draw = Some(Box::new(DrawClosing { closes_at, beacon_round }));
+        self.client.submit(self.sale.shard, Command::ChangeGroup(command), None).await;
     }
 
     async fn change_queue_randomly(&self) {

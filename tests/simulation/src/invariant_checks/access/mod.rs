@@ -16,7 +16,8 @@ mod queue;
 mod tests;
 
 use ::draw::LocalRandomnessBeacon;
-use engine::access::{AccessListName, EntryStatus};
+use engine::access::{AccessCommand, AccessListName, AccessMode, DrawSettings, EntryStatus};
+use engine::sale::DrawClosing;
 use engine::{
     ApplyOutcome, Batch, BuyerId, Command, Event, GroupId, INITIAL_STATE_MACHINE_VERSION, ProductId,
     Proposal, Shard, ShardId,
@@ -48,9 +49,14 @@ impl AccessCheck {
     pub(super) fn on_batch(&mut self, index: u64, batch: &Batch) -> Result<Vec<&'static str>, String> {
         // The first iteration has no proposal. It only advances the shard's clock.
         for proposal in [None].into_iter().chain(batch.proposals.iter().map(Some)) {
+            let draw_move =
+                proposal.and_then(|proposal| as_change_of_mode(&self.shard_copy, &proposal.command));
             let (outcome, events) = apply_one_proposal(&mut self.shard_copy, batch, proposal);
             let command = match (proposal.map(|proposal| &proposal.command), &outcome) {
                 (Some(Command::Access(command)), Some(ApplyOutcome::Done(done))) => Some((&**command, done)),
+                (_, Some(ApplyOutcome::Done(done))) if draw_move.is_some() => {
+                    draw_move.as_ref().zip(Some(done))
+                }
                 // Newer rules change a queue's view without an event.
                 (Some(Command::UpgradeStateMachine(_)), _) => None,
                 (Some(_), _) if events.is_empty() => continue,
@@ -74,6 +80,15 @@ impl AccessCheck {
     pub(super) fn is_idle(&self) -> bool {
         self.model.product_groups.values().all(|group| group.is_idle(&self.shard_copy))
     }
+}
+
+/// If `command` moves a draw's closing, returns the change of mode that must have the same effect on its entries.
+fn as_change_of_mode(state: &Shard, command: &Command) -> Option<AccessCommand> {
+    let Command::ChangeGroup(change) = command else { return None };
+    let &DrawClosing { closes_at, beacon_round } = change.extension.draw.as_deref()?;
+    let old = state.group_access(&change.group).ok()?.draw?.settings;
+    let mode = AccessMode::Draw(DrawSettings { closes_at, beacon_round, ..old });
+    Some(AccessCommand::SetMode { group: change.group.clone(), mode, force: false })
 }
 
 /// Applies one proposal of `batch`. If `proposal` is `None`, only advances the shard's clock to the batch's

@@ -181,6 +181,7 @@ fn group_of_list(list: &AccessListName) -> GroupId {
 fn group_of_command(command: &AccessCommand, success: &CommandSuccess, state: &Shard) -> Option<GroupId> {
     match (command, success) {
         (_, CommandSuccess::Access(view)) => Some(view.group.clone()),
+        (AccessCommand::SetMode { group, .. }, _) => Some(group.clone()),
         (AccessCommand::Join(_, request), _) => Some(group_of_list(&list_name_of(request))),
         (AccessCommand::Leave(_, list), _) => Some(group_of_list(list)),
         (AccessCommand::ClearWaitlist(product), _) => Some(product_group_of(product)),
