@@ -18,7 +18,8 @@
 //! that the operator ends some steps later.
 //!
 //! Sale settings, withdrawals and sign-ins have small models of their own, in `sale`. Carts, quotas and access codes
-//! share one in `carts`, and cancellations, corrections and the activity log one in `after_sale`. `together` mixes these
+//! share one in `carts`, and cancellations, corrections and the activity log one in `after_sale`. `whole_sales` covers the
+//! creation of a sale and its limit. `together` mixes these
 //! features, and checks invariants instead of a model.
 //!
 //! Runs are deterministic. `MODEL_SEED=7` runs one seed, `MODEL_CASES=10000` sets the number of seeds, and
@@ -55,6 +56,7 @@ mod steps;
 mod storefront;
 mod together;
 mod trace;
+mod whole_sales;
 
 use std::cell::RefCell;
 use std::io::Write;
