@@ -1,10 +1,10 @@
-//! The route that changes an unpaid reservation's quantity, metadata, deadline or extra charges, such as
+//! The route that changes an unpaid reservation's quantity, lines, metadata, deadline or extra charges, such as
 //! shipping.
 
 use api_model::request::{Body, ChargeBody, ReservationPatch, Valid};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::{Command, EditReservation, Query, ReservationId};
+use engine::{Command, EditExtension, EditReservation, Query, ReservationId};
 use engine::{ExtraChargeLine, OmittedIfDefault};
 
 use super::json::{ReservationJson, reservation_response};
@@ -28,8 +28,8 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
         .parameters([steps::challenge_solution_header()])
         .description(
             "Changes a `held` reservation atomically. The unit price stays, and an increase of `quantity` \
-             must pass the checks of a new reservation. A buyer can change only `quantity` and `metadata`, \
-             if the product's `buyer_can_edit` is true and `charges` is not set.",
+             must pass the checks of a new reservation. A buyer can change only `quantity`, `lines` and \
+             `metadata`, if each product's `buyer_can_edit` is true and `charges` is not set.",
         )
         .request_body::<ReservationPatch>()
         .json_response::<ReservationJson<'_>>(200, "Returns the reservation with its new `amount`.")
@@ -61,7 +61,7 @@ async fn update_reservation(
     let headers = &request.headers;
     let deadline = request.deadline;
     let result = async {
-        // This read cannot go stale: only the reservation's product and currency are used, and they never
+        // This read cannot go stale: only the reservation's group and currency matter, and they never
         // change.
         let query = Query::Reservation(reservation, requester.buyer.clone());
         let hold = responses::expect_reservation(context.query(shard, query, deadline).await?)?;
@@ -115,8 +115,13 @@ async fn update_reservation(
 fn to_edit(body: Valid<ReservationPatch>) -> Result<EditReservation, Problem> {
     let has_charges = matches!(body.charges, Some(Some(_)));
     ReservationPatch::check_field("included_tax_amount", body.included_tax_amount.is_none() || has_charges)?;
+    if body.quantity.is_some() && body.lines.is_some() {
+        return Err(Problem::invalid_request("provide either `quantity` or `lines`"));
+    }
 
+    let lines = body.lines.into_iter().flatten().map(|line| (line.product_id, line.quantity));
     let edit = EditReservation {
+        extension: EditExtension { lines: lines.collect() },
         quantity: body.quantity,
         metadata: body.metadata,
         expires_at: body.expires_at,
@@ -126,7 +131,7 @@ fn to_edit(body: Valid<ReservationPatch>) -> Result<EditReservation, Problem> {
     };
     if edit == EditReservation::default() {
         return Err(Problem::invalid_request(
-            "provide at least one of `quantity`, `metadata`, `expires_at` and `charges`",
+            "provide at least one of `quantity`, `lines`, `metadata`, `expires_at` and `charges`",
         ));
     }
     Ok(edit)

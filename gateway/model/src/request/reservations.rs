@@ -76,9 +76,12 @@ bodies! {
         challenge_solution: Option<String> => "a solved challenge",
     }
 
-    /// The fields of a reservation to change. `metadata` is merged by key, and `charges` replaces the whole list.
+    /// The fields of a reservation to change. `metadata` is merged by key, and `lines` and `charges` replace the whole list.
     pub struct ReservationPatch as "ReservationPatch" {
         quantity: Option<Quantity>,
+        /// The lines to keep, each with at most its present quantity. A line that is left out is removed.
+        lines: Option<List<Nested<KeptLineBody>, 1, CART_LINES_MAX>>
+            => "{} objects with `product_id` and `quantity`: the lines to keep",
         metadata: Omittable<MetadataChanges>,
         // `null` is rejected, because a client might send it to mean "never expires".
         expires_at: Omittable<DateTime>,
@@ -86,6 +89,12 @@ bodies! {
         charges: Omittable<Charges> => "{} objects with `type` and `amount`, or null to unset them",
         /// With `charges`: the tax within the total. The default follows from the group's `tax_rates`.
         included_tax_amount: Option<NonNegative> => INCLUDED_TAX,
+    }
+
+    /// A line of a reservation, and its units to keep.
+    pub struct KeptLineBody as "KeptLine" {
+        product_id: ProductId,
+        quantity: Integer<u32, 0, { QUANTITY_MAX as u64 }> => "{}, where 0 removes the line",
     }
 
     /// An amount to add to the price of the units.

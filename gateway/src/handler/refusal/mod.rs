@@ -292,7 +292,7 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
             return Problem::new(ErrorCode::Conflict, detail);
         }
         ConflictingStatus::LinesFixed => {
-            let detail = "the lines of a cart cannot be changed; cancel the reservation and create a new one";
+            let detail = "a cart has no single `quantity`; send `lines` to lower or remove its lines, or cancel it and create a larger one";
             return conflict_with_status(ReservationStatus::Held, detail);
         }
         ConflictingStatus::CodeInOtherSet(index) => {
