@@ -24,6 +24,8 @@ pub struct Config {
     pub email_sign_in: Option<EmailSignInConfig>,
     /// The time between two mails of one node at the configured rate. `None` without mail.
     pub mail_interval: Option<Duration>,
+    /// Whether the payment provider's keys are for its test mode.
+    pub has_test_keys: bool,
     /// The languages that a sale can have.
     pub languages: Vec<Language>,
     /// API tokens and their roles.
@@ -63,6 +65,7 @@ impl Default for Config {
             buyer_auth: BuyerAuth::Service,
             email_sign_in: None,
             mail_interval: None,
+            has_test_keys: false,
             languages: Vec::new(),
             api_tokens: ApiTokens::default(),
             request_timeout: Duration::from_secs(5),

@@ -86,6 +86,7 @@ impl Gateway {
                 .and_then(|email| Some(SignInLimit::new(email.per_ip?, &metrics))),
             authenticator: Authenticator::new(config.buyer_auth, api_tokens, config.email_sign_in),
             mail_interval: config.mail_interval,
+            has_test_keys: config.has_test_keys,
             languages: config.languages,
             api_version: config.api_version,
             metrics,

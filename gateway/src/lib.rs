@@ -16,6 +16,7 @@ mod gateway;
 mod groups;
 mod handler;
 mod http;
+mod new_sale;
 mod orders;
 mod products;
 mod reservations;

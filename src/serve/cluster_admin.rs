@@ -82,7 +82,8 @@ impl ClusterAdmin for NodeClusterAdmin {
         }
         let status = ClusterStatus {
             sales: sales.statuses(&status.shards),
-            sale_count: sales.group_count(),
+            sale_count: sales.group_count,
+            sales_per_shard: sales.sales_per_shard.clone(),
             scheduled_backups: self.has_scheduled_backups,
             payment_provider: Some(self.has_payment_provider),
             test_mode: self.is_test_mode,

@@ -194,6 +194,7 @@ pub(super) async fn collect(node: &Node, configured_http_addresses: &BTreeMap<u6
             .and_then(|progress| Some(change_status(progress.change.clone()?, progress))),
         sales: Vec::new(),
         sale_count: 0,
+        sales_per_shard: Vec::new(),
         leader_changes: history.leader_changes.iter().map(leader_change).collect(),
         rules,
         backups: backup_status(&upkeep),

@@ -41,6 +41,7 @@ pub(super) fn build(
         buyer_auth,
         email_sign_in: config.auth.email.clone(),
         mail_interval: config.mail_interval(),
+        has_test_keys: config.payment.as_ref().is_some_and(|payment| payment.accounts.is_test_mode()),
         languages: config.shop.messages.keys().cloned().collect(),
         api_tokens: build_api_tokens(config),
         request_timeout: config.limits.request_timeout,

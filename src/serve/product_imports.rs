@@ -31,19 +31,34 @@ pub(super) fn plan(
     existing_products: &mut dyn Iterator<Item = ProductJson>,
 ) -> Result<ImportPreview, ImportRefusal> {
     let options = parse_options(options)?;
-    if options.only_stock {
+    let plan = if options.only_stock {
         let products = read_products(existing_products)?;
-        return catalog::plan_count(file_bytes, options, &products).map(to_preview).map_err(to_refusal);
-    }
+        catalog::plan_count(file_bytes, options, &products).map_err(to_refusal)?
+    } else {
+        let catalog = Catalog::parse(file_bytes, options, now()).map_err(to_refusal)?;
+        let products = read_products(existing_products)?;
+        catalog.plan(ClusterState {
+            products: &products,
+            shard_count: target.shard_count,
+            has_carts: target.has_carts,
+            charge_limits: target.has_payment_provider.then_some(provider_charge_limits as fn(&str) -> _),
+        })
+    };
 
-    let catalog = Catalog::parse(file_bytes, options, now()).map_err(to_refusal)?;
-    let products = read_products(existing_products)?;
-    Ok(to_preview(catalog.plan(ClusterState {
-        products: &products,
-        shard_count: target.shard_count,
-        has_carts: target.has_carts,
-        charge_limits: target.has_payment_provider.then_some(provider_charge_limits as fn(&str) -> _),
-    })))
+    let draw_warning = closed_draw_warning(&plan, &target.closed_draws);
+    let mut preview = to_preview(plan);
+    preview.warnings.extend(draw_warning);
+    Ok(preview)
+}
+
+fn closed_draw_warning(plan: &ImportPlan, closed_draws: &[String]) -> Option<ImportWarning> {
+    let is_refused = |it: &&PlannedProduct| {
+        it.changes_draw_terms() && closed_draws.iter().any(|group| group == it.group())
+    };
+    let rows = Vec::from_iter(plan.products.iter().filter(is_refused).map(|planned| planned.row));
+    let message = "these rows will fail, because stock, prices and limits cannot change between the closing of a draw \
+                   and its result; import them when the draw is done";
+    (!rows.is_empty()).then(|| ImportWarning { message: message.to_owned(), code: Some("draw_closed"), rows })
 }
 
 fn read_products(

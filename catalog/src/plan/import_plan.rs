@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::plan::product::FieldChange;
 use crate::report::ImportReport;
+use crate::values::product_id::group_of;
 
 /// The API requests that import a file's valid rows.
 #[derive(Debug, Serialize)]
@@ -52,6 +53,19 @@ pub enum ImportAction {
     },
     /// The product already matches the row.
     Unchanged,
+}
+
+impl PlannedProduct {
+    pub fn group(&self) -> &str {
+        group_of(&self.id)
+    }
+
+    /// Returns whether the row changes what a draw fixes from its closing until it is done.
+    pub fn changes_draw_terms(&self) -> bool {
+        const FIELDS: [&str; 5] = ["total", "shortfall", "price", "max_per_buyer", "max_per_buyer_in_group"];
+        let ImportAction::Update { changes, .. } = &self.action else { return false };
+        changes.iter().any(|change| FIELDS.contains(&&*change.field))
+    }
 }
 
 /// Released output has the fields of a body in alphabetical order.

@@ -4,7 +4,7 @@ use engine::access::{AccessModeKind, AccessView, DrawPhase, DrawView, QueueState
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{Word, schemas, time_text};
+use crate::{ApiEnum, Word, schemas, time_text};
 
 /// The state of a product group's queue. Unless `mode` is `queue`, every field after `mode` is null.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
@@ -158,6 +158,24 @@ impl AccessModeJson {
     }
 }
 
+/// Explains why a request is refused in a draw's `phase`. An import's dry run predicts the same words.
+pub fn draw_phase_conflict(phase: DrawPhase) -> String {
+    let explanation = match phase {
+        DrawPhase::Scheduled | DrawPhase::Open => {
+            "its entries are not final; retry when GET /v1/groups/{group}/draw shows a later status"
+        }
+        DrawPhase::Closed | DrawPhase::Committed | DrawPhase::Allocating => {
+            "entries have closed; operators cannot change the group's stock, prices, limits or offer time until \
+             GET /v1/groups/{group}/draw shows `done`, or cancel the draw for 24 hours after its round is due"
+        }
+        DrawPhase::Done | DrawPhase::Purged => {
+            "its result is final; buyers can still join a product's waitlist, if it has one"
+        }
+    };
+    let status = phase.api_name();
+    format!("this operation is not allowed while the group's draw is `{status}`: {explanation}")
+}
+
 impl AccessModeJson {
     /// Says how the queue or draw does not fit products that open at `opens_at`. Times compare like their text.
     pub fn schedule_warning(&self, opens_at: &str, now: &str) -> Option<String> {
@@ -167,7 +185,7 @@ impl AccessModeJson {
             return (now < closes_at && closes_at < opens_at).then(|| {
                 format!(
                     "the draw still closes at {closes_at}, so its winners get their units before the \
-                     products open; to move it, set the draw again"
+                     products open; to move it, schedule the group with `draw_closes_at` (--draw-closes-at)"
                 )
             });
         }

@@ -65,6 +65,9 @@ pub struct ClusterStatus {
     #[serde(default)]
     #[schema(required)]
     pub sale_count: usize,
+    /// For each shard, by its number, how many groups with stock on it have not ended.
+    #[serde(default)]
+    pub sales_per_shard: Vec<u64>,
     /// The last 100 changes of leader that the reachable nodes remember, newest first.
     #[serde(default)]
     #[schema(required)]

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use engine::sale::{SaleView, percent};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use utoipa::openapi::{Array, ArrayBuilder};
 
-use crate::schemas;
+use crate::{SaleState, SaleTotalsJson, SetupWarning, Word, schemas};
 
-/// The settings of a group's sale.
+/// The settings of a group's sale. A group that is retrieved by itself also has its state and totals.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[schema(as = Group)]
 pub struct SaleJson {
@@ -23,6 +24,24 @@ pub struct SaleJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub page_url: Option<String>,
+    /// That of a draw, or else of the public product that is closest to being on sale. A cancelled sale has ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = schemas::enum_of::<SaleState>)]
+    pub state: Option<Word<SaleState>>,
+    /// With `state`, when the first buyers can reserve or enter the draw. Omitted if they always could.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = schemas::time)]
+    pub opens_at: Option<String>,
+    /// With `state`, when the last product closes, or the entries of an undecided draw do. Omitted for never.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = schemas::time)]
+    pub closes_at: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub totals: Option<SaleTotalsJson>,
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    #[schema(schema_with = setup_warnings_schema)]
+    pub setup_warnings: Vec<Word<SetupWarning>>,
     #[schema(required)]
     pub title: Option<String>,
     #[schema(required)]
@@ -56,6 +75,9 @@ pub struct SaleJson {
     /// With `no_delivery`, the country whose rate every buyer pays.
     #[schema(required)]
     pub tax_country: Option<String>,
+    /// The most units that one buyer can have of all the group's products. The products' own limits apply too.
+    #[schema(required, format = Int64)]
+    pub max_per_buyer: Option<u32>,
     #[schema(required, format = Int64)]
     pub max_orders_per_card: Option<u32>,
     /// Whether a reservation can have several `lines`.
@@ -65,6 +87,12 @@ pub struct SaleJson {
     #[serde(default)]
     #[schema(required)]
     pub limit_per_article: bool,
+}
+
+fn setup_warnings_schema() -> Array {
+    let description =
+        "With `state`, what to check before buyers come. Omitted if there is nothing, or the sale has ended.";
+    ArrayBuilder::new().items(schemas::enum_of::<SetupWarning>()).description(Some(description)).build()
 }
 
 /// Where buyers can collect an order.
@@ -84,6 +112,11 @@ impl From<&SaleView> for SaleJson {
             revision: *revision,
             warnings: Vec::new(),
             page_url: None,
+            state: None,
+            opens_at: None,
+            closes_at: None,
+            totals: None,
+            setup_warnings: Vec::new(),
             title: settings.title.as_deref().map(String::from),
             description: settings.description.as_deref().map(String::from),
             image_url: settings.image_url.as_deref().map(String::from),
@@ -108,6 +141,7 @@ impl From<&SaleView> for SaleJson {
             tax_included: rates.filter(|rates| !rates.tax.is_empty()).map(|rates| rates.is_tax_included),
             no_delivery: *settings.has_no_delivery,
             tax_country: rates.and_then(|rates| rates.tax_country.as_deref()).map(String::from),
+            max_per_buyer: settings.extension.max_per_buyer,
             max_orders_per_card: settings.max_orders_per_card,
             carts: settings.allows_carts,
             buyers_cancel_free_orders: settings.buyers_cancel_free_orders,

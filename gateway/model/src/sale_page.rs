@@ -7,7 +7,7 @@ use engine::{PaymentMode, ProductDetails, ProductStatus, SaleTerms};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{DrawJson, PriceJson, QueueStatusJson, Word, optional_opens_at, schemas, time_text};
+use crate::{DrawJson, PriceJson, QueueStatusJson, SaleState, Word, optional_opens_at, schemas, time_text};
 
 /// Maximum number of products on a sale page.
 pub const PAGE_PRODUCTS_MAX: usize = 500;
@@ -155,6 +155,10 @@ pub struct SalePageStockJson {
     pub now: String,
     #[schema(schema_with = schemas::enum_of::<AccessModeKind>)]
     pub mode: Word<AccessModeKind>,
+    /// The state of the whole sale, as in the group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(schema_with = schemas::enum_of::<SaleState>)]
+    pub state: Option<Word<SaleState>>,
     pub products: Vec<ProductStockJson>,
     /// The `revision` of the group's settings.
     #[serde(default)]

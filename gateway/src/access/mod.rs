@@ -7,7 +7,7 @@ pub(crate) mod draw_entries;
 mod entries;
 pub(crate) mod entry_lists;
 pub(crate) mod mode;
-mod mode_body;
+pub(crate) mod mode_body;
 pub(crate) mod polls;
 pub(crate) mod queue;
 pub(crate) mod queue_status;

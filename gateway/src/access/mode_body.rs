@@ -11,7 +11,7 @@ use crate::http::identity::{Authenticator, NamedBuyer};
 use crate::http::problem::Problem;
 
 /// Returns the mode and the `force` flag, which allows the change to discard waiting buyers.
-pub(super) fn to_mode(
+pub(crate) fn to_mode(
     body: AccessModeBody,
     access_backend: &dyn AccessBackend,
 ) -> Result<(AccessMode, bool), Problem> {

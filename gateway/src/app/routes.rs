@@ -10,7 +10,8 @@ use crate::handler::context::HandlerContext;
 use crate::handler::route_table::{RouteSet, RouteTable};
 use crate::sale_page::SalePageState;
 use crate::{
-    access, accounts, cluster, events, gates, groups, orders, products, reservations, sale_page, storefront,
+    access, accounts, cluster, events, gates, groups, new_sale, orders, products, reservations, sale_page,
+    storefront,
 };
 
 /// Builds the router for a set of routes.
@@ -50,6 +51,8 @@ pub(crate) fn router(
     products::edits::declare_routes(&mut table);
     products::stock::declare_routes(&mut table);
     reservations::lists::declare_routes(&mut table);
+    new_sale::declare_routes(&mut table);
+    groups::state::declare_routes(&mut table);
     groups::changes::declare_routes(&mut table);
     groups::settings::declare_routes(&mut table);
     groups::report::declare_routes(&mut table);

@@ -34,7 +34,7 @@ pub use shard_client::{
 };
 pub use stats::{
     AttemptCounts, ClusterAttemptCounts, DrawTotals, LiveStats, ProductGroupTotals, QueueTotals, SaleTotals,
-    StatsSource,
+    StatsSource, UnendedProducts, add_stock, status_rank,
 };
 
 pub use crate::http::captcha_verifier::{CaptchaVerdictFuture, CaptchaVerifier};

@@ -73,9 +73,12 @@ pub struct ImportOptions {
 }
 
 /// The cluster that an import is planned against.
-#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct ImportTarget {
     pub shard_count: NonZeroU16,
     pub has_payment_provider: bool,
     pub has_carts: bool,
+    /// The groups whose draw has closed and is not done, so that their stock, prices and limits cannot change.
+    #[serde(default)]
+    pub closed_draws: Vec<String>,
 }

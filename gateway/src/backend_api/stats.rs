@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use api_model::{OutlookBuilder, has_ended};
 use engine::access::{AccessModeKind, AccessView, DrawPhase};
-use engine::view::AlarmCounts;
-use engine::{GroupId, ProductName, ProductStatus, SalesStats, Stock, UnixMillis};
+use engine::view::{AlarmCounts, ProductView};
+use engine::{GroupId, PaymentMode, ProductName, ProductStatus, SalesStats, Stock, UnixMillis};
 use futures_util::future::BoxFuture;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -16,6 +17,12 @@ pub trait StatsSource: Send + Sync + 'static {
     /// Returns the statistics. Their `sale` field covers the product group `group`, or all products if
     /// `group` is `None`. Returns `None` if the group has no products.
     fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<LiveStats>>;
+
+    /// Sums a group's products as this node has them now. The result has no `title` and no `access`.
+    fn group<'a>(&'a self, group: &'a GroupId) -> BoxFuture<'a, Option<ProductGroupTotals>>;
+
+    /// Returns the totals of all groups, in no particular order. They can be out of date, as the statistics can.
+    fn groups(&self) -> BoxFuture<'_, Arc<[ProductGroupTotals]>>;
 }
 
 #[derive(Clone, Debug)]
@@ -89,12 +96,108 @@ pub struct ProductGroupTotals {
     pub group: GroupId,
     /// The name of the group's first product.
     pub first_product_name: ProductName,
-    pub access_mode: AccessModeKind,
+    pub title: Option<ProductName>,
+    pub created_at: UnixMillis,
+    /// `None` for a group that has never had a queue, a draw or a waitlist.
+    pub access: Option<Box<AccessView>>,
     pub status: ProductStatus,
+    pub outlook: OutlookBuilder,
     pub product_count: u64,
     pub stock: Stock,
     /// The available units for which quotas have no room. `None` without quotas.
     pub units_over_quota: Option<u64>,
+    pub sales: SalesStats,
+    /// The most lanes of any product.
+    pub lane_count: u16,
+    pub unended: UnendedProducts,
+}
+
+/// Counts those of a group's products that buyers may still come for.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct UnendedProducts {
+    pub all: u64,
+    pub paused: u64,
+    pub without_group_limit: u64,
+    pub paid_by_provider: u64,
+    pub paid_externally: u64,
+}
+
+/// The status of a product group is the first status in this list that any of its products has.
+const STATUS_PRECEDENCE: [ProductStatus; 7] = [
+    ProductStatus::Open,
+    ProductStatus::Paused,
+    ProductStatus::Frozen,
+    ProductStatus::SoldOut,
+    ProductStatus::Scheduled,
+    ProductStatus::Closed,
+    ProductStatus::Archived,
+];
+
+pub fn status_rank(status: ProductStatus) -> Option<usize> {
+    STATUS_PRECEDENCE.iter().position(|listed| *listed == status)
+}
+
+pub fn add_stock(sum: &mut Stock, stock: Stock) {
+    sum.total = sum.total.saturating_add(stock.total);
+    sum.available = sum.available.saturating_add(stock.available);
+    sum.held = sum.held.saturating_add(stock.held);
+    sum.sold = sum.sold.saturating_add(stock.sold);
+    sum.extension.shortfall = sum.shortfall().saturating_add(stock.shortfall());
+    sum.version = sum.version.saturating_add(stock.version);
+}
+
+impl ProductGroupTotals {
+    /// Starts the totals of a group. `first` must still be added.
+    pub fn new(group: GroupId, first: &ProductView) -> ProductGroupTotals {
+        ProductGroupTotals {
+            group,
+            first_product_name: first.terms.name.clone(),
+            title: None,
+            created_at: first.created_at,
+            access: None,
+            status: first.status,
+            outlook: OutlookBuilder::default(),
+            product_count: 0,
+            stock: Stock::default(),
+            units_over_quota: None,
+            sales: SalesStats::default(),
+            lane_count: 1,
+            unended: UnendedProducts::default(),
+        }
+    }
+
+    /// For a product in a quota, it sets `units_over_quota` to 0, because only the quotas have the number.
+    pub fn add(&mut self, product: &ProductView, sales: Option<&SalesStats>, now: UnixMillis) {
+        self.product_count += 1;
+        self.created_at = self.created_at.min(product.created_at);
+        self.lane_count = self.lane_count.max(product.terms.lane_count);
+        if status_rank(product.status) < status_rank(self.status) {
+            self.status = product.status;
+        }
+        self.outlook.add(product, now);
+
+        add_stock(&mut self.stock, product.stock);
+        if product.quota_room.is_some() {
+            self.units_over_quota = Some(0);
+        }
+        if let Some(sales) = sales {
+            self.sales.add(sales);
+        }
+
+        if !has_ended(product, now) {
+            let terms = &product.terms;
+            let counts = &mut self.unended;
+            counts.all += 1;
+            counts.paused += u64::from(product.status == ProductStatus::Paused);
+            counts.without_group_limit += u64::from(terms.max_per_buyer_in_group.is_none());
+            counts.paid_by_provider += u64::from(terms.payment_mode == PaymentMode::Provider);
+            counts.paid_externally += u64::from(terms.payment_mode == PaymentMode::External);
+        }
+    }
+
+    pub fn access_mode(&self) -> AccessModeKind {
+        self.access.as_ref().map_or(AccessModeKind::Open, |access| access.mode)
+    }
 }
 
 impl SaleTotals {

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use api_model::{AlarmCounts, ApiEnum, schemas};
+use api_model::{AlarmCounts, ApiEnum, CurrencyRevenueJson, StockTotalsJson, schemas};
+use engine::ProductStatus;
 use engine::access::AccessModeKind;
 use engine::view::{OrderStatus, ReservationStatus};
-use engine::{Currency, ProductStatus, Revenue, Stock};
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::backend_api::{AttemptCounts, DrawTotals, LiveStats, ProductGroupTotals, QueueTotals, SaleTotals};
 use crate::handler::openapi::ResponseObject;
-use crate::http::json::{SerializeAsString, Timestamp};
+use crate::http::json::Timestamp;
 use crate::reservations::attempt_counters::latency_bounds_ms;
 
 /// The cluster's request counters and the figures of a sale. Compute rates from the difference between two
@@ -30,7 +30,7 @@ pub(crate) struct StatsJson<'a> {
     nodes: Vec<NodeStatsJson<'a>>,
     /// The inclusive upper bound of each latency bucket except the last, in milliseconds.
     latency_bounds_ms: &'a [f64],
-    sale: SaleStatsJson<'a>,
+    sale: SaleStatsJson,
     /// Up to 100 product groups, regardless of the `group` query parameter. Groups on sale come first, then
     /// scheduled groups. Each part is sorted by the number of stock changes.
     groups: Vec<GroupStatsJson<'a>>,
@@ -60,7 +60,7 @@ struct NodeStatsJson<'a> {
 /// The totals of one product group, or of all products, according to the node that answered.
 #[derive(Serialize, ToSchema)]
 #[schema(as = SaleStats)]
-struct SaleStatsJson<'a> {
+struct SaleStatsJson {
     /// The time at which these figures were read. Figures that cover more products are refreshed less often.
     #[schema(schema_with = schemas::time)]
     read_at: Timestamp,
@@ -70,7 +70,7 @@ struct SaleStatsJson<'a> {
     reservations: ReservationCountsJson,
     orders: OrderCountsJson,
     /// The revenue in each currency that has orders.
-    revenue: Vec<RevenueJson<'a>>,
+    revenue: Vec<CurrencyRevenueJson>,
     /// The totals of the waiting queues. Null unless a product group has a queue.
     #[schema(required)]
     queue: Option<QueueTotals>,
@@ -79,24 +79,6 @@ struct SaleStatsJson<'a> {
     /// The totals of the draws. Null unless a product group has a draw.
     #[schema(required)]
     draw: Option<DrawTotals>,
-}
-
-/// The units of several products. `available + held + sold` equals `total`.
-#[derive(Serialize, ToSchema)]
-#[schema(as = StockTotals)]
-struct StockTotalsJson {
-    total: u64,
-    available: u64,
-    /// Present if a product is in a quota: the available units for which the quotas have room.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    buyable: Option<u64>,
-    held: u64,
-    sold: u64,
-    /// Present if a count has not found some of the held and sold units: their number.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    shortfall: Option<u64>,
 }
 
 /// The number of reservations in each status. A finished reservation stays in the count for one day.
@@ -118,18 +100,6 @@ struct OrderCountsJson {
     partially_refunded: u64,
     refunded: u64,
     cancelled: u64,
-}
-
-/// The revenue in one currency. Amounts are in the currency's smallest unit.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Revenue)]
-struct RevenueJson<'a> {
-    #[schema(schema_with = schemas::currency)]
-    currency: SerializeAsString<'a, Currency>,
-    /// The total of all orders that were not cancelled.
-    amount: u64,
-    /// The refunded part of `amount`.
-    refunded: u64,
 }
 
 /// The totals of one product group.
@@ -181,8 +151,8 @@ impl<'a> From<&'a LiveStats> for StatsJson<'a> {
     }
 }
 
-impl<'a> From<&'a SaleTotals> for SaleStatsJson<'a> {
-    fn from(totals: &'a SaleTotals) -> SaleStatsJson<'a> {
+impl From<&SaleTotals> for SaleStatsJson {
+    fn from(totals: &SaleTotals) -> SaleStatsJson {
         let sales = &totals.sales;
         SaleStatsJson {
             read_at: Timestamp(totals.read_at),
@@ -201,31 +171,10 @@ impl<'a> From<&'a SaleTotals> for SaleStatsJson<'a> {
                 refunded: sales.order_count(OrderStatus::Refunded),
                 cancelled: sales.order_count(OrderStatus::Cancelled),
             },
-            revenue: sales.revenues().iter().map(RevenueJson::from).collect(),
+            revenue: sales.revenues().iter().map(CurrencyRevenueJson::from).collect(),
             queue: totals.queue,
             waitlisted: totals.waitlisted_count,
             draw: totals.draw,
-        }
-    }
-}
-
-impl StockTotalsJson {
-    fn new(
-        Stock { total, available, held, sold, extension, .. }: Stock,
-        units_over_quota: Option<u64>,
-    ) -> StockTotalsJson {
-        let buyable = units_over_quota.map(|units| available.saturating_sub(units));
-        let shortfall = Some(extension.shortfall).filter(|&units| units > 0);
-        StockTotalsJson { total, available, buyable, held, sold, shortfall }
-    }
-}
-
-impl<'a> From<&'a Revenue> for RevenueJson<'a> {
-    fn from(revenue: &'a Revenue) -> RevenueJson<'a> {
-        RevenueJson {
-            currency: SerializeAsString(&revenue.currency),
-            amount: revenue.ordered_amount,
-            refunded: revenue.refunded_amount,
         }
     }
 }
@@ -235,7 +184,7 @@ impl<'a> From<&'a ProductGroupTotals> for GroupStatsJson<'a> {
         GroupStatsJson {
             group: &totals.group,
             name: &totals.first_product_name,
-            mode: totals.access_mode.api_name(),
+            mode: totals.access_mode().api_name(),
             status: totals.status.api_name(),
             products: totals.product_count,
             stock: StockTotalsJson::new(totals.stock, totals.units_over_quota),

@@ -1,17 +1,23 @@
 //! Routes that pause, resume or schedule all products of a product group at once. A product's group is the
 //! part of its id before the first dot.
 
-use api_model::request::ScheduleBody;
+use std::time::Instant;
+
+use api_model::request::{Body, PUBLIC_DRAW_DELAY_SECONDS_MIN, ScheduleBody};
 use api_model::{AccessModeJson, ProductGroupChangeJson, time_text};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
-use engine::access::AccessView;
+use engine::access::{AccessConflict, AccessView, DrawPhase};
 use engine::command::{ChangeGroup, GroupChange};
+use engine::sale::DrawClosing;
 use engine::view::GroupSummary;
-use engine::{Command, GroupId, ProductId, ScopedIdempotencyKey, ShardResponse, UnixMillis};
+use engine::{
+    Command, ConflictingStatus, DurationMillis, GroupId, InvalidField, ProductId, Refusal,
+    ScopedIdempotencyKey, ShardResponse, UnixMillis,
+};
 
 use crate::handler::api_request::ApiRequest;
-use crate::handler::context::CommandOutput;
+use crate::handler::context::{CommandOutput, HandlerContext};
 use crate::handler::etag_precondition::Precondition;
 use crate::handler::openapi::{AuthRequirement, REPLAYED_HEADER_DOC, post};
 use crate::handler::responses::{self, json_response};
@@ -39,9 +45,10 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     group_operation("/v1/groups/{group}/schedule", "schedule_group", "Schedule a group")
         .description(
             "An unopened queue that had the same opening time moves to a future one too, but not earlier if \
-             the group has a presale.",
+             the group has a presale. A draw moves only with `draw_closes_at`, and only until its entries close.",
         )
         .request_body::<ScheduleBody>()
+        .error_codes(&[ErrorCode::Conflict, ErrorCode::BuyersWaiting])
         .register(table, RouteCategory::Operator, schedule_group);
 }
 
@@ -52,7 +59,7 @@ async fn set_paused(
 ) -> Result<Response, Problem> {
     request.expect_empty_body().await?;
     let change = GroupChange { paused: Some(paused), ..GroupChange::default() };
-    submit_group_change(group, request, if paused { "pause" } else { "resume" }, change).await
+    submit_group_change(group, request, if paused { "pause" } else { "resume" }, change, None).await
 }
 
 async fn schedule_group(
@@ -60,13 +67,15 @@ async fn schedule_group(
     mut request: ApiRequest,
 ) -> Result<Response, Problem> {
     let body = request.parse_body::<ScheduleBody>().await?;
-    if body.opens_at.is_none() && body.closes_at.is_none() {
-        return Err(Problem::invalid_request("provide `opens_at`, `closes_at` or both"));
+    if body.opens_at.is_none() && body.closes_at.is_none() && body.draw_closes_at.is_none() {
+        return Err(Problem::invalid_request(
+            "provide at least one of `opens_at`, `closes_at` and `draw_closes_at`",
+        ));
     }
 
     let opens_at = body.opens_at.map(Option::unwrap_or_default);
     let change = GroupChange { paused: None, opens_at, closes_at: body.closes_at };
-    submit_group_change(group, request, "schedule", change).await
+    submit_group_change(group, request, "schedule", change, body.draw_closes_at).await
 }
 
 async fn submit_group_change(
@@ -74,6 +83,7 @@ async fn submit_group_change(
     request: ApiRequest,
     action: &str,
     change: GroupChange,
+    draw_closes_at: Option<UnixMillis>,
 ) -> Result<Response, Problem> {
     let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     reject_preconditions(&request.headers)?;
@@ -82,11 +92,15 @@ async fn submit_group_change(
         .into_scoped(operator.role.idempotency_namespace(), format!("POST /v1/groups/{group}/{action}"));
 
     let shard = context.shard_of(&ProductId::from(&group));
-    let command = Command::ChangeGroup(ChangeGroup::new(group.clone(), change));
-    let output = context
-        .submit(shard, command, Some(scoped_key), request.deadline)
-        .await
-        .map_err(explain_group_change_error)?;
+    let mut command = ChangeGroup::new(group.clone(), change);
+    if let Some(closes_at) = draw_closes_at {
+        command.extension.draw =
+            Some(Box::new(draw_closing(&context, &group, closes_at, request.deadline).await?));
+    }
+
+    let command = Command::ChangeGroup(command);
+    let output =
+        context.submit_explaining(shard, command, scoped_key, request.deadline, explain_refusal).await?;
     let ShardResponse::Group(GroupSummary { product_count, has_lanes, changed_count, skipped_count }) =
         output.response
     else {
@@ -101,7 +115,7 @@ async fn submit_group_change(
     let warnings = if let Some(opens_at) = change.opens_at
         && let Ok(access) = context.access_from_leader(&group, request.deadline).await
     {
-        schedule_warnings(&access, opens_at)
+        schedule_warnings(&access, opens_at, draw_closes_at.is_some())
     } else {
         Vec::new()
     };
@@ -119,7 +133,25 @@ async fn submit_group_change(
     Ok(responses::with_replayed_header(response, output.replayed))
 }
 
-fn schedule_warnings(access: &AccessView, opens_at: UnixMillis) -> Vec<String> {
+/// Chooses the beacon's round, so that the draw keeps its delay.
+async fn draw_closing(
+    context: &HandlerContext,
+    group: &GroupId,
+    closes_at: UnixMillis,
+    deadline: Instant,
+) -> Result<DrawClosing, Problem> {
+    let access = context.access_from_leader(group, deadline).await.map_err(explain_group_not_found)?;
+    // Without a draw the shard refuses the command, unless it is a retry. One that is set up meanwhile gets a safe delay.
+    let delay = access.draw.map_or(DurationMillis::from_secs(PUBLIC_DRAW_DELAY_SECONDS_MIN), |draw| {
+        draw.settings.beacon_round.due_at.since(draw.settings.closes_at)
+    });
+    Ok(DrawClosing {
+        closes_at,
+        beacon_round: context.backend.access.next_beacon_round(closes_at.after(delay)),
+    })
+}
+
+fn schedule_warnings(access: &AccessView, opens_at: UnixMillis, has_moved_draw: bool) -> Vec<String> {
     let now = time::now();
     let mut warnings = Vec::from_iter(
         AccessModeJson::new(access, None).schedule_warning(&time_text(opens_at), &time_text(now)),
@@ -129,6 +161,11 @@ fn schedule_warnings(access: &AccessView, opens_at: UnixMillis) -> Vec<String> {
     if has_presale_admissions && opens_at > now {
         warnings
             .push("presale admissions keep their deadline; admit the buyers again to extend it".to_owned());
+    }
+    let has_open_entries = access.draw.as_ref().is_some_and(|draw| draw.progress.phase == DrawPhase::Open);
+    if has_moved_draw && has_open_entries && opens_at > now {
+        warnings
+            .push("the draw already has entries, so it keeps them and stays open until it closes".to_owned());
     }
     warnings
 }
@@ -175,12 +212,26 @@ pub(crate) fn group_command_key(
     IdempotencyKey::scoped_from_optional_header(headers, principal, format_args!("{action} {group}"))
 }
 
-fn explain_group_change_error(problem: Problem) -> Problem {
-    match problem.code() {
-        ErrorCode::InvalidRequest => problem.with_detail(
-            "a product of this group would close before it opens; send a `closes_at` after `opens_at`, or \
-             null",
-        ),
-        _ => explain_group_not_found(problem),
-    }
+fn explain_refusal(refusal: Refusal) -> Problem {
+    let detail = match &refusal {
+        Refusal::Invalid(InvalidField::Access(_)) => {
+            return ScheduleBody::invalid_field("draw_closes_at").into();
+        }
+        Refusal::Invalid(_) => {
+            "a product of this group would close before it opens; send a `closes_at` after `opens_at`, or null"
+        }
+        Refusal::Conflict(ConflictingStatus::Access(AccessConflict::Mode(_))) => {
+            "this group is not sold by a draw; leave out `draw_closes_at`"
+        }
+        Refusal::Conflict(ConflictingStatus::Access(AccessConflict::DrawPhase(_))) => {
+            "the draw cannot move, because its entries have closed and are committed to a round of the beacon; moving \
+             it would allow a second try for another result. Leave out `draw_closes_at` to move only the products"
+        }
+        Refusal::Conflict(ConflictingStatus::Access(AccessConflict::BuyersWaiting(_))) => {
+            "the draw has entries, so `draw_closes_at` can only move later, and at most 100 times; to start a new draw \
+             without them, set the access mode with `force`"
+        }
+        _ => return explain_group_not_found(refusal.into()),
+    };
+    Problem::from(refusal).with_detail(detail)
 }

@@ -5,4 +5,5 @@ pub(crate) mod changes;
 pub(crate) mod quotas;
 pub(crate) mod report;
 pub(crate) mod settings;
-mod settings_body;
+pub(crate) mod settings_body;
+pub(crate) mod state;

@@ -12,6 +12,7 @@ use engine::{Command, Currency, GroupId, ProductFilter, ProductId, ProductStatus
 
 use super::changes::{explain_group_not_found, reject_preconditions};
 use super::settings_body::{self, SaleContext};
+use super::state;
 use crate::backend_api::SubmitError;
 use crate::handler::api_request::ApiRequest;
 use crate::handler::context::HandlerContext;
@@ -29,9 +30,9 @@ const BODY_BYTES_MAX: usize = 256 * 1024;
 const MERGES_MAX: usize = 5;
 
 pub(crate) fn declare_routes(table: &mut RouteTable) {
-    get(PATH, "get_group", "Retrieve a group's settings")
+    get(PATH, "get_group", "Retrieve a group's state and settings")
         .requires_auth(AuthRequirement::Role(Role::Viewer))
-        .json_response::<SaleJson>(200, "Returns the settings.")
+        .json_response::<SaleJson>(200, "Returns the state, the totals and the settings.")
         .register(table, RouteCategory::Operator, get_settings);
     patch(PATH, "update_group", "Change a group's settings")
         .requires_auth(AuthRequirement::Role(Role::Admin))
@@ -46,8 +47,16 @@ impl ResponseObject for SaleJson {}
 
 async fn get_settings(PathId(group): PathId<GroupId>, request: ApiRequest) -> Result<Response, Problem> {
     let context = request.authorize()?;
-    let sale = read_settings(&context, &group, request.deadline).await?;
-    Ok(json_response(StatusCode::OK, &settings_json(&context, &sale)))
+    let (sale, totals) = tokio::join!(
+        read_settings(&context, &group, request.deadline),
+        state::read_totals(&context, &group, request.deadline)
+    );
+
+    let mut json = settings_json(&context, &sale?);
+    if let Some(totals) = totals {
+        state::add_state(&context, &mut json, &totals);
+    }
+    Ok(json_response(StatusCode::OK, &json))
 }
 
 async fn update_settings(
@@ -67,13 +76,7 @@ async fn update_settings(
         let old = SaleJson::from(&sale);
         let SaleView { revision, settings, .. } = sale;
         let currency = currency_of(&context, &group)?;
-        let amount_step =
-            context.backend.payment_provider.amount_limits(currency).map_or(1, |limits| limits.step);
-        let settings = settings_body::apply(
-            patch.clone(),
-            settings,
-            &SaleContext { languages: &context.languages, currency, amount_step },
-        )?;
+        let settings = settings_body::apply(patch.clone(), settings, &SaleContext::new(&context, currency))?;
 
         let command =
             Command::SetSale(Box::new(SetSale { group: group.clone(), settings, if_revision: revision }));
@@ -90,7 +93,7 @@ async fn update_settings(
     Err(Problem::new(ErrorCode::Conflict, "other requests keep changing these settings; repeat the request"))
 }
 
-fn settings_json(context: &HandlerContext, sale: &SaleView) -> SaleJson {
+pub(crate) fn settings_json(context: &HandlerContext, sale: &SaleView) -> SaleJson {
     let has_page = context.check_group_has_page(&sale.group).is_ok();
     let page_url = has_page.then(|| format!("{}/shop/{}", context.sale_page_origin(), sale.group));
     SaleJson { page_url, ..sale.into() }

@@ -5,19 +5,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_model::SaleJson;
 use api_model::request::{Body, Entries, SalePatch, Valid};
 use catalog::money::format_with_currency;
-use engine::sale::{Pickup, Rates, SaleSettings};
+use engine::sale::{Pickup, Rates, SaleSettings, SaleSettingsExtension};
 use engine::{Country, Currency, Language, OmittedIfDefault};
 
+use crate::handler::context::HandlerContext;
 use crate::http::problem::Problem;
 
 const EU_COUNTRIES: &str = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IT LT LU LV MT NL PL PT RO SE SI SK";
 
 /// What a patch is checked against, besides the group's settings.
 pub(crate) struct SaleContext<'a> {
-    pub(crate) languages: &'a [Language],
-    pub(crate) currency: Currency,
+    languages: &'a [Language],
+    currency: Currency,
     /// The provider charges only multiples of this.
-    pub(crate) amount_step: u64,
+    amount_step: u64,
+}
+
+impl SaleContext<'_> {
+    /// `currency` is that of the group's products.
+    pub(crate) fn new(context: &HandlerContext, currency: Currency) -> SaleContext<'_> {
+        let amount_step =
+            context.backend.payment_provider.amount_limits(currency).map_or(1, |limits| limits.step);
+        SaleContext { languages: &context.languages, currency, amount_step }
+    }
 }
 
 pub(crate) fn apply(
@@ -41,7 +51,9 @@ pub(crate) fn apply(
         limits_per_article: patch.limit_per_article.map_or(old.limits_per_article, OmittedIfDefault),
         buyers_cancel_free_orders: patch.buyers_cancel_free_orders.unwrap_or(old.buyers_cancel_free_orders),
         language,
-        extension: old.extension,
+        extension: SaleSettingsExtension {
+            max_per_buyer: patch.max_per_buyer.unwrap_or(old.extension.max_per_buyer),
+        },
         max_orders_per_card: patch.max_orders_per_card.unwrap_or(old.max_orders_per_card),
         has_no_delivery: patch.no_delivery.map_or(old.has_no_delivery, OmittedIfDefault),
     };

@@ -56,6 +56,7 @@ pub(crate) struct HandlerState {
     pub(crate) is_tls: bool,
     pub(crate) authenticator: Authenticator,
     pub(crate) mail_interval: Option<Duration>,
+    pub(crate) has_test_keys: bool,
     pub(crate) languages: Vec<Language>,
     pub(crate) limiter: Arc<Limiter>,
     pub(crate) sign_in_limit: Option<SignInLimit>,
@@ -191,6 +192,23 @@ impl HandlerContext {
             }
         }
         Err(Refusal::KeyReused.into())
+    }
+
+    /// Like [`HandlerContext::submit`], for a route in which some refusals need other words than usual.
+    pub(crate) async fn submit_explaining(
+        &self,
+        shard: ShardId,
+        command: Command,
+        scoped_key: ScopedIdempotencyKey,
+        deadline: Instant,
+        explain: impl FnOnce(Refusal) -> Problem,
+    ) -> Result<CommandOutput, Problem> {
+        let submission = self.build_submission(shard, command, Some(scoped_key), deadline);
+        let result = with_deadline(deadline, self.backend.shard_client.submit(submission)).await;
+        match result.unwrap_or(Err(SubmitError::OutcomeUnknown)) {
+            Ok(CommandResult::Refused(refusal)) => Err(explain(refusal)),
+            result => self.to_output(shard, result),
+        }
     }
 
     /// Like [`HandlerContext::submit`], for a caller that needs no response but must tell refusals apart.

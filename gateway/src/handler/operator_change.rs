@@ -169,6 +169,7 @@ pub(crate) fn record(command: Command) -> Command {
     skip_record();
     activity.object = match &command {
         Command::CreateToken(token) => Some(token.name.clone()),
+        Command::CreateSale(sale) => text(&sale.group),
         _ => command.order().and_then(|id| text(&id.to_string())).or(activity.object),
     };
     activity.detail = detail(&command).as_deref().and_then(text).or(activity.detail);
@@ -191,6 +192,7 @@ fn detail(command: &Command) -> Option<String> {
         Command::ReturnUnits(units) => format!("quantity {}", units.quantity),
         Command::AdjustStock(adjust) => format!("stock {:+}", adjust.delta),
         Command::CreateToken(token) => format!("role {}", token.role.api_name()),
+        Command::ChangeGroup(change) if change.extension.draw.is_some() => "with its draw".to_owned(),
         Command::SetQuota(quota) => format!("quota {}", quota.name),
         _ => return None,
     })

@@ -1,4 +1,4 @@
-//! The `search` parameter of the lists of orders and products. Its text must not reach an error or a log.
+//! The `search` parameter of the lists of orders, products and groups. Its text must not reach an error or a log.
 
 use engine::OmittedIfDefault;
 use engine::record_lists::{OrderSearch, fold_text};
@@ -29,6 +29,10 @@ pub(crate) fn orders_parameter() -> Parameter {
 
 pub(crate) fn products_parameter() -> Parameter {
     parameter("Only return products whose name, ID or SKU contains this text.")
+}
+
+pub(crate) fn groups_parameter() -> Parameter {
+    parameter("Only return groups whose title, ID or first product's name contains this text.")
 }
 
 fn parse<T>(
@@ -68,6 +72,10 @@ impl ProductSearch {
 
     pub(crate) fn matches(&self, product: &ProductView) -> bool {
         let texts = [Some(&*product.terms.name), Some(&*product.id), product.details.sku.as_deref()];
-        texts.into_iter().flatten().any(|text| fold_text(text).contains(&self.0))
+        self.matches_any(texts.into_iter().flatten())
+    }
+
+    pub(crate) fn matches_any<'a>(&self, texts: impl IntoIterator<Item = &'a str>) -> bool {
+        texts.into_iter().any(|text| fold_text(text).contains(&self.0))
     }
 }

@@ -29,7 +29,7 @@ use crate::http::problem::{ErrorCode, Problem};
 
 /// Body size limit for an admin's product edits. It fits the largest product description and metadata, even
 /// if the client escapes every character.
-const PRODUCT_BODY_BYTES_MAX: usize = 512 << 10;
+pub(crate) const PRODUCT_BODY_BYTES_MAX: usize = 512 << 10;
 
 pub(crate) fn declare_routes(table: &mut RouteTable) {
     put("/v1/products/{id}", "put_product", "Create or replace a product")

@@ -183,6 +183,7 @@ async fn preview_import(mut request: ApiRequest) -> Result<Response, Problem> {
         has_carts: allows_low_prices(&context, group, Instant::now() + context.request_timeout).await?,
         shard_count: NonZeroU16::new(context.backend.shard_client.shard_count()).unwrap_or(NonZeroU16::MIN),
         has_payment_provider: context.backend.payment_provider.is_configured(),
+        closed_draws: closed_draws(&context).await,
     };
 
     let plan =
@@ -210,4 +211,10 @@ fn product_pages(context: &HandlerContext) -> ProductPages<'_> {
         let products: Vec<_> = page.iter().map(|product| ProductJson::new(product, None)).collect();
         Some(serde_json::to_vec(&products).expect("products are valid JSON"))
     }))
+}
+
+async fn closed_draws(context: &HandlerContext) -> Vec<String> {
+    let groups = context.backend.stats_source.groups().await;
+    let draws = groups.iter().filter_map(|totals| totals.access.as_ref()?.draw.as_ref());
+    draws.filter(|draw| draw.progress.phase.freezes_products()).map(|draw| draw.group.to_string()).collect()
 }

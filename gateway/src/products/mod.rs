@@ -3,6 +3,6 @@
 pub(crate) mod edits;
 pub(crate) mod import_preview;
 pub(crate) mod imports;
-mod product_body;
+pub(crate) mod product_body;
 pub(crate) mod reads;
 pub(crate) mod stock;

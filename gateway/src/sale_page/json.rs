@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use api_model::{
-    ApiEnum, DrawJson, ProductStockJson, SaleJson, SalePageProductJson, SalePageStockJson, image_path,
-    optional_opens_at, schemas, time_text,
+    ApiEnum, DrawJson, OutlookBuilder, ProductStockJson, SaleJson, SalePageProductJson, SalePageStockJson,
+    image_path, optional_opens_at, schemas, time_text,
 };
 use engine::ProductStatus;
 use engine::access::{AccessModeKind, AccessView, DrawPhase};
@@ -172,10 +172,17 @@ pub(crate) fn page_stock_json(
     products: &[Arc<ProductView>],
     poll_after_seconds: u64,
 ) -> SalePageStockJson {
+    let now = time::now();
+    let mut outlook = OutlookBuilder::default();
+    for product in products {
+        outlook.add(product, now);
+    }
+
     let products = products.iter().map(|product| ProductStockJson::new(product));
     SalePageStockJson {
-        now: time_text(time::now()),
+        now: time_text(now),
         mode: access.mode.into(),
+        state: Some(outlook.finish(Some(access), now).state.into()),
         products: products.collect(),
         sale_revision,
         has_codes: None,

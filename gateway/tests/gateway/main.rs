@@ -77,3 +77,4 @@ mod tls;
 mod unread_bodies;
 mod waiting_queue;
 mod waitlist;
+mod whole_sales;

@@ -65,7 +65,9 @@ async fn sale_page_data_has_only_public_fields_and_reflects_changes() {
     let sale = fixture.get("/v1/shop/phone").await;
     assert_eq!(sale.header("cache-control"), Some("public, max-age=1"));
     let mut settings = fixture.get("/v1/groups/phone").bearer_token(VIEWER_TOKEN).await.assert_status(200);
-    settings.as_object_mut().expect("an object").remove("page_url");
+    for private in ["page_url", "state", "totals", "setup_warnings"] {
+        settings.as_object_mut().expect("an object").remove(private);
+    }
     let expected = json!({
         "group": "phone", "identity": "jwt", "payment_form": "test_cards", "test_mode": true, "captcha": null,
         "shop": {

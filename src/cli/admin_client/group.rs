@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use api_model::SaleJson;
 use api_model::request::{Body, Entries, PickupBody, SalePatch};
+use api_model::{SaleJson, SaleTotalsJson, SetupWarning, Word};
 use catalog::money::format_with_currency;
 use clap::Subcommand;
 use serde_json::{Map, Value};
@@ -15,7 +15,7 @@ use crate::output;
 /// Subcommands of `flashsale group`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Shows a group's settings.
+    /// Shows a group's state, totals and settings.
     Show {
         /// The group: the part of a product id before the first dot.
         group: String,
@@ -78,6 +78,9 @@ pub struct Changes {
     /// With --no-delivery, the country whose tax rate every buyer pays, or none.
     #[arg(long, value_name = "COUNTRY")]
     tax_country: Option<String>,
+    /// The most units that one buyer can have of all products together, also those added later, or none.
+    #[arg(long, value_name = "UNITS", value_parser = parse_count)]
+    max_per_buyer: Option<Nullable<u32>>,
     /// The most orders that one card can pay, or none.
     #[arg(long, value_name = "N", value_parser = parse_count)]
     max_orders_per_card: Option<Nullable<u32>>,
@@ -101,6 +104,10 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
         }
         Command::Set { group, changes, connection } => {
             let patch = changes.into_patch().map_err(Error::Usage)?;
+            if patch.to_json().is_empty() {
+                return Err(Error::Usage("give a setting to change, such as --title; see --help".to_owned()));
+            }
+
             let reply = connection.api_client()?.call(ApiRequest::patch(path(&group), patch)).await?;
             let warnings = reply.body["warnings"].as_array().cloned().unwrap_or_default();
             output::print_line(if connection.json { reply.raw_body } else { format_settings(reply.json()?) });
@@ -113,7 +120,7 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
 }
 
 impl Changes {
-    fn into_patch(self) -> Result<SalePatch, String> {
+    pub(super) fn into_patch(self) -> Result<SalePatch, String> {
         let pickup = match (self.pickup, self.pickup_country) {
             (None, _) => None,
             (Some(text), _) if matches!(&*text, "" | "none") => Some(None),
@@ -121,7 +128,7 @@ impl Changes {
             (Some(instructions), Some(country)) => Some(Some(PickupBody { country, instructions })),
         };
 
-        let patch = SalePatch {
+        Ok(SalePatch {
             title: self.title.map(Some),
             description: self.description.map(Some),
             image_url: self.image_url.map(Some),
@@ -134,16 +141,12 @@ impl Changes {
             tax_included: self.tax_included,
             no_delivery: self.no_delivery.map(Some),
             tax_country: self.tax_country.map(|code| (!is_none(&code)).then_some(code)),
+            max_per_buyer: self.max_per_buyer,
             max_orders_per_card: self.max_orders_per_card,
             carts: self.carts.map(Some),
             limit_per_article: self.limit_per_article.map(Some),
             buyers_cancel_free_orders: self.buyers_cancel_free_orders.map(Some),
-        };
-
-        if patch.to_json().is_empty() {
-            return Err("give a setting to change, such as --title; see --help".to_owned());
-        }
-        Ok(patch)
+        })
     }
 }
 
@@ -203,7 +206,7 @@ fn by_country(
     Ok(Some(Some(Entries(values.into_iter().collect()))))
 }
 
-fn format_settings(settings: SaleJson) -> String {
+pub(super) fn format_settings(settings: SaleJson) -> String {
     let money = |amount| format_with_currency(amount, settings.currency.as_deref().unwrap_or_default());
     let shipping = group_countries(
         "shipping",
@@ -223,11 +226,17 @@ fn format_settings(settings: SaleJson) -> String {
 
     let fields = [
         ("group", Some(settings.group.clone())),
+        ("state", settings.state.as_ref().map(|state| state.replace('_', " "))),
+        ("opens", settings.opens_at.clone()),
+        ("closes", settings.closes_at.clone()),
+        ("stock", settings.totals.as_ref().map(format_stock)),
+        ("revenue", settings.totals.as_ref().and_then(format_revenue)),
         ("page", settings.page_url.clone()),
         ("title", settings.title.clone()),
         ("description", settings.description.as_deref().map(catalog::text::abbreviate)),
         ("image", settings.image_url.clone()),
         ("listed", Some(settings.listed.to_string())),
+        ("per buyer", settings.max_per_buyer.map(|units| format!("{units} in all"))),
         ("limits", settings.limit_per_article.then(|| "per article".to_owned())),
         ("free orders", settings.buyers_cancel_free_orders.then(|| "buyers can cancel them".to_owned())),
         (
@@ -246,7 +255,41 @@ fn format_settings(settings: SaleJson) -> String {
     ];
 
     let fields = fields.into_iter().filter_map(|(label, value)| Some((label, value?)));
-    table::render_labeled_values(fields.chain(shipping).chain(tax).chain(untaxed))
+    let warnings = settings.setup_warnings.iter().map(|warning| ("warning", explain(warning)));
+    table::render_labeled_values(fields.chain(shipping).chain(tax).chain(untaxed).chain(warnings))
+}
+
+fn format_stock(SaleTotalsJson { stock, .. }: &SaleTotalsJson) -> String {
+    format!(
+        "{} available, {} held, {} sold",
+        stock.buyable.unwrap_or(stock.available),
+        stock.held,
+        stock.sold
+    )
+}
+
+fn format_revenue(totals: &SaleTotalsJson) -> Option<String> {
+    let net = totals
+        .revenue
+        .iter()
+        .map(|it| format_with_currency(it.amount.saturating_sub(it.refunded), &it.currency));
+    (!totals.revenue.is_empty()).then(|| format!("{} after refunds", Vec::from_iter(net).join(", ")))
+}
+
+fn explain(warning: &Word<SetupWarning>) -> String {
+    let text = match warning.known() {
+        Some(SetupWarning::TestKeys) => "the payment provider has test keys, so real cards cannot pay",
+        Some(SetupWarning::PausedProducts) => "products are paused; see `flashsale product resume --help`",
+        Some(SetupWarning::NoPaymentProvider) => {
+            "no payment provider is configured, so buyers cannot pay by card"
+        }
+        Some(SetupWarning::NoMailServer) => "no mail server is configured, so buyers get no mail",
+        Some(SetupWarning::NoLimit) => {
+            "one buyer can buy every product; set --max-per-buyer with `flashsale group set`"
+        }
+        None => warning,
+    };
+    text.to_owned()
 }
 
 /// Returns a line for each distinct value, with its countries.

@@ -56,7 +56,7 @@ pub enum Command {
     /// Imports, creates, updates, shows and pauses products.
     #[command(subcommand)]
     Product(Box<product::Command>),
-    /// Shows or changes a product group's title, shipping, tax, carts and limit per card.
+    /// Shows a product group's state, or changes its title, shipping, tax, carts and limits.
     #[command(subcommand)]
     Group(Box<group::Command>),
     /// Uploads, lists and removes the photos of articles.
@@ -83,7 +83,7 @@ pub enum Command {
     /// Lists, shows, exports, corrects and refunds orders, and records returns.
     #[command(subcommand)]
     Order(order::Command),
-    /// Prints a sale's report, or cancels the sale.
+    /// Creates a sale, prints its report, or cancels it.
     #[command(subcommand)]
     Sale(sale::Command),
     /// Erases a buyer's data, or signs out all buyers.

@@ -108,10 +108,13 @@ pub enum Command {
     /// Allows reservations for a paused product or group again.
     Resume(ProductOrGroupArgs),
     /// Sets when the sale of a product or a group opens or closes. A time that is not given is kept.
-    #[command(group = ArgGroup::new("times").args(["opens_at", "closes_at"]).required(true).multiple(true))]
+    #[command(group = ArgGroup::new("times").args(["opens_at", "closes_at", "draw_closes_at"]).required(true).multiple(true))]
     Schedule {
         #[command(flatten)]
         schedule: SaleScheduleArgs,
+        /// Move the group's draw too. Its entries close at this time, and open at --opens-at unless it has some.
+        #[arg(long, value_name = "TIME", requires = "group", conflicts_with = "id")]
+        draw_closes_at: Option<String>,
         #[command(flatten)]
         selection: ProductOrGroupArgs,
     },
@@ -268,8 +271,11 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
             if cancel_holds { selection.cancel_holds().await } else { Ok(()) }
         }
         Command::Resume(selection) => selection.send("/resume", None).await,
-        Command::Schedule { schedule, selection } => {
-            selection.send("/schedule", Some(schedule.to_request_body()?)).await
+        Command::Schedule { schedule, draw_closes_at, selection } => {
+            let draw_closes_at = schedule.draw_closing(draw_closes_at.as_deref())?;
+            selection
+                .send("/schedule", Some(ScheduleBody { draw_closes_at, ..schedule.to_request_body()? }))
+                .await
         }
         Command::Archive { id, precondition, connection } => {
             let request = precondition.add_if_match_header(ApiRequest::post_empty(path(&id, "/archive")));

@@ -10,9 +10,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use cached_value::CachedValue;
+use engine::access::AccessView;
+use engine::limits::SALE_TITLES_PER_PAGE;
 use engine::types::quota::units_over_quota;
 use engine::view::AlarmCounts;
-use engine::{GroupId, ProductFilter, ProductId, Query, ShardId, ShardResponse, UnixMillis};
+use engine::{
+    Feature, GroupId, ProductFilter, ProductId, ProductName, Query, ShardId, ShardResponse, UnixMillis,
+};
 use futures_util::future::{BoxFuture, join_all};
 use gateway::ReservationAttemptCounters;
 use gateway::backend_api::{
@@ -20,7 +24,9 @@ use gateway::backend_api::{
 };
 use node::Node;
 use node::cluster::reservation_attempt_counts;
+use product_scan::GroupScan;
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 /// Minimum time for which a result is cached. It is shorter than the usual poll interval of one second, so
 /// that a lone client gets a new result at each poll.
@@ -29,11 +35,15 @@ const CACHE_TTL_MIN: Duration = Duration::from_millis(400);
 /// so refreshing the cache uses about 1% of a CPU however large the catalog is.
 const CACHE_TTL_PER_PRODUCT: Duration = Duration::from_micros(100);
 const CACHED_GROUPS_MAX: usize = 256;
+const CONCURRENT_READS_MAX: usize = 100;
+/// A replica that is stuck must not hold up a list for the sake of its titles.
+const REPLICA_WAIT_MAX: Duration = Duration::from_millis(250);
 
 pub(super) struct SaleStatsReader {
     node: Arc<Node>,
     attempt_counts: CachedValue<Arc<ClusterAttemptCounts>>,
     all_product_totals: CachedValue<(SaleTotals, Arc<[ProductGroupTotals]>)>,
+    all_groups: CachedValue<Arc<[ProductGroupTotals]>>,
     /// The cached totals of each requested product group. Groups without products get no entry.
     totals_by_product_group: Mutex<HashMap<GroupId, Arc<CachedValue<SaleTotals>>>>,
 }
@@ -48,12 +58,12 @@ pub(super) fn share_attempt_counters(node: &Node, counters: ReservationAttemptCo
 
 impl SaleStatsReader {
     pub(super) fn new(node: &Arc<Node>) -> SaleStatsReader {
-        let (attempt_counts, all_product_totals, totals_by_product_group) = Default::default();
         SaleStatsReader {
             node: Arc::clone(node),
-            attempt_counts,
-            all_product_totals,
-            totals_by_product_group,
+            attempt_counts: CachedValue::default(),
+            all_product_totals: CachedValue::default(),
+            all_groups: CachedValue::default(),
+            totals_by_product_group: Mutex::default(),
         }
     }
 
@@ -101,6 +111,18 @@ impl StatsSource for SaleStatsReader {
     fn read<'a>(&'a self, group: Option<&'a GroupId>) -> BoxFuture<'a, Option<LiveStats>> {
         Box::pin(self.stats(group))
     }
+
+    fn group<'a>(&'a self, group: &'a GroupId) -> BoxFuture<'a, Option<ProductGroupTotals>> {
+        Box::pin(async {
+            let mut groups = scan_groups(&self.node, Some(group.clone()), Vec::new()).await.groups;
+            add_units_over_quota(&self.node, &mut groups).await;
+            groups.pop()
+        })
+    }
+
+    fn groups(&self) -> BoxFuture<'_, Arc<[ProductGroupTotals]>> {
+        Box::pin(self.all_groups.get_or_refresh(read_all_groups(Arc::clone(&self.node))))
+    }
 }
 
 async fn read_attempt_counts(node: Arc<Node>) -> (Arc<ClusterAttemptCounts>, Duration) {
@@ -116,21 +138,64 @@ async fn read_attempt_counts(node: Arc<Node>) -> (Arc<ClusterAttemptCounts>, Dur
 }
 
 async fn read_all_product_totals(node: Arc<Node>) -> ((SaleTotals, Arc<[ProductGroupTotals]>), Duration) {
-    node.remote_cache.update_access_views().await;
-    let access_views: Vec<_> =
-        (0..node.config.shard_count).map(|shard| node.remote_cache.access_views(ShardId(shard))).collect();
-    let scanned = Arc::clone(&node);
-    let scan = spawn_blocking(move || product_scan::sum_all_products(&scanned.product_cache, &access_views));
-    let (mut totals, mut groups) = scan.await.expect("a scan does not panic");
-    let with_quotas = groups.iter_mut().filter(|group| group.units_over_quota.is_some());
-    join_all(
-        with_quotas.map(|it| async { it.units_over_quota = read_units_over_quota(&node, &it.group).await }),
-    )
-    .await;
+    let GroupScan { mut totals, groups } = scan_groups(&node, None, access_views(&node).await).await;
+    let mut groups = product_scan::most_active_groups(groups);
+    add_units_over_quota(&node, &mut groups).await;
     totals.units_over_quota =
         groups.iter().filter_map(|group| group.units_over_quota).reduce(u64::saturating_add);
     let ttl = cache_ttl(&totals);
     ((totals, groups.into()), ttl)
+}
+
+async fn read_all_groups(node: Arc<Node>) -> (Arc<[ProductGroupTotals]>, Duration) {
+    let GroupScan { totals, mut groups } = scan_groups(&node, None, access_views(&node).await).await;
+    add_units_over_quota(&node, &mut groups).await;
+
+    let shards = (0..node.config.shard_count).map(|shard| read_titles(&node, ShardId(shard)));
+    let mut titles: HashMap<_, _> = join_all(shards).await.into_iter().flatten().collect();
+    for group in &mut groups {
+        group.title = titles.remove(&group.group);
+    }
+    (groups.into(), cache_ttl(&totals))
+}
+
+/// Returns as many titles as a replica tells in time. The list of sales has product names for the others.
+async fn read_titles(node: &Node, shard: ShardId) -> Vec<(GroupId, ProductName)> {
+    let mut titles: Vec<(GroupId, ProductName)> = Vec::new();
+    // A node of an earlier release could not decode the query.
+    let stats = node.replicas.shard_stats().nth(usize::from(shard.0));
+    let may_ask =
+        stats.is_some_and(|(_, stats)| Feature::WholeSales.is_in(stats.active_state_machine_version()));
+
+    while may_ask && titles.len().is_multiple_of(SALE_TITLES_PER_PAGE) {
+        let query = Query::SaleTitles(titles.last().map(|(group, _)| group.clone()));
+        match timeout(REPLICA_WAIT_MAX, node.remote_cache.local_query(shard, query)).await {
+            Ok(Some(Ok(ShardResponse::SaleTitles(page)))) if !page.is_empty() => titles.extend(page),
+            _ => break,
+        }
+    }
+    titles
+}
+
+async fn access_views(node: &Node) -> Vec<Arc<[AccessView]>> {
+    node.remote_cache.update_access_views().await;
+    (0..node.config.shard_count).map(|shard| node.remote_cache.access_views(ShardId(shard))).collect()
+}
+
+async fn scan_groups(node: &Node, group: Option<GroupId>, access_views: Vec<Arc<[AccessView]>>) -> GroupScan {
+    let cache = Arc::clone(&node.product_cache);
+    let scan = spawn_blocking(move || product_scan::scan_groups(&cache, group, &access_views));
+    scan.await.expect("a scan does not panic")
+}
+
+async fn add_units_over_quota(node: &Node, groups: &mut [ProductGroupTotals]) {
+    let mut with_quotas = Vec::from_iter(groups.iter_mut().filter(|group| group.units_over_quota.is_some()));
+    for groups in with_quotas.chunks_mut(CONCURRENT_READS_MAX) {
+        let reads = groups
+            .iter_mut()
+            .map(|it| async { it.units_over_quota = read_units_over_quota(node, &it.group).await });
+        join_all(reads).await;
+    }
 }
 
 async fn read_product_group_totals(node: Arc<Node>, group: GroupId) -> (SaleTotals, Duration) {

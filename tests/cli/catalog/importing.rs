@@ -185,9 +185,10 @@ async fn new_products_without_a_limit_for_their_sale_get_a_warning() {
     let sizes = "S,tee,S,5,9,,\nM,tee,M,5,9,,";
     let warning = import(sizes, "");
     assert!(warning.contains("one can buy 2 of the new products"), "{warning}");
-    let remedy = warning.split('`').find_map(|part| part.strip_prefix("flashsale ")).expect("a command");
-    assert_eq!(fixture.run_json(&remedy.replace("UNITS", "1"))["max_per_buyer_in_group"], 1);
-
     assert!(!import(sizes, "").contains("in all"));
     assert!(import("L,tee,L,5,9,,", "").contains("in all"));
+
+    let remedy = warning.split('`').find_map(|part| part.strip_prefix("flashsale ")).expect("a command");
+    assert_eq!(fixture.run_json(&remedy.replace("UNITS", "1"))["max_per_buyer"], 1);
+    assert!(!import("XL,tee,XL,5,9,,", "").contains("in all"));
 }

@@ -1,30 +1,44 @@
-//! The bodies that change the settings and quotas of a group, and the shop's brand.
+//! The bodies that create a group and change its settings and quotas, and the shop's brand.
 
 use std::fmt;
 use std::marker::PhantomData;
 
-use engine::limits::LISTED_PRODUCTS_PER_GROUP;
+use engine::limits::{LISTED_PRODUCTS_PER_GROUP, NEW_SALE_PRODUCTS_MAX};
 use engine::sale::TAX_RATE_MAX;
 use engine::storefront::ImageId;
-use engine::{Country, ImageUrl, LongText, MessageToBuyers, ProductId, ProductName};
+use engine::{Country, GroupId, ImageUrl, LongText, MessageToBuyers, ProductId, ProductName};
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 use utoipa::openapi::schema::{ObjectBuilder, SchemaType};
 use utoipa::openapi::{RefOr, Schema, Type};
 
-use super::body::{Nested, bodies};
+use super::access::AccessModeBody;
+use super::body::{Body, Nested, Valid, bodies};
 use super::numbers::{Positive, Units};
-use super::products::UnitPrice;
+use super::products::{ProductBody, UnitPrice};
 use super::rule::{
     Content, Description, Fault, Flag, Ignored, List, Omittable, ReadOnly, Rule, derived_rule,
 };
-use super::texts::{Clearable, Color, Trimmed};
+use super::texts::{Clearable, Color, EndTime, StartTime, Trimmed};
+use crate::schemas;
 
 /// How much of a client's key an error quotes.
 const QUOTED_KEY_CHARS_MAX: usize = 40;
 
 bodies! {
+    /// A new sale: a group with its products, settings and access mode.
+    pub struct NewSaleBody as "GroupDescription" {
+        group: GroupId,
+        products: List<ProductWithId, 1, NEW_SALE_PRODUCTS_MAX> => "{} products of the group, each with its `id`",
+        /// The settings. Their `max_per_buyer` is also the default for the products.
+        settings: Omittable<Nested<SalePatch>> => "an object with settings of the group",
+        /// The access mode. The default is `open`.
+        access: Omittable<Nested<AccessModeBody>>,
+        opens_at: Option<StartTime> => "{}, the default for the products and the queue or draw, or null to open immediately",
+        closes_at: Option<EndTime> => "{}, after `opens_at`, the default for the products, or null to never close",
+    }
+
     /// The settings to change. An omitted field keeps its value, and null clears it. `shipping` and `tax_rates` are
     /// merged by country.
     pub struct SalePatch as "GroupPatch" {
@@ -45,6 +59,8 @@ bodies! {
                 is refused with the first tax rate",
         no_delivery: Omittable<Flag> => "true if nothing is shipped or collected, or false",
         tax_country: Omittable<Clearable<Trimmed<Country>>> => "{}, whose rate every buyer pays with `no_delivery`",
+        max_per_buyer: Omittable<Option<Positive>>
+            => "{}, the most units that one buyer can have of all the group's products, or null for no limit",
         max_orders_per_card: Omittable<Option<Positive>> => "{}, or null for no limit",
         carts: Omittable<Flag>
             => "true to allow several products in one order, once everything that ships orders reads `lines`; or false",
@@ -89,6 +105,24 @@ derived_rule! {
 
         fn check(ids: L::Json) -> Result<L::Valid, Fault> {
             L::check(ids)
+        }
+    }
+}
+
+derived_rule! {
+    /// A product whose id is not in the path. The handler checks the id against the group.
+    ProductWithId like Nested<ProductBody> => Valid<ProductBody> {
+        fn describe() -> Description {
+            let mut schema = ProductBody::declaration().schema();
+            schema.description = Some("A product of a new sale. Its `id` is the group, a dot and a name.".to_owned());
+            schema.properties.insert("id".to_owned(), schemas::product_id().into());
+            schema.properties.retain(|name, _| name != "lanes");
+            schema.required.push("id".to_owned());
+            Description { schema: schema.into(), ..Nested::<ProductBody>::describe() }
+        }
+
+        fn check(body: ProductBody) -> Result<Valid<ProductBody>, Fault> {
+            body.check_fields()
         }
     }
 }

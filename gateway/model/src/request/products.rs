@@ -71,6 +71,9 @@ bodies! {
     pub struct ScheduleBody as "Schedule" {
         opens_at: Omittable<Option<StartTime>> => OPENS_AT,
         closes_at: Omittable<Option<EndTime>> => CLOSES_AT,
+        /// Moves the group's draw too. Its entries close at this time, and open at `opens_at` unless it already has
+        /// some. A draw with entries can only close later.
+        draw_closes_at: Option<EndTime> => "{}, in the future and after the draw opens",
     }
 
     /// A stock change. Provide exactly one of `delta`, `total` and `on_hand`.

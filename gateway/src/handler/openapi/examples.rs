@@ -70,6 +70,17 @@ fn request_examples() -> Vec<(&'static str, Value)> {
         ),
         ("StockAdjustment", json!({"delta": 100, "reason": "Second delivery"})),
         ("Schedule", json!({"opens_at": "2026-11-27T18:00:00Z", "closes_at": "2026-11-29T18:00:00Z"})),
+        (
+            "GroupDescription",
+            json!({
+                "group": "hoodie", "opens_at": "2026-11-27T18:00:00Z",
+                "settings": {"title": "Winter hoodie", "max_per_buyer": 2},
+                "products": [
+                    {"id": "hoodie.m", "name": "Hoodie M", "price": {"amount": 4900, "currency": "usd"}, "stock": 60},
+                    {"id": "hoodie.l", "name": "Hoodie L", "price": {"amount": 4900, "currency": "usd"}, "stock": 40},
+                ],
+            }),
+        ),
         ("GroupPatch", json!({"title": "Winter sale", "listed": true})),
         ("SignInRequest", json!({"email": "alice@shop.example", "group": "sample"})),
         (

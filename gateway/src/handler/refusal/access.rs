@@ -98,20 +98,8 @@ fn wrong_mode_problem(mode: AccessModeKind) -> Problem {
 }
 
 fn wrong_phase_problem(phase: DrawPhase) -> Problem {
-    let explanation = match phase {
-        DrawPhase::Scheduled | DrawPhase::Open => {
-            "its entries are not final; retry when GET /v1/groups/{group}/draw shows a later status"
-        }
-        DrawPhase::Closed | DrawPhase::Committed | DrawPhase::Allocating => {
-            "entries have closed; operators cannot change the group's stock, prices, limits or offer time until \
-             GET /v1/groups/{group}/draw shows `done`, or cancel the draw for 24 hours after its round is due"
-        }
-        DrawPhase::Done | DrawPhase::Purged => {
-            "its result is final; buyers can still join a product's waitlist, if it has one"
-        }
-    };
     let status = phase.api_name();
-    let detail = format!("this operation is not allowed while the group's draw is `{status}`: {explanation}");
+    let detail = api_model::draw_phase_conflict(phase);
     Problem::new(ErrorCode::Conflict, detail).with_extension(ProblemExtension::CurrentStatus(status))
 }
 

@@ -249,7 +249,8 @@ fn conflict_problem(state: ConflictingStatus) -> Problem {
         ConflictingStatus::LanesWithGroupLimit => {
             return Problem::new(
                 ErrorCode::Conflict,
-                "a group cannot have both `max_per_buyer_in_group` and a product with `lanes` above 1, because the \
+                "a group cannot have both a limit across its products (its `max_per_buyer`, or a product's \
+                 `max_per_buyer_in_group`) and a product with `lanes` above 1, because the \
                  limit is counted on one shard and includes the orders of archived products; do without the group \
                  limit, or create the new product in another group (the part of its id before the first dot)",
             );

@@ -78,6 +78,7 @@ impl ClusterAdmin for FakeBackend {
             change: None,
             sales: Vec::new(),
             sale_count: 0,
+            sales_per_shard: Vec::new(),
             leader_changes: Vec::new(),
             rules: None,
             backups: None,

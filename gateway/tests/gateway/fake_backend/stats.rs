@@ -1,11 +1,14 @@
 //! Fake statistics for the gateway's tests. Node 1 has granted two reservation requests, and node 2 is down.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::view::AlarmCounts;
 use engine::{GroupId, UnixMillis};
 use futures_util::future::BoxFuture;
-use gateway::backend_api::{AttemptCounts, ClusterAttemptCounts, LiveStats, SaleTotals, StatsSource};
+use gateway::backend_api::{
+    AttemptCounts, ClusterAttemptCounts, LiveStats, ProductGroupTotals, SaleTotals, StatsSource,
+};
 
 use super::FakeBackend;
 
@@ -31,5 +34,26 @@ impl StatsSource for FakeBackend {
             payment_alarm_counts: AlarmCounts { unsettled: 3, ..AlarmCounts::default() },
         });
         Box::pin(async move { stats })
+    }
+
+    fn group<'a>(&'a self, group: &'a GroupId) -> BoxFuture<'a, Option<ProductGroupTotals>> {
+        Box::pin(async move { self.groups().await.iter().find(|totals| totals.group == *group).cloned() })
+    }
+
+    fn groups(&self) -> BoxFuture<'_, Arc<[ProductGroupTotals]>> {
+        let mut groups = BTreeMap::new();
+        for shard in &self.state().shards {
+            for product in shard.products() {
+                let Ok(group) = GroupId::new(product.id.group()) else { continue };
+                let totals = groups.entry(group).or_insert_with_key(|group| ProductGroupTotals {
+                    title: shard.sale(group).ok().and_then(|sale| sale.settings.title),
+                    access: shard.group_access(group).ok().map(Box::new),
+                    ..ProductGroupTotals::new(group.clone(), &product)
+                });
+                totals.add(&product, None, shard.now());
+            }
+        }
+        let groups = groups.into_values().collect();
+        Box::pin(async move { groups })
     }
 }

@@ -119,7 +119,7 @@ impl ProductFieldArgs {
         let currency = self.currency.as_deref().map(str::to_lowercase);
         let has_price = self.price.is_some() || currency.is_some();
         let metadata = self.metadata.iter().map(|(key, value)| (key.clone(), Some(value.clone())));
-        let ScheduleBody { opens_at, closes_at } = self.schedule.to_request_body()?;
+        let ScheduleBody { opens_at, closes_at, .. } = self.schedule.to_request_body()?;
 
         let mut body = ProductBody {
             name: self.name.clone(),
@@ -180,11 +180,18 @@ impl ClearableField {
 }
 
 impl SaleScheduleArgs {
-    pub(super) fn to_request_body(&self) -> Result<ScheduleBody, Error> {
+    pub(in crate::admin_client) fn to_request_body(&self) -> Result<ScheduleBody, Error> {
         Ok(ScheduleBody {
             opens_at: self.opens_at.as_deref().map(|text| self.to_utc("opens_at", text)).transpose()?,
             closes_at: self.closes_at.as_deref().map(|text| self.to_utc("closes_at", text)).transpose()?,
+            draw_closes_at: None,
         })
+    }
+
+    /// Reads the value of `--draw-closes-at`, in the same time zone.
+    pub(in crate::admin_client) fn draw_closing(&self, text: Option<&str>) -> Result<Option<String>, Error> {
+        text.map(|text| time_flags::parse_time_flag("--draw-closes-at", text, self.timezone.as_ref()))
+            .transpose()
     }
 
     /// Reads the times in a file's `body` like those of the flags.

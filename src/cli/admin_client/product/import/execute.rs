@@ -18,7 +18,7 @@ use crate::output;
 
 /// Maximum requests in flight. It is high enough that the server can sync several writes to disk at once, and
 /// well below the server's default limit on connections per IP address.
-const CONCURRENT_REQUESTS_MAX: usize = 32;
+pub(super) const CONCURRENT_REQUESTS_MAX: usize = 32;
 
 /// What an import did.
 #[derive(Default, Serialize)]

@@ -204,7 +204,7 @@ async fn plan_catalog(
         charge_limits: provider_limits,
         has_carts: has_carts(&api, group.as_deref()).await?,
     });
-    sale_limit::warn_if_missing(&mut plan, &products);
+    sale_limit::warn_if_missing(&api, &mut plan, &products).await;
     Ok((api, plan))
 }
 

@@ -2,12 +2,16 @@
 
 use std::collections::HashSet;
 
-use api_model::ProductJson;
+use api_model::{ProductJson, SaleJson};
 use catalog::{ImportAction, ImportPlan, PlannedProduct};
 use engine::ProductStatus;
+use futures_util::{StreamExt, stream};
 use serde_json::Value;
 
-pub(super) fn warn_if_missing(plan: &mut ImportPlan, stored: &[ProductJson]) {
+use super::execute::CONCURRENT_REQUESTS_MAX;
+use crate::admin_client::{ApiClient, ApiRequest};
+
+pub(super) async fn warn_if_missing(api: &ApiClient, plan: &mut ImportPlan, stored: &[ProductJson]) {
     let created: Vec<(&PlannedProduct, &Value)> = plan
         .products
         .iter()
@@ -23,14 +27,19 @@ pub(super) fn warn_if_missing(plan: &mut ImportPlan, stored: &[ProductJson]) {
         created.iter().filter(|(_, body)| body["lanes"].as_u64() > Some(1)).map(|(it, _)| &it.id);
     let stored_with_lanes = stored.iter().filter(|product| product.lanes > 1).map(|product| &product.id);
     let with_lanes: HashSet<_> = new_with_lanes.chain(stored_with_lanes).map(|id| group_of(id)).collect();
-    let unlimited = Vec::from_iter(created.iter().filter(|(planned, body)| {
+    let mut unlimited = Vec::from_iter(created.iter().filter(|(planned, body)| {
         body["max_per_buyer_in_group"].is_null() && !with_lanes.contains(group_of(&planned.id))
     }));
+
+    let stored_groups: HashSet<_> = stored.iter().map(|product| group_of(&product.id)).collect();
+    let joined =
+        unlimited.iter().map(|(planned, _)| planned.group()).filter(|group| stored_groups.contains(group));
+    let limited = with_own_limit(api, joined.collect()).await;
+    unlimited.retain(|(planned, _)| !limited.contains(planned.group()));
     let Some((first, _)) = unlimited.first() else { return };
 
     // The limit of a sale's only product is the sale's limit.
-    let joins_sale = stored.iter().any(|product| group_of(&product.id) == group_of(&first.id));
-    if created.len() == 1 && !joins_sale {
+    if created.len() == 1 && !stored_groups.contains(first.group()) {
         return;
     }
 
@@ -38,10 +47,9 @@ pub(super) fn warn_if_missing(plan: &mut ImportPlan, stored: &[ProductJson]) {
         |body: &Value| body["max_per_buyer"].as_u64().unwrap_or(1).min(body["stock"].as_u64().unwrap_or(0));
     let units: u64 = unlimited.iter().map(|(_, body)| units_per_buyer(body)).sum();
     let mut warning = format!(
-        "no limit says how many units one customer may buy in all, so one can buy {units} of the new products; add a \
-         column max_per_buyer_in_group, or run `flashsale product update {} --max-per-buyer-in-group UNITS` and the \
-         same for the sale's other products",
-        first.id
+        "no limit says how many units one customer may buy in all, so one can buy {units} of the new products; run \
+         `flashsale group set {} --max-per-buyer UNITS`, or add a column max_per_buyer_in_group",
+        first.group()
     );
     let sales: HashSet<_> = unlimited.iter().map(|(planned, _)| group_of(&planned.id)).collect();
     if sales.len() > 1 {
@@ -53,6 +61,16 @@ pub(super) fn warn_if_missing(plan: &mut ImportPlan, stored: &[ProductJson]) {
 
     let rows = unlimited.iter().map(|(planned, _)| planned.row).collect();
     plan.report.warnings.insert(warning.into(), rows);
+}
+
+/// Returns those of `groups` whose settings have a limit. This is for a warning, so a failure counts as no limit.
+async fn with_own_limit<'a>(api: &ApiClient, groups: HashSet<&'a str>) -> HashSet<&'a str> {
+    let if_limited = |group| async move {
+        let reply = api.call_with_backoff(ApiRequest::get(format!("/v1/groups/{group}"))).await.ok()?;
+        reply.json::<SaleJson>().ok()?.max_per_buyer.map(|_| group)
+    };
+    let reads = stream::iter(groups).map(if_limited).buffer_unordered(CONCURRENT_REQUESTS_MAX);
+    reads.filter_map(std::future::ready).collect().await
 }
 
 fn group_of(id: &str) -> &str {
