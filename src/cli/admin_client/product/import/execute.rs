@@ -2,11 +2,13 @@
 //! key, so a retry cannot apply twice.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use api_model::request::StockAdjustmentBody;
+use api_model::{DrawJson, draw_phase_conflict};
 use catalog::{ImportAction, PlannedProduct};
+use engine::access::DrawPhase;
 use futures_util::{StreamExt, stream};
 use indicatif::{ProgressBar, ProgressFinish};
 use serde::Serialize;
@@ -40,13 +42,63 @@ pub(super) struct RowFailure {
 }
 
 impl ImportOutcome {
-    pub(super) fn record(&mut self, planned: &PlannedProduct) {
+    fn record(&mut self, planned: &PlannedProduct) {
         match planned.action {
             ImportAction::Create { .. } => self.created += 1,
             ImportAction::Update { .. } => self.updated += 1,
             ImportAction::Unchanged => self.unchanged += 1,
         }
     }
+
+    fn record_failure(&mut self, planned: &PlannedProduct, error: &Error) {
+        self.failed.push(RowFailure { row: planned.row, id: planned.id.clone(), message: error.to_string() });
+    }
+
+    fn finish(&mut self, total: usize) -> Result<(), Error> {
+        self.failed.sort_by_key(|failure| failure.row);
+        self.shortfalls.sort();
+        match total - self.created - self.updated - self.unchanged {
+            0 => Ok(()),
+            remaining => Err(Error::ImportIncomplete { remaining, total }),
+        }
+    }
+}
+
+/// Gives `outcome` what [`run`] would, without writing.
+pub(super) async fn predict(
+    api: &ApiClient,
+    planned_products: &[PlannedProduct],
+    outcome: &mut ImportOutcome,
+) -> Result<(), Error> {
+    let changed = planned_products.iter().filter(|planned| planned.changes_draw_terms());
+    let closed_draws: BTreeMap<&str, DrawPhase> =
+        stream::iter(BTreeSet::from_iter(changed.map(PlannedProduct::group)))
+            .map(|group| async move { Some((group, closed_draw_phase(api, group).await?)) })
+            .buffer_unordered(CONCURRENT_REQUESTS_MAX)
+            .filter_map(std::future::ready)
+            .collect()
+            .await;
+
+    for planned in planned_products {
+        match closed_draws.get(planned.group()).filter(|_| planned.changes_draw_terms()) {
+            Some(&phase) => {
+                let error = Error::Refused {
+                    status: 409,
+                    code: "conflict".to_owned(),
+                    detail: draw_phase_conflict(phase),
+                };
+                outcome.record_failure(planned, &error);
+            }
+            None => outcome.record(planned),
+        }
+    }
+    outcome.finish(planned_products.len())
+}
+
+/// Asks the public route, because a `stock` token can read no other. Most groups have no draw, and answer with an error.
+async fn closed_draw_phase(api: &ApiClient, group: &str) -> Option<DrawPhase> {
+    let reply = api.call_with_backoff(ApiRequest::get(format!("/v1/groups/{group}/draw"))).await.ok()?;
+    reply.json::<DrawJson>().ok()?.status.known().filter(|phase| phase.freezes_products())
 }
 
 pub(super) async fn run(
@@ -74,23 +126,14 @@ pub(super) async fn run(
         if !matches!(error, Error::Refused { status: 400 | 409 | 412 | 413 | 422, .. }) {
             is_stopped.set(true);
         }
-        outcome.failed.push(RowFailure {
-            row: planned.row,
-            id: planned.id.clone(),
-            message: error.to_string(),
-        });
+        outcome.record_failure(planned, &error);
     }
 
     if !is_stopped.get() {
         warn_about_schedules(api, planned_products).await;
     }
 
-    outcome.failed.sort_by_key(|failure| failure.row);
-    outcome.shortfalls.sort();
-    match planned_products.len() - outcome.created - outcome.updated - outcome.unchanged {
-        0 => Ok(()),
-        remaining => Err(Error::ImportIncomplete { remaining, total: planned_products.len() }),
-    }
+    outcome.finish(planned_products.len())
 }
 
 async fn warn_about_schedules(api: &ApiClient, planned_products: &[PlannedProduct]) {

@@ -137,9 +137,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     let mut outcome = execute::ImportOutcome::default();
     let mut result = abort_reason.map_or(Ok(()), |reason| Err(import_error(&file, &reason)));
     if args.dry_run {
-        for planned_product in plan.products.iter() {
-            outcome.record(planned_product);
-        }
+        result = result.and(execute::predict(&api, &plan.products, &mut outcome).await);
     } else if result.is_ok() {
         result = execute::run(&api, &plan.products, &mut outcome).await;
     }
