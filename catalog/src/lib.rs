@@ -45,6 +45,7 @@ pub use sheet::delimited::check_list_rows;
 use values::cell::Sheet;
 use values::field::parse_payment_mode;
 pub use values::message::Message;
+pub use values::product_id::derive_product_id;
 pub use values::{email, money, text, time};
 
 /// A parsed catalog file.

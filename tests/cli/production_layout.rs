@@ -157,6 +157,7 @@ async fn every_client_command_works_against_the_admin_listeners() {
         ("waitlist clear hat --json", r#""cleared":true"#),
         ("product archive hat", "archived"),
         ("sale cancel hat --yes", "finished"),
+        ("sale create drop --title Drop --sizes S=1,M=2 --price 900 --currency usd", "Drop"),
         ("product list", "shoe"),
         (&rehearse, "audit      passed"),
         ("order export", "shoe"),

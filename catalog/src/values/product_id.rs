@@ -10,7 +10,7 @@ const ID_LEN_MAX: usize = 64;
 const GROUP_LEN_MAX: usize = 44;
 
 /// Returns `article` for a product without variants, otherwise `article.variant`.
-pub(crate) fn derive_product_id(article: &str, variant_parts: &[&str]) -> String {
+pub fn derive_product_id(article: &str, variant_parts: &[&str]) -> String {
     // The first segment of the id encodes the article, and names the product group. A group must be unique in
     // the whole catalog, but a variant only within its group. The group's hash suffix is therefore longer.
     let group = encode_segment(&[article], GROUP_LEN_MAX, 6);

@@ -1,6 +1,7 @@
-//! `flashsale sale`: prints a sale's report, or cancels the sale.
+//! `flashsale sale`: creates a sale, prints its report, or cancels it.
 
 mod cancel;
+mod create;
 mod report;
 
 use clap::Subcommand;
@@ -10,6 +11,7 @@ use super::{ApiRequest, ConnectionArgs, Error, url_path};
 /// Subcommands of `flashsale sale`.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    Create(Box<create::Args>),
     /// Prints a sale's results: time to sell out, funnel, revenue, tax, refunds and unmet demand.
     Report {
         /// The group: the part of a product id before the first dot.
@@ -22,6 +24,7 @@ pub enum Command {
 
 pub(super) async fn run(command: Command) -> Result<(), Error> {
     match command {
+        Command::Create(args) => create::run(*args).await,
         Command::Report { group, connection } => {
             connection
                 .call_and_print(ApiRequest::get(group_path(&group, "report")), report::format_report)

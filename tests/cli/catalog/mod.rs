@@ -4,6 +4,7 @@ mod counting;
 mod editing;
 mod importing;
 mod previewing;
+mod sales;
 mod selling;
 
 use cluster::{ADMIN_TOKEN, Cluster, ClusterSettings};

@@ -16,7 +16,11 @@ use crate::cli::catalog::{CliFixture, IMPORT_COMMAND};
 const TIMEOUT: Duration = Duration::from_secs(20);
 const SHOPIFY_CSV: &str = include_str!("../../../examples/shopify-products.csv");
 
-async fn preview(fixture: &CliFixture, query: &str, file: impl Into<reqwest::Body>) -> (u16, Value) {
+pub(super) async fn preview(
+    fixture: &CliFixture,
+    query: &str,
+    file: impl Into<reqwest::Body>,
+) -> (u16, Value) {
     let url = format!("http://{}/v1/product-imports/preview?{query}", fixture.cluster.nodes[0].http_address);
     let request = http_client_builder().build().expect("a client").post(url).bearer_auth(ADMIN_TOKEN);
     let response = request.body(file).send().await.expect("a response");
