@@ -29,6 +29,7 @@ async function shardOf(cluster: Cluster, group: string) {
 
 test("without a quorum, every page says so, and none claims to be complete", async ({ page, victim }) => {
     await victim.product("gig", { name: MARKUP });
+    await victim.product("gift", { name: "\u2069\u202eמתנה" });
     await signIn(page, victim, "#/alarms");
     await expect(page.getByText("No open alarms")).toBeVisible();
     await expect(banner(page)).toHaveCount(0);
@@ -41,6 +42,7 @@ test("without a quorum, every page says so, and none claims to be complete", asy
     );
     await expect(alert).toContainText(/Affected sales: .*sample \(“A sample”\).*Start the stopped nodes/);
     await expect(alert).toContainText(MARKUP);
+    await expect(alert).toContainText("gift (“\u2068מתנה\u2069”)");
     await expect(page.getByText("Cannot tell right now")).toBeVisible();
     await expect(page.getByText("No open alarms")).toHaveCount(0);
     await inspect(page, "outage-alarms");

@@ -48,3 +48,14 @@ export function exactTime(time: string): string {
 export function label(value: string): string {
     return value.charAt(0).toUpperCase() + value.slice(1).replaceAll("_", " ");
 }
+
+const DIRECTION_CONTROLS = /[\u202a-\u202e\u2066-\u2069]/g;
+const RIGHT_TO_LEFT =
+    /[\u0590-\u08ff\u200f\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]/u;
+
+/** Prepares a name for a line with other text, which its direction would otherwise reorder. */
+export function isolate(name: string): string {
+    // The name's own controls could end the isolation early.
+    const text = name.replace(DIRECTION_CONTROLS, "");
+    return RIGHT_TO_LEFT.test(text) ? `\u2068${text}\u2069` : text;
+}

@@ -3,7 +3,7 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button, Field } from "../shared/controls";
-import { count } from "../shared/format";
+import { count, isolate } from "../shared/format";
 import { linesOf } from "./basket";
 import type { Buyer } from "./buyer";
 import { setTestIdentity, signOut } from "./identity";
@@ -63,7 +63,7 @@ export function Account({ buyer }: { buyer: Buyer }): JSX.Element {
 
 /** Lists the buyer's orders, and the waitlists of other products than `shownId`. */
 export function History({ buyer, shownId }: { buyer: Buyer; shownId?: string }): JSX.Element | null {
-    const name = (id: string) => sale.reserved(id)?.name ?? id;
+    const name = (id: string) => isolate(sale.reserved(id)?.name ?? id);
     const waiting = [...buyer.waitlists.values()].filter(
         ({ status, product_id }) => status === "waiting" && product_id !== shownId,
     );

@@ -9,6 +9,7 @@ import {
     type Order,
     type Reservation,
 } from "@flashsale/client";
+import { isolate } from "../shared/format";
 import { basket, linesOf } from "./basket";
 import { BuyerState, isActive, REPLICA_LAG_MS, SAVED_IDS_MAX } from "./buyer-state";
 import { now } from "./clock";
@@ -46,7 +47,7 @@ export class Buyer extends BuyerState {
         } catch (error) {
             const line = error instanceof FlashsaleError && sale.item(error.problem.product_id);
             this.error = explain(error);
-            if (line && this.error) this.error = `${line.name}: ${this.error}`;
+            if (line && this.error) this.error = `${isolate(line.name)}: ${this.error}`;
             this.progressAtError = this.progress;
             // A refusal usually means that the page is out of date. These two, which a whole crowd gets, concern only the stock.
             if (hasCode(error, "sold_out", "sale_not_started")) {

@@ -1,7 +1,7 @@
 // Presents the problems that the cluster's status lists, with the sales that they stop.
 
 import type { ClusterStatus, SaleStatus, ShardStatus } from "@flashsale/client";
-import { count, dateTime, label } from "../../shared/format";
+import { count, dateTime, isolate, label } from "../../shared/format";
 import { nodeNames } from "../audit";
 import { type Finding, judgeOlderNode } from "./older-nodes";
 
@@ -200,7 +200,7 @@ function hasEnded({ status }: SaleStatus): boolean {
 
 /** The console's pages name a sale by its group, and people know it by its title. */
 function saleName({ group, title, name }: SaleStatus): string {
-    return `${group} (“${title ?? name}”)`;
+    return `${group} (“${isolate(title ?? name)}”)`;
 }
 
 export function abbreviate(names: string[]): string {

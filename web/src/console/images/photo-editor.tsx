@@ -4,7 +4,7 @@ import type { Image, Photos } from "@flashsale/client";
 import type { JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Notice } from "../../shared/controls";
-import { plural } from "../../shared/format";
+import { isolate, plural } from "../../shared/format";
 import {
     checkSession,
     client,
@@ -69,7 +69,7 @@ export function PhotoEditor({ productId, title, description, isArchived, onChang
                 await change((ids) => append(ids, image));
             } catch (error) {
                 checkSession(error);
-                refused.push(`${file.name}: ${errorMessage(error)}`);
+                refused.push(`${isolate(file.name)}: ${errorMessage(error)}`);
             }
         }
         setProgress(undefined);

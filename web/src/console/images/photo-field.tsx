@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Button } from "../../shared/controls";
+import { isolate } from "../../shared/format";
 import { errorMessage } from "../kit";
 import type { Binding } from "../kit/form";
 import { FileButton } from "./file-button";
@@ -28,7 +29,7 @@ export function PhotoField({ value: photos, onChange, busy, onBusy }: Props): JS
                 checkRoomForPhoto(all.length);
                 all.push(await prepareImage(file, "photo"));
             } catch (error) {
-                refused.push(`${file.name}: ${errorMessage(error)}`);
+                refused.push(`${isolate(file.name)}: ${errorMessage(error)}`);
             }
         }
 

@@ -3,7 +3,7 @@
 import type { ImageUsage, Photos } from "@flashsale/client";
 import type { JSX } from "preact";
 import { Badge, Notice } from "../../shared/controls";
-import { count, plural } from "../../shared/format";
+import { count, isolate, plural } from "../../shared/format";
 import {
     client,
     type Column,
@@ -50,7 +50,7 @@ const COLUMNS: Column<Row>[] = [
         header: "Article",
         cell: ({ title, isArchived }) => (
             <>
-                {title} {isArchived && <Badge>Archived</Badge>}
+                {isolate(title)} {isArchived && <Badge>Archived</Badge>}
             </>
         ),
     },

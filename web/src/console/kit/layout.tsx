@@ -3,7 +3,7 @@
 import type { ComponentChildren, JSX } from "preact";
 import { useContext, useEffect } from "preact/hooks";
 import { Badge, Button, Notice, type Tone } from "../../shared/controls";
-import { label } from "../../shared/format";
+import { isolate, label } from "../../shared/format";
 import { FreshnessContext } from "./freshness";
 import type { Load } from "./load";
 import { errorMessage, statusOf } from "./session";
@@ -21,7 +21,7 @@ type PageHeaderProps = {
 export function PageHeader({ title, back, badge, description, children }: PageHeaderProps): JSX.Element {
     const isStale = useContext(FreshnessContext) === "stale";
     useEffect(() => {
-        document.title = `${title} · flashsale`;
+        document.title = `${isolate(title)} · flashsale`;
     }, [title]);
     return (
         <header class="page-header">

@@ -6,7 +6,7 @@ import type { GroupStats, Stats } from "@flashsale/client";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Badge, Notice } from "../../shared/controls";
-import { count, label } from "../../shared/format";
+import { count, isolate, label } from "../../shared/format";
 import { nodeNames } from "../audit";
 import { Placement } from "../health/placement";
 import {
@@ -215,7 +215,7 @@ function Groups({ groups }: { groups: GroupStats[] }): JSX.Element {
                     {
                         header: "Products",
                         cell: ({ name, products }) =>
-                            products > 1 ? `${name} and ${count(products - 1)} more` : name,
+                            products > 1 ? `${isolate(name)} and ${count(products - 1)} more` : name,
                         secondary: true,
                     },
                     {

@@ -1,7 +1,7 @@
 // Converts between a product and the values of its form.
 
 import type { Product, ProductPatch } from "@flashsale/client";
-import { money } from "../../shared/format";
+import { isolate, money } from "../../shared/format";
 import { metadataPatch, type MetadataRow, parseMetadata } from "../kit/metadata";
 import {
     formatDuration,
@@ -135,6 +135,6 @@ export function describeChanges(before: Settings, after: Settings): string[] {
         const value = name === "price" ? money(after.price.amount, after.price.currency) : draft[name];
         if (typeof value === "boolean") return `${LABELS[name]}: now ${value ? "on" : "off"}`;
         if (typeof value !== "string" || value.length > 200) return `${LABELS[name]}: changed`;
-        return `${LABELS[name]}: now ${value || "empty"}`;
+        return `${LABELS[name]}: now ${isolate(value) || "empty"}`;
     });
 }

@@ -1,6 +1,7 @@
 // Rules of the API about products that several pages need.
 
 import { FlashsaleError, type Product, type ProductPatch } from "@flashsale/client";
+import { isolate } from "../../shared/format";
 import { client } from "../kit";
 
 export const PAYMENT_MODES: Record<Product["payment"], string> = {
@@ -52,7 +53,8 @@ type Named = Pick<Product, "id" | "name">;
 
 /** Returns the product's name, with its id if another of `products` has the same name. */
 export function distinctName({ id, name }: Named, products: Named[]): string {
-    return products.some((other) => other.id !== id && other.name === name) ? `${name} (${id})` : name;
+    const isShared = products.some((other) => other.id !== id && other.name === name);
+    return isShared ? `${isolate(name)} (${id})` : isolate(name);
 }
 
 type SaleTimes = { opens_at?: string | null; closes_at?: string | null };

@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { useEffect } from "preact/hooks";
-import { count } from "../../shared/format";
+import { count, isolate } from "../../shared/format";
 import { client, href, Store, useStore } from "../kit";
 
 /** After this time, the next page that shows a name reads it again. */
@@ -43,7 +43,8 @@ export function useProductNames(items: Item[]): (id: string) => string {
     return (id) => {
         const name = known.get(id);
         if (name === undefined) return "…";
-        return ids.some((other) => other !== id && known.get(other) === name) ? `${name} (${id})` : name;
+        const isShared = ids.some((other) => other !== id && known.get(other) === name);
+        return isShared ? `${isolate(name)} (${id})` : isolate(name);
     };
 }
 

@@ -3,6 +3,7 @@
 import type { JSX } from "preact";
 import { useEffect } from "preact/hooks";
 import type { SaleStatus } from "@flashsale/client";
+import { isolate } from "../../shared/format";
 import { useHealth } from "../health/poll";
 import { client, href, Store, useStore } from "../kit";
 
@@ -71,7 +72,7 @@ export function useSaleTitles(groups: string[]): (group: string) => string {
         // eslint-disable-next-line react-hooks/exhaustive-deps -- Each poll of the status would repeat failed reads.
     }, [key]);
 
-    const titleOf = (group: string) => known.get(group) ?? listed(group)?.title ?? group;
+    const titleOf = (group: string) => isolate(known.get(group) ?? listed(group)?.title ?? group);
     return (group) => {
         const title = titleOf(group);
         const isShared = groups.some((other) => other !== group && titleOf(other) === title);

@@ -3,7 +3,7 @@
 import type { CartLine } from "@flashsale/client";
 import type { JSX } from "preact";
 import { Badge, Button } from "../../shared/controls";
-import { count, money } from "../../shared/format";
+import { count, isolate, money } from "../../shared/format";
 import { basket, payingItem } from "../basket";
 import type { Buyer } from "../buyer";
 import { pendingCharges } from "../charges";
@@ -47,7 +47,7 @@ export function Basket({ buyer }: { buyer: Buyer | null }): JSX.Element | null {
                     {lines.map(({ quantity, item: { id, name, price, status } }) => (
                         <li key={id}>
                             <span>
-                                {count(quantity)} × {name}{" "}
+                                {count(quantity)} × {isolate(name)}{" "}
                                 {status !== "open" && !(status === "scheduled" && sale.opensAt) && (
                                     <Badge>{t(BADGES[status])}</Badge>
                                 )}

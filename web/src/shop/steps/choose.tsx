@@ -4,7 +4,7 @@ import type { CartLine, WaitlistEntry } from "@flashsale/client";
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Button, Field, Notice } from "../../shared/controls";
-import { count, dateTime, money } from "../../shared/format";
+import { count, dateTime, isolate, money } from "../../shared/format";
 import { allowance, basket, payingItem } from "../basket";
 import type { Buyer } from "../buyer";
 import { t } from "../messages";
@@ -153,7 +153,7 @@ function WaitlistNote({ item, listed }: { item: Item; listed: Item }): JSX.Eleme
     const price = money(listed.price.amount, listed.price.currency);
     return (
         <Notice tone="info">
-            {t("waitlist.instead", { product: item.name, time, other: listed.name, price })}
+            {t("waitlist.instead", { product: isolate(item.name), time, other: isolate(listed.name), price })}
         </Notice>
     );
 }

@@ -3,7 +3,7 @@
 import type { Draw as DrawState, DrawEntry } from "@flashsale/client";
 import type { JSX } from "preact";
 import { Notice } from "../../shared/controls";
-import { count, dateTime } from "../../shared/format";
+import { count, dateTime, isolate } from "../../shared/format";
 import type { Buyer } from "../buyer";
 import { until } from "../clock";
 import { t } from "../messages";
@@ -144,7 +144,7 @@ function Entered({ buyer, item, entry, draw, isOpen }: EnteredProps): JSX.Elemen
             {draw.commitment && <p class="footnote">{t("draw.commitment_note")}</p>}
             <Variants item={item} />
             {entered && (entered.id !== item.id || item.needsChoice) && (
-                <Notice>{t("draw.entered.other", { product: entered.name })}</Notice>
+                <Notice>{t("draw.entered.other", { product: isolate(entered.name) })}</Notice>
             )}
             {isOpen && (
                 <GiveUp

@@ -3,7 +3,7 @@
 import type { JSX } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { Field } from "../../shared/controls";
-import { money } from "../../shared/format";
+import { isolate, money } from "../../shared/format";
 import { t } from "../messages";
 import { isPhone } from "../phone";
 import { type Item, sale } from "../sale";
@@ -129,7 +129,7 @@ function Options(props: OptionsProps): JSX.Element | null {
                                     value={other.id}
                                     disabled={other.status === "closed"}
                                 >
-                                    {[other.label, note(other)].filter(Boolean).join(" – ")}
+                                    {[isolate(other.label), note(other)].filter(Boolean).join(" – ")}
                                 </option>
                             ))}
                         </select>
