@@ -208,7 +208,7 @@ export function GateEditor({ gate, onChange, onClose }: Props): JSX.Element {
                 onSubmit={submit}
                 onClose={onClose}
             >
-                {!base && <TextField label="Name" placeholder="shop" {...form.inputs.name} />}
+                {!base && <TextField label="Name" placeholder="Such as shop" {...form.inputs.name} />}
                 <Fields form={form} />
             </FormDialog>
             {base && refused && (
@@ -241,7 +241,7 @@ function Fields({ form: { inputs, values } }: { form: Form<ReturnType<typeof toV
             <TextField
                 label="Origins"
                 rows={2}
-                placeholder="https://shop.example"
+                placeholder="Such as https://shop.example"
                 hint="Where visitors reach the site. One per line."
                 {...inputs.origins}
             />
@@ -348,7 +348,7 @@ function Fields({ form: { inputs, values } }: { form: Form<ReturnType<typeof toV
                     <TextField
                         label="Bypassed networks"
                         rows={2}
-                        placeholder="203.0.113.0/24"
+                        placeholder="Such as 203.0.113.0/24"
                         {...inputs.bypass_networks}
                     />
                     <TextField label="Blocked networks" rows={2} {...inputs.block_networks} />

@@ -204,7 +204,7 @@ function SetDialog({
             onSubmit={submit}
             onClose={onClose}
         >
-            {!set && <TextField label="Name" placeholder="fan-club" {...inputs.name} />}
+            {!set && <TextField label="Name" placeholder="Such as fan-club" {...inputs.name} />}
             <Checkbox
                 label="Skip the queue"
                 disabled={isGate && values.unlocks.length === 0}

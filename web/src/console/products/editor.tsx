@@ -113,7 +113,7 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
             <div class="columns">
                 <TextField
                     label="Id"
-                    placeholder="sneaker.42"
+                    placeholder="Such as sneaker.42"
                     hint="Permanent. Variants share the part before the first dot, their group."
                     {...inputs.id}
                 />
@@ -194,7 +194,7 @@ export function PriceFields({ price, currency }: Record<"price" | "currency", Bi
                 hint={amount ? `${amount} per unit` : "Such as 19.99 or 19,99"}
                 {...price}
             />
-            <TextField label="Currency" placeholder="EUR" {...currency} />
+            <TextField label="Currency" hint="Such as EUR or USD" {...currency} />
         </>
     );
 }

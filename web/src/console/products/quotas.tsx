@@ -108,7 +108,7 @@ function QuotaDialog({ group, quota, names, onChange, onClose }: DialogProps): J
             onSubmit={submit}
             onClose={onClose}
         >
-            {!quota && <TextField label="Name" placeholder="hall" {...form.inputs.name} />}
+            {!quota && <TextField label="Name" placeholder="Such as hall" {...form.inputs.name} />}
             <TextField
                 label="Capacity"
                 inputMode="numeric"

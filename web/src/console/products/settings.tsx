@@ -229,7 +229,7 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
                     <TextField
                         label={`Shipping (${currency.toUpperCase()})`}
                         rows={3}
-                        placeholder={"DE: 4.90\nEU: 9.90"}
+                        placeholder={"Such as\nDE: 4.90\nEU: 9.90"}
                         hint="Countries served, one rate per line. EU stands for its members, and * for all others."
                         {...inputs.shipping}
                     />
@@ -251,7 +251,7 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
                 <TextField
                     label="Tax rates"
                     rows={3}
-                    placeholder={"DE: 19%\nAT: 20%"}
+                    placeholder={"Such as\nDE: 19%\nAT: 20%"}
                     hint={!no_delivery && "Countries without a rate are not taxed."}
                     {...inputs.tax_rates}
                 />
