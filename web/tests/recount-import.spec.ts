@@ -27,11 +27,11 @@ test("an on-hand import deducts sales, and leaves a shortfall if holds grow afte
     await page.getByLabel("Existing products").selectOption("on_hand");
     await page.getByLabel("Deduct sales since the count").check();
     await page.getByRole("button", { name: "Preview" }).click();
-    await expect(page.getByRole("table", { name: "Changes" })).toContainText("total: 10 -> 5");
+    await expect(page.getByRole("table", { name: "Changes" })).toContainText("Takes 5 units off sale");
 
     await reserve("bob", 4);
     await page.getByRole("button", { name: "Import 1 product" }).click();
-    await expect(page.getByText("1 product ended with a shortfall: jug.")).toBeVisible();
+    await expect(page.getByText("1 product ended with a shortfall: Trail runner.")).toBeVisible();
     await inspect(page, "import-shortfall");
     expect(await cluster.call("GET", "/v1/products/jug")).toMatchObject({
         current_stock: { available: 0, held: 4, sold: 2, shortfall: 1 },
@@ -79,12 +79,31 @@ test("an admin is warned before a count changes a price, and imports only its st
     await choose(page, "SKU,Price,Stock\nBELT,1,4\n");
     await page.getByRole("button", { name: "Preview" }).click();
     await expect(page.getByRole("table", { name: "Warnings" })).toContainText('"Change only stock" option');
+    await expect(rowsOf(page, "Warnings").first()).toContainText("Trail runner");
+    await expect(rowsOf(page, "Changes")).toContainText("Price changes from 129.00 EUR to 1.00 EUR.");
 
     await page.getByRole("button", { name: "Back" }).click();
     await page.getByLabel("Change only stock").check();
     await page.getByRole("button", { name: "Preview" }).click();
-    await expect(rowsOf(page, "Changes")).toContainText("total: 10 -> 4");
-    await expect(rowsOf(page, "Changes")).not.toContainText("price");
+    await expect(rowsOf(page, "Changes")).toContainText("Takes 6 units off sale");
+    await expect(rowsOf(page, "Changes")).not.toContainText("Price");
+});
+
+test("a count that can sell a unit twice says so first, and names the product", async ({ page, cluster }) => {
+    await cluster.product("scarf", { name: "Wool scarf", payment: "none", stock: 5, sku: "SCARF" });
+    await cluster.call("POST", "/v1/products/scarf/reservations", { quantity: 1 }, { buyer: "ann" });
+    await signIn(page, cluster, "#/products/import");
+    await choose(page, "sku,stock\nSCARF,5\n");
+    await page.getByLabel("Change only stock").check();
+    await page.getByRole("button", { name: "Preview" }).click();
+
+    const warning = page.getByRole("alert");
+    await expect(warning).toContainText(/already sold may go on sale again.*Wool scarf/);
+    await expect(warning).toBeInViewport({ ratio: 1 });
+    const button = await page.getByRole("button", { name: "Import 1 product" }).boundingBox();
+    expect((await warning.boundingBox())!.y).toBeLessThan(button!.y);
+    await expect(rowsOf(page, "Changes")).toContainText("Puts 1 more unit on sale");
+    await inspect(page, "import-oversell");
 });
 
 test("a shortfall from the stock dialog protects payments", async ({ page, cluster }) => {

@@ -9,6 +9,14 @@ import { type Column, errorMessage, href, Section, Table, Tiles } from "../kit";
 import { Checkbox } from "../kit/form";
 import { LimitNotices } from "./import-limit";
 import { type ImportRun, isCount, runImport, stopImport } from "./import-run";
+import {
+    canOversell,
+    describeChange,
+    Names,
+    OversellNotices,
+    productsIn,
+    withLabels,
+} from "./import-warnings";
 import { isOpenNow } from "./model";
 import { ProductLines } from "./names";
 import { SaleLink } from "./sale-link";
@@ -16,34 +24,6 @@ import { SaleLink } from "./sale-link";
 const PAGE_SIZE = 25;
 const LISTED_ROWS_MAX = 10;
 const LISTED_GROUPS_MAX = 5;
-
-/** The form's names of the preview's query parameters. */
-export const OPTION_LABELS = {
-    currency: "Currency",
-    payment: "Payment of new products",
-    opens_at: "New products open",
-    only_stock: "Change only stock",
-    stock_is: "Existing products",
-    deduct_sales: "Deduct sales since the count",
-    stock: "Default stock",
-    timezone: "Time zone of the file",
-    decimal_separator: "Decimal separator",
-    encoding: "Encoding",
-    sheet: "Worksheet",
-    location: "Locations",
-    group: "One group",
-    sku_ids: "Ids from SKUs alone",
-    map: "Columns",
-    ignore: "Ignore",
-};
-
-/** Rewrites the result of `errorMessage` so that it names options as the form does. */
-export function withLabels(message: string): string {
-    for (const [name, text] of Object.entries(OPTION_LABELS)) {
-        message = message.replaceAll(`"${name}" option`, `"${text}" option`);
-    }
-    return message;
-}
 
 export function Preview({ preview, onBack }: { preview: ImportPreview; onBack: () => void }): JSX.Element {
     const [skipsInvalid, setSkipsInvalid] = useState(false);
@@ -55,8 +35,14 @@ export function Preview({ preview, onBack }: { preview: ImportPreview; onBack: (
     const problems = useMemo(() => groupInvalid(invalid), [invalid]);
     const countsStock = isCount(preview);
     const missing = useMemo(() => (preview.missing_products ?? []).map((id) => ({ id })), [preview]);
+    const warnings = preview.warnings.filter((warning) => !canOversell(warning));
+    const warned: Column<Message> = {
+        header: "Products",
+        cell: ({ rows }) => <Names products={productsIn(preview, rows)} />,
+    };
     return (
         <>
+            <OversellNotices preview={preview} />
             <Tiles
                 items={[
                     countsStock
@@ -95,6 +81,7 @@ export function Preview({ preview, onBack }: { preview: ImportPreview; onBack: (
                           : "The products already match the file."}
                 </Notice>
             )}
+            <Rows title="Warnings" rows={warnings} columns={MESSAGE_COLUMNS.toSpliced(1, 0, warned)} />
             {invalidRows > 0 && changes.length > 0 && !countsStock && (
                 <Checkbox
                     label={`Skip ${plural(invalidRows, "invalid row")} and import the rest`}
@@ -116,7 +103,6 @@ export function Preview({ preview, onBack }: { preview: ImportPreview; onBack: (
             </div>
             <Rows title="Invalid rows" rows={problems} columns={MESSAGE_COLUMNS} />
             <Rows title="Not in the file" rows={missing} columns={MISSING_COLUMNS} />
-            <Rows title="Warnings" rows={preview.warnings} columns={MESSAGE_COLUMNS} />
             <Rows title="Changes" rows={changes} columns={CHANGE_COLUMNS} />
             <p class="muted">
                 Layout: {label(preview.layout)} ({preview.encoding ?? "XLSX"}).{" "}
@@ -181,7 +167,7 @@ const CHANGE_COLUMNS: Column<ImportProduct>[] = [
 ];
 
 function describe({ product, changes }: ImportProduct): string[] {
-    if (!product) return changes;
+    if (!product) return changes.map(describeChange);
     const { price, stock, paused, opens_at, max_per_buyer_in_group: limit } = product;
     let sale = "on sale immediately";
     if (paused) sale = "paused";
@@ -228,7 +214,7 @@ export function Result({ run, onRestart }: { run: ImportRun; onRestart: () => vo
             {shortfalls.length > 0 && (
                 <Notice tone="warning">
                     {plural(shortfalls.length, "product")} ended with a shortfall:{" "}
-                    {shortfalls.slice(0, LISTED_ROWS_MAX).join(", ")}. Fewer units exist than are held or
+                    <Names products={shortfalls.map((id) => ({ id }))} />. Fewer units exist than are held or
                     sold.
                 </Notice>
             )}

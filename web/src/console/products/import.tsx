@@ -18,8 +18,9 @@ import {
 import { LIMIT_LABEL } from "../sales/limit";
 import { Columns, type Mapping, toQuery } from "./import-columns";
 import { withLimit } from "./import-limit";
-import { OPTION_LABELS, Preview, Result, withLabels } from "./import-report";
+import { Preview, Result } from "./import-report";
 import { importRun } from "./import-run";
+import { OPTION_LABELS, withLabels } from "./import-warnings";
 import { defaultPayment, NO_PROVIDER, NO_PROVIDER_CODE, PAYMENT_MODES, rememberPayment } from "./model";
 
 const FILE_BYTES_MAX = 16 * 2 ** 20;
