@@ -10,7 +10,7 @@ import {
 import { fill, loseResponses, open, rowsOf, signIn, submit } from "./console";
 import { Cluster, expect, inspect, MARKUP, test } from "./fixtures";
 import { chooseFiles, describeImage, drawImage, file } from "./images";
-import { enterShortDraw } from "./shop";
+import { enterShortDraw, uploadImage } from "./shop";
 
 const SHOPIFY_EXPORT = fileURLToPath(new URL("../../examples/shopify-products.csv", import.meta.url));
 const ICON = fileURLToPath(new URL("../src/icon.svg", import.meta.url));
@@ -406,6 +406,28 @@ test("photos are judged by content, ordered by keyboard and freed after archivin
     await open(page, "Remove photos");
     await submit(page, "Remove");
     await expect(page.getByText("Images use 0 of 128 MiB")).toBeVisible();
+});
+
+test("the photos of all archived articles are removed together", async ({ page, cluster }) => {
+    const { id } = await uploadImage(page, cluster, 80, 80);
+    for (const [product, name] of [
+        ["old.a", "Old cap"],
+        ["older.a", "Older cap"],
+        ["mixed.a", "Mixed cap"],
+    ]) {
+        await cluster.product(product!, { name });
+        await cluster.call("PUT", `/v1/products/${product}/photos`, { photos: [id] });
+    }
+    await cluster.product("mixed.b");
+    for (const group of ["old", "older", "mixed"])
+        await cluster.call("POST", `/v1/products/${group}.a/archive`);
+
+    await signIn(page, cluster, "#/brand");
+    const dialog = await open(page, "Remove archived photos");
+    await expect(dialog.getByRole("listitem")).toHaveText(["Old cap: 1 photo", "Older cap: 1 photo"]);
+    await inspect(page, "brand-archived");
+    await submit(page, "Remove 2 photos");
+    await expect(rowsOf(page, "Photos")).toHaveText([/Mixed cap/]);
 });
 
 test("without a provider, the payment field shows the error and keeps the choice", async ({ page }) => {

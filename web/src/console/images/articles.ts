@@ -1,19 +1,20 @@
 // Finds the products that share their photos, by the API's rule.
 
 import type { Product } from "@flashsale/client";
-import { listGroup } from "../products/model";
+import { byPosition, listGroup } from "../products/model";
 
 /** `productId` stands for the article in requests. */
 export type Article = { title: string; productId: string; products: Product[]; isArchived: boolean };
 
-/** Returns the group's articles by position. */
 export async function listArticles(group: string, signal: AbortSignal): Promise<Article[]> {
-    const products = await listGroup(group, signal);
-    const rank = ({ position }: Product) => position ?? Number.MAX_SAFE_INTEGER;
-    products.sort((a, b) => rank(a) - rank(b));
+    return toArticles(await listGroup(group, signal));
+}
+
+/** Returns the articles of a group's products, by position. */
+export function toArticles(products: Product[]): Article[] {
     const hasArticles = products.some((it) => it.article && !it.requires_code && it.status !== "archived");
     const articles = new Map<string | Product, Article>();
-    for (const product of products) {
+    for (const product of byPosition(products)) {
         const key = product.article ?? (hasArticles || product.requires_code ? product : "");
         const article = articles.get(key) ?? {
             title: product.name,

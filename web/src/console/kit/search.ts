@@ -35,19 +35,25 @@ export function combine<T extends { id: string }>(sources: Source<T>[]): Source<
 }
 
 /**
- * Reads a page that includes the operator's latest change. Without a quorum, or with a `stock` token, which may not ask
+ * Reads data that includes the operator's latest change. Without a quorum, or with a `stock` token, which may not ask
  * for that, it reads the node's replica.
  */
-export async function readPage<T>(
+export async function readLatest<T>(
+    read: (consistent: boolean, options: RequestOptions) => Promise<T>,
+    signal: AbortSignal,
+): Promise<T> {
+    try {
+        return await read(true, { signal, maxRetries: 0 });
+    } catch (error) {
+        if (signal.aborted || [400, 401, 404].includes(statusOf(error))) throw error;
+        return read(false, { signal });
+    }
+}
+
+export function readPage<T>(
     source: Source<T>,
     after: string | undefined,
     signal: AbortSignal,
 ): Promise<Page<T>> {
-    const query = { after, limit: 25 };
-    try {
-        return await source({ ...query, consistent: true }, { signal, maxRetries: 0 });
-    } catch (error) {
-        if (signal.aborted || [400, 401, 404].includes(statusOf(error))) throw error;
-        return source({ ...query, consistent: false }, { signal });
-    }
+    return readLatest((consistent, options) => source({ after, limit: 25, consistent }, options), signal);
 }

@@ -3,6 +3,7 @@
 import { FlashsaleError, type Product, type ProductPatch } from "@flashsale/client";
 import { isolate } from "../../shared/format";
 import { client } from "../kit";
+import { readLatest } from "../kit/search";
 
 export const PAYMENT_MODES: Record<Product["payment"], string> = {
     provider: "By card, through the provider",
@@ -43,10 +44,20 @@ export function groupOf(productId: string): string {
 }
 
 /** The most that a group's quotas or sets can list. */
-const PRODUCTS_MAX = 1000;
+export const PRODUCTS_MAX = 1000;
 
 export function listGroup(group: string, signal: AbortSignal): Promise<Product[]> {
-    return client.products.list({ group, limit: 100 }, { signal }).toArray(PRODUCTS_MAX);
+    return readLatest(
+        (consistent, options) =>
+            client.products.list({ group, limit: 100, consistent }, options).toArray(PRODUCTS_MAX),
+        signal,
+    );
+}
+
+/** Sorts as the sale page does: products without a position come last. */
+export function byPosition(products: Product[]): Product[] {
+    const rank = ({ position }: Product): number => position ?? Number.MAX_SAFE_INTEGER;
+    return products.toSorted((a, b) => rank(a) - rank(b));
 }
 
 type Named = Pick<Product, "id" | "name">;
