@@ -75,11 +75,11 @@ test("cancelling a sale asks for its name, refunds it and lists what is left", a
     await inspect(page, "cancellation-preview");
 
     const dialog = await open(page, "Cancel the sale");
-    await fill(page, { "Group name": "fai" });
+    await fill(page, { "Id of the sale": "fai" });
     await page.keyboard.press("Enter");
     await expect(dialog).toContainText("Type fair to cancel this sale.");
     await inspect(page, "cancellation-confirm");
-    await submit(page, "End sale and refund", { "Group name": "fair" });
+    await submit(page, "End sale and refund", { "Id of the sale": "fair" });
     await expect(page.getByText("Finished")).toBeVisible();
     await expect(figure(page, "Refunded")).toHaveText("1 of 2");
     expect((await cluster.call("GET", paid)).status).toBe("refunded");
@@ -144,7 +144,7 @@ test("a cancelled sale owes nothing for an order without a payment", async ({ pa
     await expect(figure(page, "Orders to cancel")).toHaveText("1");
     await expect(figure(page, "Amount to refund")).toHaveText("€0.00");
     await open(page, "Cancel the sale");
-    await submit(page, "End sale and refund", { "Group name": "door" });
+    await submit(page, "End sale and refund", { "Id of the sale": "door" });
     await expect(page.getByText("nothing is left to refund")).toBeVisible();
     await page.goto(`${cluster.adminUrl}/console#/orders/${order_id}`);
     await expect(figure(page, "Not collected")).toHaveText("-€129.00");
@@ -171,7 +171,7 @@ test("lists and exports the entries of a queue, a waitlist and a draw", async ({
         await cluster.call("POST", "/v1/groups/luck/draw/entries", { product_id: "luck" }, { buyer });
     }
     await signIn(page, cluster, "", "viewer");
-    const lists = { Queue: "groups/line", Waitlist: "items/wait", Draw: "groups/luck" };
+    const lists = { Queue: "groups/line", Waitlist: "items/wait", Raffle: "groups/luck" };
     for (const [kind, route] of Object.entries(lists)) {
         await page.goto(`${cluster.adminUrl}/console#/products/${route}`);
         await page.getByRole("link", { name: /^View.* entries$/ }).click();

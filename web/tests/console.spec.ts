@@ -136,7 +136,7 @@ test("the live page adds up the purchases of all nodes", async ({ page, context,
     expect(requests.filter((path) => !/\/(stats|cluster|report)$/.test(path))).toEqual([]);
 
     await page.goto(`${cluster.url}/console#/live?group=missing`);
-    await expect(page.getByRole("heading", { name: "Group not found" })).toBeVisible();
+    await expect(page.getByRole("heading", { name: "Sale not found" })).toBeVisible();
 });
 
 test("the funnel counts a reservation once, however many cards it tries", async ({ page, cluster }) => {

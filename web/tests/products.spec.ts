@@ -506,7 +506,7 @@ test("runs a queue and a draw", async ({ page, cluster }) => {
     await inspect(page, "group-queue");
 
     await open(page, "Change mode");
-    await dialog.getByLabel("Draw", { exact: true }).check();
+    await dialog.getByLabel("Raffle", { exact: true }).check();
     await fill(page, { "Entries close (Europe/Berlin)": "2030-11-27T10:00" });
     await button(page, "Save").click();
     await expect(page.getByRole("heading", { name: "Discard 4 waiting buyers?" })).toBeVisible();
@@ -548,7 +548,7 @@ test("a new draw favours fans, and its rest can be sold", async ({ page, cluster
     await cluster.product("raffle.42", { stock: 5 });
     await signIn(page, cluster, "#/products/groups/raffle");
     await open(page, "Change mode");
-    await page.getByRole("dialog").getByLabel("Draw", { exact: true }).check();
+    await page.getByRole("dialog").getByLabel("Raffle", { exact: true }).check();
     await submit(page, "Save", { "Entries close (Europe/Berlin)": "2030-11-27T10:00" });
     await expect(figure(page, "Orders per card")).toHaveText("1");
     expect((await get("groups/raffle/access")).draw).toMatchObject({

@@ -300,7 +300,7 @@ test("a runner-up's offer is listed with its deadline", async ({ page, cluster }
     await cluster.product("print.a1", { stock: 1, offer_seconds: 7200 });
     await enterShortDraw(cluster, "print.a1");
     await signIn(page, cluster, "#/products/draw/print", "viewer");
-    const rows = rowsOf(page, "Draw entries");
+    const rows = rowsOf(page, "Raffle entries");
     await expect(rows.filter({ hasText: "Won" })).toContainText("Held");
 
     const [won] = (await listAll(cluster, "reservations", "print")).filter(isHeld);
@@ -343,8 +343,8 @@ test("an address excludes its entrant, and an exclusion of nobody is no success"
     await button(page, "Exclude").click();
     await expect(dialog.getByRole("status")).toContainText("Excluded 1 of 2 buyers");
     await submit(page, "Done");
-    await page.getByRole("link", { name: "View draw entries" }).click();
-    await expect(rowsOf(page, "Draw entries").filter({ hasText: "Entered" })).toHaveText([/ann@c.example/]);
+    await page.getByRole("link", { name: "View raffle entries" }).click();
+    await expect(rowsOf(page, "Raffle entries").filter({ hasText: "Entered" })).toHaveText([/ann@c.example/]);
 });
 
 test("a size keeps the SKU by which a count finds it", async ({ page, cluster }) => {

@@ -206,7 +206,7 @@ function Shards({ status: { nodes, shards, sales } }: { status: ClusterStatus })
     return (
         <Section
             title="Shards"
-            description="Each shard stores some of the groups. Lag is counted in log entries."
+            description="Each shard stores some of the sales. Lag is counted in log entries."
         >
             <Table
                 label="Shards"

@@ -178,8 +178,11 @@ export function Loaded<T>({ load, rows, children }: LoadedProps<T>): JSX.Element
 }
 
 const STATUSES: [Tone, string][] = [
-    ["success", "open paid confirmed captured succeeded admitting done won admitted purchased"],
-    ["info", "scheduled held paying pending shuffling committed allocating under_review offered"],
+    [
+        "success",
+        "open on_sale entries_open drawn paid confirmed captured succeeded admitting done won admitted purchased",
+    ],
+    ["info", "scheduled drawing held paying pending shuffling committed allocating under_review offered"],
     ["warning", "paused sold_out partially_refunded waiting_for_stock"],
     ["danger", "frozen failed lost disputed needs_response"],
 ];

@@ -86,7 +86,10 @@ function steps(reports: SaleReport[], sale: SaleStats | undefined): Step[] {
         );
     }
     if (draw)
-        result.push({ name: "Entered the draw", value: draw.entries }, { name: "Won", value: draw.winners });
+        result.push(
+            { name: "Entered the raffle", value: draw.entries },
+            { name: "Won", value: draw.winners },
+        );
     const total = totals(reports);
     result.push({
         name: "Reserved",

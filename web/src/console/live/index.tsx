@@ -6,7 +6,7 @@ import type { GroupStats, Stats } from "@flashsale/client";
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Badge, Notice } from "../../shared/controls";
-import { count, isolate, label } from "../../shared/format";
+import { count, isolate } from "../../shared/format";
 import { nodeNames } from "../audit";
 import { Placement } from "../health/placement";
 import {
@@ -20,13 +20,13 @@ import {
     PageHeader,
     Section,
     Skeleton,
-    StatusBadge,
     Table,
     useLoad,
     useSession,
 } from "../kit";
 import { Available } from "../products/available";
 import { SaleLink } from "../products/sale-link";
+import { MODES, ProductBadge } from "../sales/state";
 import { useSaleTitle, useSaleTitles } from "../sales/titles";
 import { clock } from "./chart";
 import { AttemptsChart, lastPeriod, LatencyChart, type Period, StockChart } from "./charts";
@@ -51,7 +51,7 @@ export function LivePage({ feed }: { feed: Feed }): JSX.Element {
         <>
             <PageHeader
                 title="Live"
-                badge={selected && <StatusBadge status={selected.status} />}
+                badge={selected && <ProductBadge status={selected.status} />}
                 description={linked && <Placement group={linked.group} />}
             >
                 {selected && (
@@ -125,8 +125,8 @@ function Content({ feed: { group, load, samples }, seconds }: { feed: Feed; seco
             </a>
         );
         return (
-            <Empty title="Group not found" action={all}>
-                No product belongs to the group “{group}”.
+            <Empty title="Sale not found" action={all}>
+                No product belongs to the sale “{group}”.
             </Empty>
         );
     }
@@ -222,8 +222,8 @@ function Groups({ groups }: { groups: GroupStats[] }): JSX.Element {
                         header: "Status",
                         cell: ({ status, mode }) => (
                             <>
-                                <StatusBadge status={status} />{" "}
-                                {mode !== "open" && <Badge>{label(mode)}</Badge>}
+                                <ProductBadge status={status} />{" "}
+                                {mode !== "open" && <Badge>{MODES[mode]}</Badge>}
                             </>
                         ),
                     },

@@ -23,13 +23,8 @@ import {
     parseText,
     timeParser,
 } from "../kit/parse";
+import { MODE_SUMMARIES, MODES } from "../sales/state";
 import { SaleTitle } from "../sales/titles";
-
-export const MODES = {
-    open: { name: "Open", summary: "The first buyers to reserve get the units." },
-    queue: { name: "Queue", summary: "Buyers wait in line, and can reserve once they are admitted." },
-    draw: { name: "Draw", summary: "Buyers enter, and a verifiable random draw picks the winners." },
-};
 
 const LIST_MAX = 2_000_000;
 export const NEW_DRAW_OFFER_SECONDS = 12 * 3600;
@@ -191,13 +186,8 @@ export function AccessDialog({
     return (
         <>
             <FormDialog title={title} submitLabel="Save" wide onSubmit={submit} onClose={onClose}>
-                <ChoiceField
-                    label="Mode"
-                    options={{ open: "Open", queue: "Queue", draw: "Draw" }}
-                    {...inputs.mode}
-                    onChange={chooseMode}
-                />
-                <p class="muted">{MODES[values.mode].summary}</p>
+                <ChoiceField label="Mode" options={MODES} {...inputs.mode} onChange={chooseMode} />
+                <p class="muted">{MODE_SUMMARIES[values.mode]}</p>
                 {values.mode === "queue" && <QueueFields form={form} />}
                 {values.mode === "draw" && <DrawFields form={form} isNew={!running} />}
                 {values.mode !== "open" && message}
@@ -209,9 +199,9 @@ export function AccessDialog({
                 {values.mode === "draw" && base.draw && (
                     <Notice tone="warning">
                         {base.mode === "draw"
-                            ? "A later closing time keeps the entries while they are open. Any other change to the closing time or the delay starts a new draw. "
+                            ? "A later closing time keeps the entries while they are open. Any other change to the closing time or the delay starts a new raffle. "
                             : ""}
-                        A new draw deletes the previous draw and its proof.
+                        A new raffle deletes the previous one and its proof.
                     </Notice>
                 )}
             </FormDialog>
@@ -239,7 +229,10 @@ export function AccessDialog({
 }
 
 function discardedLists({ mode, waitlisted }: Access, wanted: AccessDescription): string {
-    const lists = [mode !== "open" && mode, waitlisted > 0 && wanted.mode !== "open" && "waitlists"];
+    const lists = [
+        mode !== "open" && MODES[mode].toLowerCase(),
+        waitlisted > 0 && wanted.mode !== "open" && "waitlists",
+    ];
     return lists.filter(Boolean).join(" and ") || "lists";
 }
 

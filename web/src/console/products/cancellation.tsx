@@ -103,12 +103,12 @@ function Preview({ cancellation }: Pick<Props, "cancellation">): JSX.Element {
                 ]}
             />
             <p>
-                Cancelling archives the group's products, ends its holds, queue, draw and waitlists, refunds
+                Cancelling archives the sale's products, ends its holds, queue, raffle and waitlists, refunds
                 every paid order and notifies the buyers. Orders without a payment are cancelled, and nothing
                 is owed for them. Payments in progress are cancelled or refunded. Orders that are disputed,
-                were paid to your shop or cannot be refunded are listed here for you. Buyers in a queue, draw
-                or waitlist are told only if they signed in by email. Export those lists first to tell the
-                others.
+                were paid to your shop or cannot be refunded are listed here for you. Buyers in a queue,
+                raffle or waitlist are told only if they signed in by email. Export those lists first to tell
+                the others.
             </p>
         </>
     );
@@ -140,9 +140,9 @@ function CancelDialog({ cancellation, onChange, onClose }: Props & { onClose: ()
                 {plural(cancellation.orders_remaining, "order")}, and any that are placed meanwhile.
             </p>
             <Notice tone="warning">
-                It cannot be stopped or undone. To stop the sale for a while, pause its products.
+                It cannot be stopped or undone. To stop the sale for a while, pause it.
             </Notice>
-            <TextField label="Group name" hint={`Type ${group} to confirm.`} {...form.inputs.name} />
+            <TextField label="Id of the sale" hint={`Type ${group} to confirm.`} {...form.inputs.name} />
         </FormDialog>
     );
 }

@@ -46,7 +46,7 @@ export function DrawPanel({ draw, products, isCurrent, onChange }: PanelProps): 
         </a>
     );
     return (
-        <Section title={isCurrent ? "Draw" : "Previous draw"} actions={actions}>
+        <Section title={isCurrent ? "Raffle" : "Previous raffle"} actions={actions}>
             {status === "committed" && Date.now() > Date.parse(draw.round_due_at) + OVERDUE_MS && (
                 <Notice tone="warning">
                     The beacon's round is overdue, and the stock stays frozen until it arrives. If the cluster
@@ -55,7 +55,8 @@ export function DrawPanel({ draw, products, isCurrent, onChange }: PanelProps): 
             )}
             {unsold > 0 && (
                 <Notice tone="warning">
-                    The draw left {plural(unsold, "unit")}, which buyers cannot reserve in draw mode.
+                    The raffle left {plural(unsold, "unit")}, which buyers cannot reserve until you choose
+                    “Sell the rest”.
                 </Notice>
             )}
             {draw.late && (
@@ -73,7 +74,7 @@ export function DrawPanel({ draw, products, isCurrent, onChange }: PanelProps): 
             <Details
                 items={[
                     ["State", <StatusBadge status={status} />],
-                    ["Entries", <a href={href(["products", "draw", group])}>View draw entries</a>],
+                    ["Entries", <a href={href(["products", "draw", group])}>View raffle entries</a>],
                     ["Entries open", draw.opens_at ? time(draw.opens_at) : "Immediately"],
                     ["Entries close", time(draw.closes_at)],
                     draw.earlier_closing_times.length > 0 && [

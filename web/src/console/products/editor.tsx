@@ -98,7 +98,7 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
         <TextField
             label="Lanes"
             inputMode="numeric"
-            hint="Permanent. The number of shards that share the stock. More than 1 rules out queues, draws, waitlists, group limits, carts, quotas and codes."
+            hint="Permanent. The number of shards that share the stock. More than 1 rules out queues, raffles, waitlists, a limit over all sizes, carts, quotas and codes."
             {...inputs.lanes}
         />
     );
@@ -114,7 +114,7 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
                 <TextField
                     label="Id"
                     placeholder="Such as sneaker.42"
-                    hint="Permanent. Variants share the part before the first dot, their group."
+                    hint="Permanent. Variants share the part before the first dot, which is the id of their sale."
                     {...inputs.id}
                 />
                 <TextField label="Stock" inputMode="numeric" {...inputs.stock} />
@@ -126,7 +126,7 @@ export function CreateDialog({ currency = "", onCancel }: CreateProps): JSX.Elem
                 </div>
                 <Checkbox
                     label="Create paused"
-                    hint="For example, to set up a queue or draw first."
+                    hint="For example, to set up a queue or raffle first."
                     {...inputs.paused}
                 />
                 {opensNow && (
@@ -225,7 +225,7 @@ function Fields({ inputs, children, moreOptions }: FieldsProps): JSX.Element {
                 <TextField {...field("description")} rows={3} />
                 <TextField
                     {...field("article")}
-                    hint="The sale page shows the products of one article as its variants. The sale settings can make them share the limit per buyer."
+                    hint="The sale page shows the products of one article as its variants. The sale settings can make them share the limit per customer."
                 />
                 <TextField
                     {...field("position")}

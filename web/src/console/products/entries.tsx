@@ -44,7 +44,7 @@ const KINDS = {
         columns: [POSITION, UNITS, EXPIRY],
     },
     draw: {
-        title: "Draw entries",
+        title: "Raffle entries",
         api: client.draws,
         parent: "groups",
         columns: [OUTCOME, PRODUCT, UNITS, { ...EXPIRY, header: "Pay by" }],

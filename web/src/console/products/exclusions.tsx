@@ -11,7 +11,7 @@ import { parseText } from "../kit/parse";
 
 const IDS_PER_REQUEST = 1000;
 const NOT_FOUND = "The cluster found no entry left to exclude for";
-const ADVICE = "Check their status under “View draw entries”.";
+const ADVICE = "Check their status under “View raffle entries”.";
 
 const splitIds = (text: string): string[] => text.split(/\s+/).filter(Boolean);
 
@@ -107,12 +107,12 @@ export function ExclusionDialog({ group, onChange, onClose }: Props): JSX.Elemen
             />
             {chosenDomains.length > 0 && (
                 <Notice tone="danger">
-                    Nobody with an address {chosenDomains.join(" or ")} will be able to enter this draw. Do
+                    Nobody with an address {chosenDomains.join(" or ")} will be able to enter this raffle. Do
                     not exclude a mail provider that ordinary buyers use.
                 </Notice>
             )}
             <Notice tone="warning">
-                These buyers cannot enter again, and the draw publishes how many you exclude. This cannot be
+                These buyers cannot enter again, and the raffle publishes how many you exclude. This cannot be
                 undone.
             </Notice>
         </FormDialog>

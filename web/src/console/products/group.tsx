@@ -22,8 +22,9 @@ import {
 import { DialogButton, SelectField, useForm } from "../kit/form";
 import { readPage, type Source } from "../kit/search";
 import { describeLimit, LIMIT_LABEL, LimitDialog } from "../sales/limit";
+import { MODE_SUMMARIES, MODES } from "../sales/state";
 import { useSaleTitle } from "../sales/titles";
-import { AccessDialog, MODES } from "./access";
+import { AccessDialog } from "./access";
 import { CancelledNotice } from "./cancellation";
 import { DrawPanel } from "./draw";
 import { LIST_POLL_MS, ProductTable } from "./list";
@@ -188,7 +189,6 @@ type PanelProps = { access: Access; products: Product[]; onChange: () => void };
 
 function AccessPanel({ access, products, onChange }: PanelProps): JSX.Element {
     const { canEdit } = useSession();
-    const { name, summary } = MODES[access.mode];
     const current = products.filter(({ status }) => status !== "archived");
     const actions = canEdit && (
         <>
@@ -219,7 +219,7 @@ function AccessPanel({ access, products, onChange }: PanelProps): JSX.Element {
             {access.mail_warning && <Notice tone="warning">{`Warning: ${access.mail_warning}.`}</Notice>}
             <Details
                 items={[
-                    ["Mode", `${name}. ${summary}`],
+                    ["Mode", `${MODES[access.mode]}. ${MODE_SUMMARIES[access.mode]}`],
                     current.length > 0 && [LIMIT_LABEL, describeLimit(current)],
                     ["On waitlists", count(access.waitlisted)],
                     ["Access codes", <a href={href(["products", "codes", access.group])}>View codes</a>],

@@ -12,12 +12,12 @@ import {
     PagedTable,
     PageHeader,
     type Pages,
-    StatusBadge,
     usePages,
     useSession,
 } from "../kit";
 import { SearchBar, useDraft } from "../kit/form";
 import { readPage, type Source } from "../kit/search";
+import { ProductBadge } from "../sales/state";
 import { useSaleTitles } from "../sales/titles";
 import { Available } from "./available";
 import { CreateDialog } from "./editor";
@@ -86,7 +86,7 @@ const COLUMNS: Column<Product>[] = [
         header: "Status",
         cell: ({ status, opens_at }) => (
             <>
-                <StatusBadge status={status} />
+                <ProductBadge status={status} />
                 {status === "scheduled" && opens_at && <span class="subtitle">{dateTime(opens_at)}</span>}
             </>
         ),

@@ -7,22 +7,13 @@ import { Notice } from "../../shared/controls";
 import { count, dateTime, money } from "../../shared/format";
 import { Placement } from "../health/placement";
 import { PhotoEditor } from "../images/photo-editor";
-import {
-    client,
-    Details,
-    href,
-    Loaded,
-    PageHeader,
-    Section,
-    StatusBadge,
-    Tiles,
-    useLoad,
-    useSession,
-} from "../kit";
+import { client, Details, href, Loaded, PageHeader, Section, Tiles, useLoad, useSession } from "../kit";
 import { DialogButton } from "../kit/form";
 import { formatDuration, TIME_ZONE } from "../kit/parse";
+import { ProductBadge } from "../sales/state";
 import { SaleTitle } from "../sales/titles";
 import { ArchiveDialog, PauseDialog, ResumeDialog, StockDialog } from "./actions";
+import { LABELS } from "./draft";
 import { EditDialog } from "./editor";
 import { groupOf, PAYMENT_MODES } from "./model";
 import { QueueTiming } from "./queue-timing";
@@ -40,7 +31,7 @@ export function ProductPage({ id }: { id: string }): JSX.Element {
             <PageHeader
                 title={product?.name ?? id}
                 back={{ href: href(["products"]), label: "Products" }}
-                badge={product && <StatusBadge status={product.status} />}
+                badge={product && <ProductBadge status={product.status} />}
                 description={product && money(product.price.amount, product.price.currency)}
             >
                 {canEdit && product && product.status !== "archived" && (
@@ -155,9 +146,9 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                             ["Opens", opens_at ? `${dateTime(opens_at)} (${TIME_ZONE})` : "Immediately"],
                             ["Closes", closes_at ? `${dateTime(closes_at)} (${TIME_ZONE})` : "Never"],
                             ["Payment", PAYMENT_MODES[product.payment]],
-                            ["Limit per buyer", count(product.max_per_buyer)],
+                            [LABELS.max_per_buyer, count(product.max_per_buyer)],
                             [
-                                "Limit in the group",
+                                LABELS.max_per_buyer_in_group,
                                 max_per_buyer_in_group ? count(max_per_buyer_in_group) : "None",
                             ],
                             ["Lanes", count(product.lanes)],

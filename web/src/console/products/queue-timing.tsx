@@ -42,7 +42,7 @@ export function QueueTiming({ group, times }: { group: string; times: unknown[] 
     if (!mismatch) return null;
     return (
         <Notice tone="warning">
-            {mismatch} To change that, choose “Edit queue” on the group's page, and set “Admission starts”.
+            {mismatch} To change that, choose “Edit queue” on the sale's page, and set “Admission starts”.
         </Notice>
     );
 }

@@ -211,7 +211,7 @@ function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps):
             />
             <Checkbox
                 label="Limit per article"
-                hint="A product's limit per buyer counts all variants of its article: one hoodie, not one in each size."
+                hint="A product's limit per customer counts all variants of its article: one hoodie, not one in each size."
                 {...inputs.limit_per_article}
             />
             <Checkbox

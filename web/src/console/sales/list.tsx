@@ -20,7 +20,7 @@ import {
 import { Available } from "../products/available";
 import { LIST_POLL_MS } from "../products/list";
 import { groupOf } from "../products/model";
-import { METHODS } from "./plan";
+import { MODES } from "./state";
 import { useSaleTitles } from "./titles";
 
 const PAGE_SIZE = 25;
@@ -74,7 +74,7 @@ export function SaleList(): JSX.Element {
             ),
         },
         { header: "State", cell: (sale) => <State sale={sale} /> },
-        { header: "Sold by", cell: ({ mode }) => METHODS[mode] },
+        { header: "Mode", cell: ({ mode }) => MODES[mode] },
         { header: "Available", cell: ({ stock }) => <Available stock={stock} />, numeric: true },
         { header: "Held", cell: ({ stock }) => count(stock.held), numeric: true, secondary: true },
         { header: "Sold", cell: ({ stock }) => count(stock.sold), numeric: true },

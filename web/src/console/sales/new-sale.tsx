@@ -7,13 +7,14 @@ import { PhotoField } from "../images/photo-field";
 import { Empty, href, navigate, PageHeader, Section, toast, useSession, useSubmission } from "../kit";
 import { Checkbox, ChoiceField, type Form, SelectField, TextField, TimeField, useForm } from "../kit/form";
 import { timeParser, tryParse } from "../kit/parse";
-import { MODES, ResellerFields } from "../products/access";
+import { ResellerFields } from "../products/access";
 import { PriceFields } from "../products/editor";
 import { isOpenNow, lacksProvider, NO_PROVIDER, PAYMENT_MODES, rememberPayment } from "../products/model";
 import { createSale, type Progress } from "./create";
 import { LIMIT_LABEL } from "./limit";
-import { initialValues, METHODS, staysPaused, toPlan, type Values } from "./plan";
+import { initialValues, staysPaused, toPlan, type Values } from "./plan";
 import { SizeFields } from "./sizes";
+import { MODE_SUMMARIES, MODES } from "./state";
 import { titleChanged } from "./titles";
 
 export function NewSalePage(): JSX.Element {
@@ -110,8 +111,8 @@ function AccessFields({ form: { values, inputs } }: { form: Form<Values> }): JSX
     const shuffle = mode === "queue" ? "Buyers who join earlier are shuffled. " : "";
     return (
         <>
-            <ChoiceField label="Sold by" options={METHODS} {...inputs.mode} />
-            <p class="muted">{MODES[mode].summary}</p>
+            <ChoiceField label="Mode" options={MODES} {...inputs.mode} />
+            <p class="muted">{MODE_SUMMARIES[mode]}</p>
             <div class="columns times">
                 <TimeField
                     label={mode === "draw" ? "Entries open" : "Opens"}

@@ -1,6 +1,6 @@
 // Converts the values of the "New sale" form to the API's requests.
 
-import type { AccessDescription, GroupPatch, ProductDescription } from "@flashsale/client";
+import type { Access, AccessDescription, GroupPatch, ProductDescription } from "@flashsale/client";
 import type { Form } from "../kit/form";
 import {
     closingParser,
@@ -14,8 +14,6 @@ import {
 import { NEW_DRAW_OFFER_SECONDS, QUEUE_PARSERS } from "../products/access";
 import { draftParsers, toDraft } from "../products/draft";
 import { defaultPayment } from "../products/model";
-
-export const METHODS = { open: "First come", queue: "Queue", draw: "Raffle" };
 
 const NAME_CHARACTERS_MAX = 200;
 /** The longest hold, unless the shop collects the payment. */
@@ -35,7 +33,7 @@ export function initialValues() {
         currency: "",
         payment: defaultPayment(),
         limit: "1",
-        mode: "open" as keyof typeof METHODS,
+        mode: "open" as Access["mode"],
         opens_at: "",
         max_active: "50",
         closes_at: "",
