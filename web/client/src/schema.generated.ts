@@ -209,6 +209,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/groups": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["list_groups"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/groups/{group}/cancellation": {
         parameters: {
             query?: never;
@@ -1584,6 +1600,8 @@ export interface components {
              *     scheduled groups.
              */
             sales: components["schemas"]["SaleStatus"][];
+            /** @description For each shard, by its number, how many groups with stock on it have not ended. */
+            sales_per_shard?: number[];
             /** @description Whether the responding node's configuration has a `[backup]` section. */
             scheduled_backups: boolean;
             /** @description The shards of the cluster. */
@@ -2558,11 +2576,13 @@ export interface components {
         Gates: {
             data: components["schemas"]["Gate"][];
         };
-        /** @description The settings of a group's sale. */
+        /** @description The settings of a group's sale. A group that is retrieved by itself also has its state and totals. */
         Group: {
             buyers_cancel_free_orders: boolean;
             /** @description Whether a reservation can have several `lines`. */
             carts: boolean;
+            /** Format: date-time */
+            closes_at?: string;
             /** @description The currency of the amounts. Null without shipping, pickup or tax. */
             currency: string | null;
             description: string | null;
@@ -2582,8 +2602,15 @@ export interface components {
             listed: boolean;
             /** Format: int64 */
             max_orders_per_card: number | null;
+            /**
+             * Format: int64
+             * @description The most units that one buyer can have of all the group's products. The products' own limits apply too.
+             */
+            max_per_buyer: number | null;
             /** @description Whether nothing is shipped or collected. The sale page then asks for no address. */
             no_delivery: boolean;
+            /** Format: date-time */
+            opens_at?: string;
             /** @description For operators, the link to the sale page, or only its path without `shop.url`. Omitted if there is no page. */
             page_url?: string;
             pickup: components["schemas"]["Pickup"] | null;
@@ -2592,10 +2619,24 @@ export interface components {
              * @description The number of changes so far.
              */
             revision: number;
+            /** @description With `state`, what to check before buyers come. Omitted if there is nothing, or the sale has ended. */
+            setup_warnings?: (
+                "test_keys" | "paused_products" | "no_payment_provider" | "no_mail_server" | "no_limit"
+            )[];
             /** @description The countries served, and the price of shipping an order there. `*` stands for all others. */
             shipping: {
                 [key: string]: number;
             };
+            /** @enum {string} */
+            state?:
+                | "on_sale"
+                | "entries_open"
+                | "drawing"
+                | "drawn"
+                | "scheduled"
+                | "paused"
+                | "sold_out"
+                | "ended";
             /** @description With `no_delivery`, the country whose rate every buyer pays. */
             tax_country: string | null;
             /** @description Whether prices and shipping include the tax. Null without `tax_rates`. */
@@ -2605,6 +2646,7 @@ export interface components {
                 [key: string]: number;
             };
             title: string | null;
+            totals?: components["schemas"]["GroupTotals"];
             /** @description After a change, the rates of single countries that `EU` has replaced. Omitted if there are none. */
             warnings?: string[];
         };
@@ -2638,6 +2680,130 @@ export interface components {
             warnings?: string[];
         };
         /**
+         * @description A new sale: a group with its products, settings and access mode.
+         * @example {
+         *       "group": "hoodie",
+         *       "opens_at": "2026-11-27T18:00:00Z",
+         *       "products": [
+         *         {
+         *           "id": "hoodie.m",
+         *           "name": "Hoodie M",
+         *           "price": {
+         *             "amount": 4900,
+         *             "currency": "usd"
+         *           },
+         *           "stock": 60
+         *         },
+         *         {
+         *           "id": "hoodie.l",
+         *           "name": "Hoodie L",
+         *           "price": {
+         *             "amount": 4900,
+         *             "currency": "usd"
+         *           },
+         *           "stock": 40
+         *         }
+         *       ],
+         *       "settings": {
+         *         "max_per_buyer": 2,
+         *         "title": "Winter hoodie"
+         *       }
+         *     }
+         */
+        GroupDescription: {
+            /** @description The access mode. The default is `open`. */
+            access?: components["schemas"]["AccessDescription"];
+            /**
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, the default for the products, or null to never close.
+             * @example 2026-11-29T18:00:00Z
+             */
+            closes_at?: string | null;
+            /**
+             * @description Must be 1 to 64 characters of A-Z a-z 0-9 _ - (the part of a product id before the first dot).
+             * @example sample
+             */
+            group: string;
+            /**
+             * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", the default for the products and the queue or draw, or null to open immediately.
+             * @example 2026-11-27T18:00:00Z
+             */
+            opens_at?: string | null;
+            /** @description Must be a list of 1 to 500 products of the group, each with its `id`. */
+            products: {
+                /** @description Must be 1 to 200 characters of text without control characters, or null. */
+                article?: string | null;
+                /** @description Must be true to let buyers change their own reservations, or false. */
+                buyer_can_edit?: boolean | null;
+                /**
+                 * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", after `opens_at`, or null to never close.
+                 * @example 2026-11-29T18:00:00Z
+                 */
+                closes_at?: string | null;
+                /** @description Must be 1 to 20000 characters of text without control characters other than line breaks and tabs, or null. */
+                description?: string | null;
+                /**
+                 * Format: int64
+                 * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external"), or null for the default of 600.
+                 */
+                hold_seconds?: number | null;
+                /** @example sample */
+                id: string;
+                /** @description Must be an http or https URL of at most 2048 characters, or null. */
+                image_url?: string | null;
+                /**
+                 * Format: int64
+                 * @description Must be an integer from 1 to 4294967295, or null for the default of 1.
+                 */
+                max_per_buyer?: number | null;
+                /**
+                 * Format: int64
+                 * @description Must be an integer from 1 to 4294967295, or null for no limit.
+                 */
+                max_per_buyer_in_group?: number | null;
+                /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
+                metadata?: {
+                    [key: string]: string | null;
+                } | null;
+                /** @description Must be 1 to 200 characters of text without control characters. */
+                name: string;
+                /**
+                 * Format: int64
+                 * @description Must be an integer from 1 to 86400 (1209600 if `payment` is "external"), or null to use `hold_seconds`.
+                 */
+                offer_seconds?: number | null;
+                /**
+                 * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open immediately.
+                 * @example 2026-11-27T18:00:00Z
+                 */
+                opens_at?: string | null;
+                /** @description Must be true to pause the sale or false to resume it, or null. */
+                paused?: boolean | null;
+                /** @description Must be one of "provider", "external", "none", or null for the default of "provider". */
+                payment?: ("provider" | "external" | "none") | null;
+                /**
+                 * Format: int64
+                 * @description Must be an integer from 0 to 4294967295 by which the sale page sorts, or null.
+                 */
+                position?: number | null;
+                price: components["schemas"]["PriceDescription"];
+                /** @description Must be true to refuse payment until a reservation's `charges` are set, or false. */
+                require_charges?: boolean | null;
+                /** @description Must be true to hide the product from buyers without an access code, or false. */
+                requires_code?: boolean | null;
+                /** @description Must be 1 to 255 characters of text without control characters, or null. */
+                sku?: string | null;
+                /**
+                 * Format: int64
+                 * @description Must be an integer from 0 to 1000000000.
+                 */
+                stock: number;
+                /** @description Must be true to let buyers join a waitlist, or false. */
+                waitlist?: boolean | null;
+            }[];
+            /** @description The settings. Their `max_per_buyer` is also the default for the products. */
+            settings?: components["schemas"]["GroupPatch"];
+        };
+        /**
          * @description The settings to change. An omitted field keeps its value, and null clears it. `shipping` and `tax_rates` are merged by country.
          * @example {
          *       "listed": true,
@@ -2669,6 +2835,11 @@ export interface components {
              * @description Must be an integer from 1 to 4294967295, or null for no limit.
              */
             max_orders_per_card?: number | null;
+            /**
+             * Format: int64
+             * @description Must be an integer from 1 to 4294967295, the most units that one buyer can have of all the group's products, or null for no limit.
+             */
+            max_per_buyer?: number | null;
             /** @description Must be true if nothing is shipped or collected, or false. */
             no_delivery?: boolean | null;
             /** @description Must be an object with `country` and `instructions`, or null. */
@@ -2703,6 +2874,55 @@ export interface components {
             products: number;
             /** @enum {string} */
             status: "scheduled" | "open" | "sold_out" | "paused" | "frozen" | "closed" | "archived";
+            stock: components["schemas"]["StockTotals"];
+        };
+        /** @description A group in the list of sales. */
+        GroupSummary: {
+            /** Format: date-time */
+            closes_at?: string;
+            /** Format: date-time */
+            created_at: string;
+            /** @example sample */
+            group: string;
+            /** @enum {string} */
+            mode: "open" | "queue" | "draw";
+            /** Format: date-time */
+            opens_at?: string;
+            /** @enum {string} */
+            state:
+                | "on_sale"
+                | "entries_open"
+                | "drawing"
+                | "drawn"
+                | "scheduled"
+                | "paused"
+                | "sold_out"
+                | "ended";
+            /** @description The sale's title, or else the name of its first product. */
+            title: string;
+            totals: components["schemas"]["GroupTotals"];
+        };
+        /** @description A page of `GroupSummary` objects. */
+        GroupSummaryList: {
+            data: components["schemas"]["GroupSummary"][];
+            has_more: boolean;
+            /** @description Pass this value as `after` to retrieve the next page. */
+            next_cursor: string | null;
+        };
+        /** @description The sums over a group's products, including archived ones. */
+        GroupTotals: {
+            /**
+             * Format: int64
+             * @description The number of products that are paused and have not ended.
+             */
+            paused_products: number;
+            /**
+             * Format: int64
+             * @description The number of products.
+             */
+            products: number;
+            /** @description The revenue in each currency that has orders. */
+            revenue: components["schemas"]["Revenue"][];
             stock: components["schemas"]["StockTotals"];
         };
         /**
@@ -2814,6 +3034,19 @@ export interface components {
              * @description The row as a spreadsheet numbers it, or the line of a JSON Lines file.
              */
             row: number;
+        };
+        /** @description A line of a reservation, and its units to keep. */
+        KeptLine: {
+            /**
+             * @description Must be 1 to 64 characters of A-Z a-z 0-9 _ . -.
+             * @example sample
+             */
+            product_id: string;
+            /**
+             * Format: int32
+             * @description Must be an integer from 0 to 1000000, where 0 removes the line.
+             */
+            quantity: number;
         };
         /** @description A change of a shard's leader. */
         LeaderChange: {
@@ -4863,7 +5096,7 @@ export interface components {
             next_cursor: string | null;
         };
         /**
-         * @description The fields of a reservation to change. `metadata` is merged by key, and `charges` replaces the whole list.
+         * @description The fields of a reservation to change. `metadata` is merged by key, and `lines` and `charges` replace the whole list.
          * @example {
          *       "charges": [
          *         {
@@ -4886,6 +5119,8 @@ export interface components {
              * @description With `charges`: the tax within the total. The default follows from the group's `tax_rates`.
              */
             included_tax_amount?: number | null;
+            /** @description The lines to keep, each with at most its present quantity. A line that is left out is removed. */
+            lines?: components["schemas"]["KeptLine"][] | null;
             /** @description Must be an object with up to 50 keys and string values of up to 500 characters (quote numbers), or null. */
             metadata?: {
                 [key: string]: string | null;
@@ -5123,6 +5358,16 @@ export interface components {
              * @description The `revision` of the group's settings.
              */
             sale_revision: number;
+            /** @enum {string} */
+            state?:
+                | "on_sale"
+                | "entries_open"
+                | "drawing"
+                | "drawn"
+                | "scheduled"
+                | "paused"
+                | "sold_out"
+                | "ended";
         };
         /** @description A shard that holds stock of a sale. */
         SaleShard: {
@@ -5185,6 +5430,11 @@ export interface components {
              * @example 2026-11-29T18:00:00Z
              */
             closes_at?: string | null;
+            /**
+             * @description Moves the group's draw too. Its entries close at this time, and open at `opens_at` unless it already has some. A draw with entries can only close later.
+             * @example 2026-11-29T18:00:00Z
+             */
+            draw_closes_at?: string | null;
             /**
              * @description Must be an RFC 3339 time with `Z` or an offset, like "2026-11-27T18:00:00+01:00", or null to open immediately.
              * @example 2026-11-27T18:00:00Z
@@ -5964,6 +6214,25 @@ export interface operations {
                 preflight?: string;
                 /** @description With `401`, every refusal has that status, as nginx requires. */
                 status?: string;
+            };
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: never;
+    };
+    list_groups: {
+        parameters: {
+            query?: {
+                /** @description Only return groups whose title, ID or first product's name contains this text. Letter case and accents are ignored. Requires the `viewer` role. */
+                search?: string;
+                /** @description The default, `state`, has running sales first, and then the newest. A sale whose state changes between two pages can be missed, so use `newest` to read all. */
+                sort?: "state" | "newest" | "title";
+                /** @description The maximum number of objects to return. */
+                limit?: number;
+                /** @description A pagination cursor. Pass the `next_cursor` value from the previous page. */
+                after?: string;
             };
             header?: never;
             path?: never;

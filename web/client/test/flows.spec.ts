@@ -78,6 +78,29 @@ test("lists give a page or every item, and edits can be conditional", async ({ c
     expect((await failure(admin.products.put("paged.1", product, { ifNoneMatch: "*" }))).status).toBe(412);
 });
 
+test("a sale is created once although its response is lost, and is then listed", async ({
+    cluster,
+    admin,
+    proxy,
+}) => {
+    const product = { name: "Shirt", price: { amount: 2500, currency: "eur" }, stock: 5 };
+    const describe = (group: string) => ({ group, products: [{ id: `${group}.s`, ...product }] });
+    const { groups } = new Flashsale({ baseUrl: proxy.url, token: cluster.token("admin") });
+
+    proxy.inject("drop");
+    expect(await groups.create(describe("shirt-b"))).toMatchObject({ group: "shirt-b" });
+    expect(proxy.requests).toHaveLength(2);
+    expect((await failure(groups.create(describe("shirt-b")))).problem.reason).toBe("group_exists");
+
+    await admin.groups.create(describe("shirt-a"));
+    await expect
+        .poll(() => admin.groups.list({ search: "shirt-", sort: "newest", limit: 1 }).toArray(5))
+        .toMatchObject([
+            { group: "shirt-a", state: "on_sale", totals: { stock: { available: 5 } } },
+            { group: "shirt-b" },
+        ]);
+});
+
 test("the sale page's stock has the server's time, also from a cache", async ({ cluster }) => {
     await cluster.product("cached");
     const { shop } = new Flashsale({

@@ -85,7 +85,15 @@ export const products = (transport: Transport) => ({
 });
 
 export const groups = (transport: Transport) => ({
-    /** Returns the group's settings, such as its title, shipping and tax. */
+    /** Atomically creates a sale with its products, settings and mode. It fails if the group already has products. */
+    create: (body: api.GroupDescription, options?: IdempotentOptions): Promise<api.Group> =>
+        transport.post(v1`/groups`, body, options),
+
+    /** Lists the sales with their states and totals, which can be about a second out of date. */
+    list: (query?: api.GroupQuery, options?: RequestOptions): List<api.GroupSummary> =>
+        list(transport, v1`/groups`, query, options),
+
+    /** Returns the group's state and totals, and its settings, such as its title, shipping and tax. */
     retrieve: (group: string, options?: RequestOptions): Promise<api.Group> =>
         transport.get(v1`/groups/${group}`, options),
 
@@ -100,7 +108,7 @@ export const groups = (transport: Transport) => ({
     resume: (group: string, options?: IdempotentOptions): Promise<api.GroupChange> =>
         transport.post(v1`/groups/${group}/resume`, undefined, options),
 
-    /** Sets `opens_at`, `closes_at` or both on every product of the group. */
+    /** Sets `opens_at`, `closes_at` or both on every product of the group. `draw_closes_at` moves its draw too. */
     schedule: (group: string, body: api.Schedule, options?: IdempotentOptions): Promise<api.GroupChange> =>
         transport.post(v1`/groups/${group}/schedule`, body, options),
 
