@@ -217,6 +217,14 @@ test("a draw states its one entry, and how many units that can have", async ({ p
     await expect(notes(page)).toContainText("Eine Teilnahme pro Person");
 });
 
+test("the sale's own limit is stated, and bounds the quantity", async ({ page, cluster }) => {
+    await createSizes(cluster, "whole", { max_per_buyer: 5 });
+    await cluster.call("PATCH", "/v1/groups/whole", { max_per_buyer: 2 });
+    await page.goto(`${cluster.url}/shop/whole?product=whole.M`);
+    await expect(notes(page)).toContainText("Limit 2 per customer in the whole sale");
+    await expect(page.getByLabel("Quantity").locator("option")).toHaveText(["1", "2"]);
+});
+
 test("a translation from 0.5.0 gets the limit and the reminder without English", async ({ page }) => {
     const read = (name: string) => readFileSync(new URL(`../messages/${name}`, import.meta.url), "utf8");
     const german = JSON.parse(read("de.json"));

@@ -33,7 +33,7 @@ export function allowance(item: Item, lines: CountedLine[]): number {
             .reduce((sum, line) => sum + line.quantity - (line.returned_quantity ?? 0), 0);
     return Math.min(
         item.max_per_buyer - owned((id) => sale.sharesLimit(item, id)),
-        (item.max_per_buyer_in_group ?? Infinity) - owned(() => true),
+        sale.groupLimit(item) - owned(() => true),
     );
 }
 

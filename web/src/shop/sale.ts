@@ -159,6 +159,11 @@ class Sale {
         return opened.find(({ articleKey }) => articleKey === item.articleKey) ?? opened[0] ?? item;
     }
 
+    /** Returns how many units of all products a buyer may have when buying the item. */
+    groupLimit(item: Item): number {
+        return Math.min(item.max_per_buyer_in_group ?? Infinity, this.settings?.max_per_buyer ?? Infinity);
+    }
+
     /** Returns whether a product's units count against the item's `max_per_buyer`. */
     sharesLimit(item: Item, id: string): boolean {
         if (id === item.id) return true;

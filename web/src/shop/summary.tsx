@@ -76,7 +76,7 @@ function entryNotes(limit: number): string[] {
 
 /** States the limits that a buyer is likely to reach, and what each one counts. */
 function limitNotes(item: Item, hasVariants: boolean): string[] {
-    const groupLimit = item.max_per_buyer_in_group ?? Infinity;
+    const groupLimit = sale.groupLimit(item);
     if (sale.mode === "draw") return entryNotes(Math.min(item.max_per_buyer, groupLimit));
 
     const notes = [];
