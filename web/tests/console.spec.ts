@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Page } from "@playwright/test";
-import { signIn } from "./console";
+import { rowsOf, signIn } from "./console";
 import { Cluster, expect, inspect, MARKUP, test } from "./fixtures";
 
 const tile = (page: Page, name: string) => page.locator(`.tiles dt:text-is("${name}") + dd`);
@@ -243,6 +243,17 @@ test("a killed node and a failing webhook are shown, and the audit runs", async 
         await expect(shards).not.toContainText("In sync");
     } finally {
         receiver.close();
+        await cluster.stop();
+    }
+});
+
+test("the cluster page counts the sales beyond the most active ones", async ({ page }) => {
+    const cluster = await Cluster.single(`[auth]\nbuyers = "open"`, "shards = 1");
+    try {
+        for (let index = 0; index < 105; index++) await cluster.product(`sale${index}`, { payment: "none" });
+        await signIn(page, cluster, "#/cluster");
+        await expect(rowsOf(page, "Shards")).toContainText("and 100 more");
+    } finally {
         await cluster.stop();
     }
 });

@@ -185,7 +185,11 @@ function NodeState({ node }: { node: NodeStatus }): JSX.Element {
     );
 }
 
-function Shards({ status: { nodes, shards, sales } }: { status: ClusterStatus }): JSX.Element {
+function Shards({
+    status: { nodes, shards, sales, sales_per_shard },
+}: {
+    status: ClusterStatus;
+}): JSX.Element {
     const groupsOn = (shard: ShardStatus): string[] =>
         salesOn([shard], sales ?? []).map(({ group }) => group);
     const nodeColumns = nodes
@@ -219,7 +223,10 @@ function Shards({ status: { nodes, shards, sales } }: { status: ClusterStatus })
                         cell: (shard) =>
                             hasLeader(shard) ? `Node ${shard.leader}` : <Badge tone="danger">None</Badge>,
                     },
-                    { header: "Sales", cell: (shard) => abbreviate(groupsOn(shard)) },
+                    {
+                        header: "Sales",
+                        cell: (shard) => abbreviate(groupsOn(shard), sales_per_shard?.[shard.id]),
+                    },
                     { header: "Term", cell: ({ term }) => count(term), secondary: true },
                     ...(nodeColumns.length > NODE_COLUMNS_MAX ? [listColumn] : nodeColumns),
                 ]}

@@ -1,7 +1,7 @@
 // Presents the problems that the cluster's status lists, with the sales that they stop.
 
 import type { ClusterStatus, SaleStatus, ShardStatus } from "@flashsale/client";
-import { count, dateTime, isolate, label } from "../../shared/format";
+import { count, dateTime, isolate, label, plural } from "../../shared/format";
 import { nodeNames } from "../audit";
 import { type Finding, judgeOlderNode } from "./older-nodes";
 
@@ -203,7 +203,11 @@ function saleName({ group, title, name }: SaleStatus): string {
     return `${group} (“${isolate(title ?? name)}”)`;
 }
 
-export function abbreviate(names: string[]): string {
-    const listed = names.slice(0, LISTED_SALES).join(", ");
-    return names.length > LISTED_SALES ? `${listed} and ${count(names.length - LISTED_SALES)} more` : listed;
+/** `total` also counts the sales whose names are unknown. */
+export function abbreviate(names: string[], total = names.length): string {
+    if (names.length === 0) return total > 0 ? plural(total, "sale") : "";
+
+    const listed = names.slice(0, LISTED_SALES);
+    const rest = total - listed.length;
+    return rest > 0 ? `${listed.join(", ")} and ${count(rest)} more` : listed.join(", ");
 }
