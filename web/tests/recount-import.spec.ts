@@ -93,6 +93,7 @@ test("a count that can sell a unit twice says so first, and names the product", 
     await cluster.product("scarf", { name: "Wool scarf", payment: "none", stock: 5, sku: "SCARF" });
     await cluster.call("POST", "/v1/products/scarf/reservations", { quantity: 1 }, { buyer: "ann" });
     await signIn(page, cluster, "#/products/import");
+    await page.setViewportSize({ width: 375, height: 500 });
     await choose(page, "sku,stock\nSCARF,5\n");
     await page.getByLabel("Change only stock").check();
     await page.getByRole("button", { name: "Preview" }).click();

@@ -4,8 +4,11 @@ import type { JSX } from "preact";
 import type { ImportProduct } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, plural } from "../../shared/format";
-import { LIMIT_LABEL, limitOf } from "../sales/limit";
+import { client, useLoad } from "../kit";
+import { LIMIT_LABEL } from "../sales/limit";
 import { groupOf } from "./model";
+
+const CHECKED_SALES_MAX = 10;
 
 /** A limit in the file takes precedence. A sale with lanes cannot have one. */
 export function withLimit(rows: ImportProduct[], limit: number | null): ImportProduct[] {
@@ -22,9 +25,34 @@ export function withLimit(rows: ImportProduct[], limit: number | null): ImportPr
     });
 }
 
+/** Gives the sale the limit that all its products have, so that it covers later ones too. Otherwise it does nothing. */
+export async function adoptLimit(group: string, limit: number): Promise<void> {
+    for await (const product of client.products.list({ group, limit: 100, consistent: true })) {
+        if (product.status !== "archived" && product.max_per_buyer_in_group !== limit) return;
+    }
+
+    const { max_per_buyer } = await client.groups.retrieve(group);
+    if (max_per_buyer === null) await client.groups.update(group, { max_per_buyer: limit });
+}
+
+/** Returns the groups that have a limit of their own. One that cannot be read counts as having none. */
+async function findLimited(groups: string[], signal: AbortSignal): Promise<string[]> {
+    const reads = groups
+        .slice(0, CHECKED_SALES_MAX)
+        .map((group) => client.groups.retrieve(group, { signal }));
+    const results = await Promise.allSettled(reads);
+    return results.flatMap((it) =>
+        it.status === "fulfilled" && it.value.max_per_buyer ? it.value.group : [],
+    );
+}
+
 export function LimitNotices({ rows }: { rows: ImportProduct[] }): JSX.Element {
-    const created = rows.flatMap(({ product }) => product ?? []);
-    const unlimited = created.filter((product) => limitOf([product]) === null);
+    const uncapped = rows.filter(({ product }) => product && !product.max_per_buyer_in_group);
+    const groups = [...new Set(uncapped.map(({ id }) => groupOf(id)))];
+    const { data: covered = [] } = useLoad(groups.join(), (signal) => findLimited(groups, signal));
+    const unlimited = uncapped.flatMap(({ id, product }) =>
+        product && !covered.includes(groupOf(id)) ? product : [],
+    );
     const units = unlimited.reduce((sum, it) => sum + Math.min(it.max_per_buyer ?? 1, it.stock), 0);
 
     const limited = rows.filter(({ product }) => product?.max_per_buyer_in_group);

@@ -1,14 +1,14 @@
 // Shows what an import would do, and what it did.
 
 import type { JSX } from "preact";
-import { useMemo, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
 import type { ImportPreview, ImportProduct } from "@flashsale/client";
 import { Badge, Button, Notice } from "../../shared/controls";
 import { count, dateTime, label, money, plural } from "../../shared/format";
 import { type Column, errorMessage, href, Section, Table, Tiles } from "../kit";
 import { Checkbox } from "../kit/form";
 import { LimitNotices } from "./import-limit";
-import { type ImportRun, isCount, runImport, stopImport } from "./import-run";
+import { type ImportPlan, type ImportRun, isCount, runImport, stopImport } from "./import-run";
 import {
     canOversell,
     describeChange,
@@ -25,7 +25,7 @@ const PAGE_SIZE = 25;
 const LISTED_ROWS_MAX = 10;
 const LISTED_GROUPS_MAX = 5;
 
-export function Preview({ preview, onBack }: { preview: ImportPreview; onBack: () => void }): JSX.Element {
+export function Preview({ preview, onBack }: { preview: ImportPlan; onBack: () => void }): JSX.Element {
     const [skipsInvalid, setSkipsInvalid] = useState(false);
     const { products, invalid, ignored_columns } = preview;
     const changes = products.filter(({ action }) => action !== "unchanged");
@@ -35,6 +35,9 @@ export function Preview({ preview, onBack }: { preview: ImportPreview; onBack: (
     const problems = useMemo(() => groupInvalid(invalid), [invalid]);
     const countsStock = isCount(preview);
     const missing = useMemo(() => (preview.missing_products ?? []).map((id) => ({ id })), [preview]);
+    // The form's button is at its end, so the first warnings would otherwise be above the screen.
+    useLayoutEffect(() => void scrollTo(0, 0), []);
+
     const warnings = preview.warnings.filter((warning) => !canOversell(warning));
     const warned: Column<Message> = {
         header: "Products",
@@ -211,6 +214,12 @@ export function Result({ run, onRestart }: { run: ImportRun; onRestart: () => vo
                     ? `Imported ${plural(total, "product")}.`
                     : `The import is incomplete: ${count(written)} of ${plural(total, "product")} written. Import the file again to finish.`}
             </Notice>
+            {run.limitError && (
+                <Notice tone="warning">
+                    The limit per customer covers the imported products, but no later ones. {run.limitError}{" "}
+                    Save it again under “Change limit” on the sale's page.
+                </Notice>
+            )}
             {shortfalls.length > 0 && (
                 <Notice tone="warning">
                     {plural(shortfalls.length, "product")} ended with a shortfall:{" "}

@@ -3,12 +3,16 @@
 
 import { FlashsaleError, type ImportPreview, type ImportProduct } from "@flashsale/client";
 import { checkSession, client, errorMessage, statusOf, Store } from "../kit";
+import { adoptLimit } from "./import-limit";
 import { confirmWrite, groupOf, isStale } from "./model";
 
 /** Browsers open six connections per host, and the rest of the console needs one. */
 const CONCURRENCY = 5;
 /** These statuses concern one row. Any other error, such as a lost quorum, would repeat for every row. */
 const ROW_STATUSES = [400, 409, 412, 413, 422];
+
+/** `limit` is the form's limit per customer, which the new products have. */
+export type ImportPlan = ImportPreview & { limit: number | null };
 
 export type Failure = { row: number; id: string; message: string };
 
@@ -24,6 +28,8 @@ export type ImportRun = {
     failed: Failure[];
     /** The products whose count left a shortfall. */
     shortfalls: string[];
+    /** Why a sale has not got its products' limit. */
+    limitError?: string;
     /** The groups of the file's products. */
     groups: string[];
 };
@@ -45,7 +51,7 @@ export function isCount(preview: ImportPreview): boolean {
 }
 
 /** Writes the products that change. `skipped` is the number of invalid rows. */
-export async function runImport(preview: ImportPreview, skipped: number): Promise<void> {
+export async function runImport(preview: ImportPlan, skipped: number): Promise<void> {
     if (importRun.value) return;
     const { products } = preview;
     const steps = products.filter(({ action }) => action !== "unchanged");
@@ -88,8 +94,23 @@ export async function runImport(preview: ImportPreview, skipped: number): Promis
     const confirmLeaving = (event: Event): void => event.preventDefault();
     addEventListener("beforeunload", confirmLeaving);
     await Promise.all(Array.from({ length: CONCURRENCY }, work));
+    if (failed.length === 0) await limitSales(preview);
     removeEventListener("beforeunload", confirmLeaving);
     update(() => ({ state: "ended", failed: failed.toSorted((a, b) => a.row - b.row) }));
+}
+
+async function limitSales({ products, limit }: ImportPlan): Promise<void> {
+    if (limit === null) return;
+
+    const limited = products.filter(({ product }) => product?.max_per_buyer_in_group === limit);
+    try {
+        for (const group of new Set(limited.map(({ id }) => groupOf(id)))) {
+            if (importRun.value?.state === "running") await adoptLimit(group, limit);
+        }
+    } catch (error) {
+        update(() => ({ limitError: errorMessage(error) }));
+        checkSession(error);
+    }
 }
 
 async function write({ id, product, revision, patch, adjustment }: ImportProduct): Promise<void> {

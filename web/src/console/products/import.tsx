@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { FlashsaleError, type ImportColumn, type ImportPreview } from "@flashsale/client";
+import { FlashsaleError, type ImportColumn } from "@flashsale/client";
 import { Button, Field, Notice } from "../../shared/controls";
 import { client, Empty, href, PageHeader, useSession, useStore, useSubmission } from "../kit";
 import { Checkbox, type Form, MoreOptions, SelectField, TextField, TimeField, useForm } from "../kit/form";
@@ -19,7 +19,7 @@ import { LIMIT_LABEL } from "../sales/limit";
 import { Columns, type Mapping, toQuery } from "./import-columns";
 import { withLimit } from "./import-limit";
 import { Preview, Result } from "./import-report";
-import { importRun } from "./import-run";
+import { type ImportPlan, importRun } from "./import-run";
 import { OPTION_LABELS, withLabels } from "./import-warnings";
 import { defaultPayment, NO_PROVIDER, NO_PROVIDER_CODE, PAYMENT_MODES, rememberPayment } from "./model";
 
@@ -57,7 +57,7 @@ const DEFAULTS = {
 export function ImportPage(): JSX.Element {
     const { canEdit, canCount } = useSession();
     const form = useForm({ ...DEFAULTS, only_stock: !canEdit, payment: defaultPayment() });
-    const [preview, setPreview] = useState<ImportPreview>();
+    const [preview, setPreview] = useState<ImportPlan>();
     const run = useStore(importRun);
     function restart(): void {
         setPreview(undefined);
@@ -106,7 +106,7 @@ type OptionsProps = {
     form: Form<typeof DEFAULTS>;
     /** A file input loses its file when it is removed, so the form is only hidden. */
     hidden: boolean;
-    onPreview: (preview: ImportPreview) => void;
+    onPreview: (preview: ImportPlan) => void;
 };
 
 function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
@@ -154,7 +154,7 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
         if (values.payment === "provider" && preview.invalid.some(({ code }) => code === NO_PROVIDER_CODE))
             form.reject({ payment: NO_PROVIDER });
         rememberPayment(values.payment);
-        onPreview({ ...preview, products: withLimit(preview.products, limit) });
+        onPreview({ ...preview, limit, products: withLimit(preview.products, limit) });
     }
 
     const file = inputs.file;
