@@ -2,17 +2,29 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
+import { FlashsaleError, type GroupDescription } from "@flashsale/client";
 import { Button, Notice } from "../../shared/controls";
 import { PhotoField } from "../images/photo-field";
-import { Empty, href, navigate, PageHeader, Section, toast, useSession, useSubmission } from "../kit";
+import {
+    checkSession,
+    client,
+    Empty,
+    errorMessage,
+    href,
+    navigate,
+    PageHeader,
+    Section,
+    toast,
+    useSession,
+    useSubmission,
+} from "../kit";
 import { Checkbox, ChoiceField, type Form, SelectField, TextField, TimeField, useForm } from "../kit/form";
 import { timeParser, tryParse } from "../kit/parse";
 import { ResellerFields } from "../products/access";
 import { PriceFields } from "../products/editor";
 import { isOpenNow, lacksProvider, NO_PROVIDER, PAYMENT_MODES, rememberPayment } from "../products/model";
-import { createSale, type Progress } from "./create";
 import { LIMIT_LABEL } from "./limit";
-import { initialValues, staysPaused, toPlan, type Values } from "./plan";
+import { initialValues, slug, staysPaused, toDescription, type Values } from "./plan";
 import { SizeFields } from "./sizes";
 import { MODE_SUMMARIES, MODES } from "./state";
 import { titleChanged } from "./titles";
@@ -31,24 +43,63 @@ export function NewSalePage(): JSX.Element {
     );
 }
 
+/** A request that has created the sale, or may have. The form can then only repeat it. */
+type Sent = { body: GroupDescription; isCreated: boolean };
+
+/** Returns the images' ids. It runs before the creation, so that a full store stops the form while nothing exists. */
+async function upload(photos: Blob[]): Promise<string[]> {
+    const ids = new Set<string>();
+    try {
+        for (const photo of photos) ids.add((await client.images.upload(photo)).id);
+    } catch (cause) {
+        checkSession(cause);
+        throw new Error(`A photo could not be uploaded. ${errorMessage(cause)}`, { cause });
+    }
+    return [...ids];
+}
+
 function SaleForm(): JSX.Element {
     const form = useForm(initialValues());
     const { values, inputs } = form;
     const { busy, error, run } = useSubmission();
     const [isAddingPhotos, setAddingPhotos] = useState(false);
-    const [progress] = useState<Progress>({ group: "", ids: new Set() });
+    const [sent, setSent] = useState<Sent>();
 
-    async function submit(): Promise<void> {
-        const request = progress.unconfirmedOpening?.() ?? createSale(toPlan(form), progress);
-        await request.catch((error: unknown) => {
+    function changeTitle(title: string): void {
+        inputs.title.onChange(title);
+        if (values.link === slug(values.title)) inputs.link.onChange(slug(title));
+    }
+
+    async function create(body: GroupDescription, idempotencyKey: string): Promise<void> {
+        try {
+            await client.groups.create(body, { idempotencyKey });
+            setSent({ body, isCreated: true });
+        } catch (error) {
+            if (!(error instanceof FlashsaleError)) throw error;
+            // The server would have replayed an earlier success, so a conflict also settles an unknown outcome.
+            if (error.code === "conflict") setSent(undefined);
+            else if (error.outcomeUnknown) setSent({ body, isCreated: false });
+
+            if (error.problem.reason === "group_exists")
+                form.reject({ link: "Another sale has this link. Choose another." });
             if (lacksProvider(error)) form.reject({ payment: NO_PROVIDER });
             throw error;
-        });
+        }
+    }
 
+    async function submit(idempotencyKey: string): Promise<void> {
+        const body = sent?.body ?? toDescription(form);
+        const photos = await upload(values.photos);
+        if (!sent?.isCreated) await create(body, idempotencyKey);
         rememberPayment(values.payment);
-        titleChanged(progress.group);
+
+        // The products have no `article`, so they share their photos.
+        const [first] = body.products;
+        if (first && photos.length > 0) await client.photos.put(first.id, { photos });
+
+        titleChanged(body.group);
         toast("Sale created");
-        navigate(href(["products", "groups", progress.group]), { replace: true });
+        navigate(href(["products", "groups", body.group]), { replace: true });
     }
 
     const opensNow =
@@ -65,8 +116,16 @@ function SaleForm(): JSX.Element {
                 if (event.key === "Enter" && event.target instanceof HTMLInputElement) event.preventDefault();
             }}
         >
-            <fieldset class="stack" disabled={!!progress.unconfirmedOpening}>
-                <TextField label="Title" hint="The sale's link is made from it." {...inputs.title} />
+            <fieldset class="stack" disabled={!!sent}>
+                <div class="columns times">
+                    <TextField label="Title" {...inputs.title} onChange={changeTitle} />
+                    <TextField
+                        label="Link"
+                        hint={`Buyers open /shop/${values.link.trim() || "…"}. It cannot change later.`}
+                        {...inputs.link}
+                    />
+                </div>
+                <TextField label="Description" placeholder="Optional" rows={2} {...inputs.description} />
                 <PhotoField {...inputs.photos} busy={isAddingPhotos} onBusy={setAddingPhotos} />
                 <SizeFields {...inputs.sizes} />
                 <div class="columns">
@@ -85,25 +144,29 @@ function SaleForm(): JSX.Element {
                     />
                 )}
             </fieldset>
-            {opensNow && !error && <Notice tone="warning">The sale opens as soon as you create it.</Notice>}
+            {opensNow && !error && !sent && (
+                <Notice tone="warning">The sale opens as soon as you create it.</Notice>
+            )}
             {error && (
                 <Notice tone="danger">
-                    {error} {describeProgress(progress)}
+                    {sent?.isCreated ? (
+                        <>
+                            The sale is created, but its photos are not saved. {error} Try again, or{" "}
+                            <a href={href(["products", "groups", sent.body.group])}>go to the sale</a> and add
+                            them there.
+                        </>
+                    ) : (
+                        `${error} ${sent ? "The sale may be open." : "No sale was created."}`
+                    )}
                 </Notice>
             )}
             <div class="row">
                 <Button type="submit" variant="primary" busy={busy || isAddingPhotos}>
-                    {opensNow ? "Create and open the sale" : "Create sale"}
+                    {sent ? "Try again" : opensNow ? "Create and open the sale" : "Create sale"}
                 </Button>
             </div>
         </form>
     );
-}
-
-function describeProgress({ ids, unconfirmedOpening }: Progress): string {
-    if (unconfirmedOpening) return "The sale is complete, and may be open.";
-    if (ids.size === 0) return "Nothing is on sale.";
-    return "Nothing is on sale. Submit this form again to finish, or the incomplete sale stays under Sales, closed to buyers.";
 }
 
 function AccessFields({ form: { values, inputs } }: { form: Form<Values> }): JSX.Element {

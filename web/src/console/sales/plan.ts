@@ -1,11 +1,12 @@
-// Converts the values of the "New sale" form to the API's requests.
+// Converts the values of the "New sale" form to the request that creates the sale.
 
-import type { Access, AccessDescription, GroupPatch, ProductDescription } from "@flashsale/client";
+import type { Access, AccessDescription, GroupDescription } from "@flashsale/client";
 import type { Form } from "../kit/form";
 import {
     closingParser,
     formatDuration,
     InputError,
+    optional,
     parseCount,
     parseDuration,
     parseText,
@@ -16,6 +17,9 @@ import { draftParsers, toDraft } from "../products/draft";
 import { defaultPayment } from "../products/model";
 
 const NAME_CHARACTERS_MAX = 200;
+/** With the dot and a number, the two parts fit the 64 characters of an id. */
+const LINK_CHARACTERS_MAX = 40;
+const SIZE_CHARACTERS_MAX = 16;
 /** The longest hold, unless the shop collects the payment. */
 const HOLD_SECONDS_MAX = 86_400;
 const EXTERNAL_HOLD_SECONDS_MAX = 14 * 86_400;
@@ -27,6 +31,8 @@ export const EMPTY_SIZE: SizeRow = { label: "", stock: "", sku: "" };
 export function initialValues() {
     return {
         title: "",
+        link: "",
+        description: "",
         photos: [] as Blob[],
         sizes: [EMPTY_SIZE],
         price: "",
@@ -47,22 +53,36 @@ export function initialValues() {
 
 export type Values = ReturnType<typeof initialValues>;
 
-export type Plan = {
-    title: string;
-    /** `label` is empty for the only product of a sale without sizes. */
-    products: { label: string; body: ProductDescription }[];
-    photos: Blob[];
-    settings: GroupPatch;
-    access: AccessDescription;
-    staysPaused: boolean;
-};
-
 /** A pause does not stop a raffle's entries, so the form does not offer it. */
 export function staysPaused({ paused, mode }: Values): boolean {
     return paused && mode !== "draw";
 }
 
-const productName = (title: string, label: string): string => (label ? `${title} – ${label}` : title);
+export const productName = (title: string, label: string): string => (label ? `${title} – ${label}` : title);
+
+export function slug(text: string, charactersMax = LINK_CHARACTERS_MAX): string {
+    const plain = text.normalize("NFKD").replace(/\p{M}/gu, "").toLowerCase().replaceAll("ß", "ss");
+    const words = plain.replace(/['’]/g, "").match(/[a-z\d]+/g) ?? [];
+    return words.join("-").slice(0, charactersMax).replace(/-$/, "");
+}
+
+/** Returns an id that none of `others` has. Different sizes, such as "42" and "42+", can have the same slug. */
+export function productId(group: string, size: string, others: { id: string }[]): string {
+    const taken = new Set(others.map(({ id }) => id));
+    const stem = `${group}.${slug(size, SIZE_CHARACTERS_MAX) || "item"}`;
+
+    let id = stem;
+    for (let number = 2; taken.has(id); number++) id = `${stem}_${number}`;
+    return id;
+}
+
+function parseLink(text: string): string {
+    const link = text.trim();
+    if (/^[\w-]+$/.test(link) && link.length <= LINK_CHARACTERS_MAX) return link;
+    throw new InputError(
+        `Enter up to ${LINK_CHARACTERS_MAX} letters from a to z, digits or hyphens, such as winter-sale.`,
+    );
+}
 
 function parseSizes(rows: SizeRow[]): { label: string; stock: number; sku: string | null }[] {
     const filled = rows.filter(({ label, stock, sku }) => label.trim() || stock.trim() || sku.trim());
@@ -110,12 +130,14 @@ function parseTimeToPay(text: string, payment: Values["payment"]): number {
 }
 
 /** Checks every field that the form shows. If any is invalid, it marks those and throws. */
-export function toPlan(form: Form<Values>): Plan {
+export function toDescription(form: Form<Values>): GroupDescription {
     const { values } = form;
     const { mode, payment } = values;
     const { price, currency } = draftParsers({ ...toDraft({}), currency: values.currency });
     const parsed = form.parse({
         title: (text: string) => parseTitle(text, values.sizes),
+        link: parseLink,
+        description: optional(parseText),
         sizes: parseSizes,
         price,
         currency,
@@ -125,38 +147,31 @@ export function toPlan(form: Form<Values>): Plan {
         closes_at: (text: string) => (mode === "draw" ? parseClosing(text, values.opens_at) : undefined),
         offer_seconds: (text: string) => (mode === "draw" ? parseTimeToPay(text, payment) : null),
     });
-    const { title, limit, opens_at, max_active, closes_at } = parsed;
+    const { title, link: group, description, limit, opens_at, max_active, closes_at } = parsed;
 
-    const products = parsed.sizes.map(({ label, stock, sku }, index) => ({
-        label,
-        body: {
+    const products: GroupDescription["products"] = [];
+    for (const { label, stock, sku } of parsed.sizes) {
+        products.push({
+            id: productId(group, label, products),
             name: productName(title, label),
             sku,
             stock,
             price: { amount: parsed.price, currency: parsed.currency },
             payment,
             // As in an import, the gaps leave room for a size that is added later.
-            position: 100 * (index + 1),
-            max_per_buyer: limit,
-            max_per_buyer_in_group: limit,
-            opens_at,
+            position: 100 * (products.length + 1),
             // The products' time covers winners and runners-up, whereas the draw's would cover only winners.
             offer_seconds: parsed.offer_seconds,
-        },
-    }));
+            paused: staysPaused(values),
+        });
+    }
+
     const access: Record<typeof mode, AccessDescription> = {
         open: { mode },
-        queue: { mode, opens_at, max_active },
-        draw: { mode, opens_at, closes_at, one_entry_per_mailbox: values.one_entry_per_mailbox || undefined },
+        queue: { mode, max_active },
+        draw: { mode, closes_at, one_entry_per_mailbox: values.one_entry_per_mailbox },
     };
     const max_orders_per_card = mode === "draw" && values.limits_cards ? 1 : null;
-
-    return {
-        title,
-        products,
-        photos: values.photos,
-        settings: { title, listed: values.listed, max_orders_per_card },
-        access: access[mode],
-        staysPaused: staysPaused(values),
-    };
+    const settings = { title, description, listed: values.listed, max_per_buyer: limit, max_orders_per_card };
+    return { group, products, settings, access: access[mode], opens_at };
 }

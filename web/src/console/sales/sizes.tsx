@@ -6,7 +6,7 @@ import { Button } from "../../shared/controls";
 import type { Binding } from "../kit/form";
 import { EMPTY_SIZE, type SizeRow } from "./plan";
 
-/** Each size takes a request. A longer list belongs in an import. */
+/** A longer list belongs in an import. */
 const SIZES_MAX = 100;
 
 export function SizeFields({ value: rows, error, onChange }: Binding<SizeRow[]>): JSX.Element {
