@@ -5,5 +5,5 @@ import { NewSalePage } from "./new-sale";
 import "./sales.css";
 
 export function SalesSection({ route }: { route: Route }): JSX.Element {
-    return route.path[0] === "new" ? <NewSalePage /> : <SaleList />;
+    return route.path[0] === "new" ? <NewSalePage /> : <SaleList query={route.query} />;
 }

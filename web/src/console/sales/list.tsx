@@ -1,15 +1,15 @@
-// The list of sales.
+// The list of sales, with its search and order.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { Draw, GroupStats, ImageUsage } from "@flashsale/client";
-import { Badge } from "../../shared/controls";
-import { count } from "../../shared/format";
+import type { GroupQuery, ImageUsage, GroupSummary } from "@flashsale/client";
+import { count, dateTime, isolate } from "../../shared/format";
 import {
     client,
     type Column,
     Empty,
     href,
+    navigate,
     PagedTable,
     PageHeader,
     StatusBadge,
@@ -17,69 +17,50 @@ import {
     usePages,
     useSession,
 } from "../kit";
+import { SearchBar, useDraft } from "../kit/form";
 import { Available } from "../products/available";
 import { LIST_POLL_MS } from "../products/list";
 import { groupOf } from "../products/model";
 import { MODES } from "./state";
-import { useSaleTitles } from "./titles";
+import { useSaleTitle } from "./titles";
 
 const PAGE_SIZE = 25;
-/** The most groups that the statistics list. */
-const LISTED_MAX = 100;
 
-const STATUS_ORDER = ["open", "scheduled", "paused", "frozen", "sold_out", "closed", "archived"];
+type Sort = NonNullable<GroupQuery["sort"]>;
 
-const DRAW_STATES: Record<Draw["status"], string> = {
-    scheduled: "Scheduled",
-    open: "Entries open",
-    closed: "Entries closed",
-    committed: "Entries closed",
-    allocating: "Drawing",
-    done: "Drawn",
-    purged: "Drawn",
-};
+const SORTS: Record<Sort, string> = { state: "Running first", newest: "Newest first", title: "By title" };
 
-/** The statistics are ordered by activity, which would move the rows under the pointer. */
-function compare(a: GroupStats, b: GroupStats): number {
-    return STATUS_ORDER.indexOf(a.status) - STATUS_ORDER.indexOf(b.status) || a.group.localeCompare(b.group);
-}
-
-export function SaleList(): JSX.Element {
+export function SaleList({ query }: { query: URLSearchParams }): JSX.Element {
     const { canEdit } = useSession();
-    const [isCut, setCut] = useState(false);
+    const search = query.get("q")?.trim() ?? "";
+    const sort = (Object.keys(SORTS) as Sort[]).find((name) => name === query.get("sort")) ?? "state";
+    const text = useDraft(search);
     const pages = usePages(
-        "sales",
-        async (after, signal) => {
-            const { groups } = await client.stats.retrieve({}, { signal });
-            setCut(groups.length >= LISTED_MAX);
-
-            const start = Number(after ?? 0);
-            const end = start + PAGE_SIZE;
-            const data = groups.toSorted(compare).slice(start, end);
-            return { data, has_more: end < groups.length, next_cursor: String(end) };
-        },
+        JSON.stringify([search, sort]),
+        (after, signal) =>
+            client.groups.list({ search: search || null, sort, after, limit: PAGE_SIZE }, { signal }),
         { pollMs: LIST_POLL_MS },
     );
     const images = useLoad("images", (signal) => client.images.list({ signal }));
-    const titleOf = useSaleTitles(pages.data?.data.map(({ group }) => group) ?? []);
 
-    const columns: Column<GroupStats>[] = [
-        {
-            header: "Sale",
-            cell: ({ group }) => (
-                <span class="sale-name">
-                    {images.data ? <Photo group={group} images={images.data} /> : <span class="sale-photo" />}
-                    {titleOf(group)}
-                </span>
-            ),
-        },
+    function show(order: string): void {
+        navigate(href(["sales"], { q: text.value.trim(), sort: order }));
+        pages.reload();
+    }
+
+    const columns: Column<GroupSummary>[] = [
+        { header: "Sale", cell: (sale) => <Name sale={sale} images={images.data} /> },
         { header: "State", cell: (sale) => <State sale={sale} /> },
         { header: "Mode", cell: ({ mode }) => MODES[mode] },
-        { header: "Available", cell: ({ stock }) => <Available stock={stock} />, numeric: true },
-        { header: "Held", cell: ({ stock }) => count(stock.held), numeric: true, secondary: true },
-        { header: "Sold", cell: ({ stock }) => count(stock.sold), numeric: true },
+        { header: "Available", cell: ({ totals }) => <Available stock={totals.stock} />, numeric: true },
+        { header: "Held", cell: ({ totals }) => count(totals.stock.held), numeric: true, secondary: true },
+        { header: "Sold", cell: ({ totals }) => count(totals.stock.sold), numeric: true },
     ];
-    const empty = (
+    const empty = search ? (
+        <Empty title="No sales match" action={<a href={href(["sales"])}>Show all sales</a>}>
+            Search by a part of the title or the link.
+        </Empty>
+    ) : (
         <Empty title="No sales yet">
             {canEdit ? "Choose “New sale”, or import a file from your shop." : "An admin can create sales."}
         </Empty>
@@ -98,6 +79,15 @@ export function SaleList(): JSX.Element {
                     </>
                 )}
             </PageHeader>
+            <SearchBar label="Search sales" placeholder="Title or link" {...text} onSubmit={() => show(sort)}>
+                <select aria-label="Order" value={sort} onChange={(event) => show(event.currentTarget.value)}>
+                    {Object.entries(SORTS).map(([value, name]) => (
+                        <option key={value} value={value}>
+                            {name}
+                        </option>
+                    ))}
+                </select>
+            </SearchBar>
             <PagedTable
                 label="Sales"
                 pages={pages}
@@ -106,39 +96,45 @@ export function SaleList(): JSX.Element {
                 rowKey={({ group }) => group}
                 rowHref={({ group }) => href(["products", "groups", group])}
             />
-            {isCut && (
-                <p class="muted">
-                    These are the {LISTED_MAX} most active sales. To find another,{" "}
-                    <a href={href(["products"])}>search for one of its products</a>.
-                </p>
-            )}
         </>
     );
 }
 
-/** The products of a raffle stay `open` after its entries have closed, so the draw's state says more. */
-function State({ sale: { group, mode, status } }: { sale: GroupStats }): JSX.Element {
-    const followsDraw = mode === "draw" && ["open", "sold_out"].includes(status);
-    return followsDraw ? <DrawState group={group} /> : <StatusBadge status={status} />;
+function Name({ sale: { group, title }, images }: { sale: GroupSummary; images?: ImageUsage }): JSX.Element {
+    // Without a title, the list has the first product's name, whereas other pages show the part that all names share.
+    const known = useSaleTitle(group);
+    return (
+        <span class="sale-name">
+            <SalePhoto group={group} images={images} />
+            <span>
+                {known === group ? isolate(title) : known} <span class="subtitle">{group}</span>
+            </span>
+        </span>
+    );
 }
 
-function DrawState({ group }: { group: string }): JSX.Element {
-    const { data } = useLoad(group, (signal) => client.draws.retrieve(group, { signal, maxRetries: 0 }), {
-        pollMs: LIST_POLL_MS,
-    });
-    if (!data) return <span class="muted">…</span>;
-    return <Badge tone={data.status === "open" ? "success" : "info"}>{DRAW_STATES[data.status]}</Badge>;
+function State({ sale: { state, opens_at, closes_at } }: { sale: GroupSummary }): JSX.Element {
+    const isRunning = state === "on_sale" || state === "entries_open";
+    return (
+        <>
+            <StatusBadge status={state} />{" "}
+            {state === "scheduled" && opens_at && <span class="subtitle">Opens {dateTime(opens_at)}</span>}
+            {isRunning && closes_at && <span class="subtitle">Until {dateTime(closes_at)}</span>}
+        </>
+    );
 }
+
+type PhotoProps = { group: string; images: ImageUsage | undefined; fallback?: string | null };
 
 /** Shows an uploaded photo, or else the image URL of the first product, which imports set. */
-function Photo({ group, images }: { group: string; images: ImageUsage }): JSX.Element {
+export function SalePhoto({ group, images, fallback }: PhotoProps): JSX.Element {
     const [hasFailed, setFailed] = useState(false);
-    const { data: url } = useLoad(group, async (signal) => {
-        const uploaded = images.articles.find(({ product_id }) => groupOf(product_id) === group)?.photos[0];
-        if (uploaded) return uploaded.url;
+    const { data: url } = useLoad(`${group}/${!!images}`, async (signal) => {
+        const uploaded = images?.articles.find(({ product_id }) => groupOf(product_id) === group)?.photos[0];
+        if (uploaded || !images) return uploaded?.url;
 
         const { data } = await client.products.list({ group, limit: 1 }, { signal });
-        return data[0]?.image_url;
+        return data[0]?.image_url ?? fallback;
     });
     if (!url || hasFailed) return <span class="sale-photo" />;
     return <img class="sale-photo" src={url} alt="" loading="lazy" onError={() => setFailed(true)} />;
