@@ -76,6 +76,7 @@ test("a local time must occur exactly once", () => {
 });
 
 test("imports a shop's export and schedules a group in local time", async ({ page, cluster }) => {
+    await page.route("https://shop.example/runner.jpg", (route) => route.fulfill({ path: ICON }));
     await signIn(page, cluster, "#/products/import");
     await page.getByLabel("File", { exact: true }).setInputFiles(SHOPIFY_EXPORT);
     await page.getByLabel("Currency").fill("eur");
@@ -113,7 +114,7 @@ test("imports a shop's export and schedules a group in local time", async ({ pag
         .setInputFiles({ name: "update.csv", mimeType: "text/csv", buffer: Buffer.from(sheet) });
     await page.getByLabel("Existing products").selectOption("total");
     await button(page, "Preview").click();
-    await expect(page.getByRole("table", { name: "Changes" })).toContainText("99.00 EUR");
+    await expect(page.getByRole("table", { name: "Changes" })).toContainText("to 99.00 EUR");
     await button(page, "Next").click();
     await expect(page.getByText("26–31 of 31")).toBeVisible();
     await button(page, "Import 31 products").click();
@@ -538,8 +539,8 @@ test("runs a queue and a draw", async ({ page, cluster }) => {
     const { round, signature } = decided.draw;
     await submit(page, "Submit", { "Response or signature": JSON.stringify({ round, signature }) });
 
-    await open(page, "Pause all");
-    await submit(page, "Pause all");
+    await open(page, "Pause sale");
+    await submit(page, "Pause sale");
     await expect(page.getByRole("table", { name: "Products" })).toContainText("Paused");
 });
 

@@ -1,7 +1,7 @@
 // The console's list of sales, its "New sale" form, and what it shows of a raffle.
 
 import type { Page } from "@playwright/test";
-import { figure, fill, loseResponses, open, rowsOf, signIn, submit } from "./console";
+import { figure, fill, open, rowsOf, signIn, submit } from "./console";
 import { type Cluster, expect, inspect, MARKUP, test } from "./fixtures";
 import { chooseFiles, drawImage, file } from "./images";
 import { enterShortDraw, listAll } from "./shop";
@@ -33,13 +33,11 @@ const reserve = (cluster: Cluster, id: string, buyer: string, quantity = 1) =>
 const enterDraw = (cluster: Cluster, product_id: string, buyer: string) =>
     cluster.call("POST", `/v1/groups/${product_id.split(".")[0]}/draw/entries`, { product_id }, { buyer });
 
-/** Refuses the writes whose body contains `body`, until the returned function is called. */
-async function refuse(page: Page, url: string, body: string) {
+/** Refuses the writes to `url`, until the returned function is called. */
+async function refuse(page: Page, url: string) {
     const json = { code: "conflict", status: 409, title: "Conflict", detail: "Refused by the test" };
     await page.route(url, (route) =>
-        route.request().method() !== "GET" && (route.request().postData() ?? "").includes(body)
-            ? route.fulfill({ status: 409, json })
-            : route.fallback(),
+        route.request().method() !== "GET" ? route.fulfill({ status: 409, json }) : route.fallback(),
     );
     return () => page.unroute(url);
 }
@@ -87,7 +85,7 @@ test("a raffle of three sizes is set up without typing an id", async ({ page, cl
     await inspect(page, "sale-raffle");
 
     const group = "air-jordan-1-chicago";
-    const common = { status: "open", price: { amount: 18000, currency: "eur" }, max_per_buyer_in_group: 1 };
+    const common = { status: "open", price: { amount: 18000, currency: "eur" }, max_per_buyer: 1 };
     expect(await productsOf(cluster, group)).toMatchObject([
         { ...common, name: "Äir Jordan 1 “Chicago” – 42", stock: 5, position: 200 },
         { ...common, name: "Äir Jordan 1 “Chicago” – 42+", stock: 4, position: 300 },
@@ -101,7 +99,7 @@ test("a raffle of three sizes is set up without typing an id", async ({ page, cl
 
     await page.getByRole("main").getByRole("link", { name: "Sales" }).click();
     const row = rowsOf(page, "Sales").filter({ hasText: "Chicago" });
-    await expect(row.getByRole("cell")).toHaveText([/^Äir/, "Entries open", "Raffle", "12", "0", "0"]);
+    await expect(row.getByRole("cell")).toHaveText([/^Äir/, /^Entries open/, "Raffle", "12", "0", "0"]);
     await expect(row.locator("img")).toHaveAttribute("src", photos[0].url);
     await inspect(page, "sales");
 });
@@ -130,6 +128,9 @@ test("a limit covers all sizes, and a second sale with the title leaves the firs
 
     await page.goto(`${cluster.adminUrl}/console#/sales/new`);
     await describeSale(page, "Tour shirt", [["", "7"]]);
+    await button(page, "Create and open the sale").click();
+    await expect(page.getByLabel("Link")).toHaveAccessibleDescription(/Another sale has this link/);
+    await enter(page, { Link: "tour-shirt-2" });
     await page.getByLabel("Queue", { exact: true }).check();
     await enter(page, { "Opens (Europe/Berlin)": "2030-07-01T18:00", "Buyers admitted at once": "20" });
     await button(page, "Create sale").click();
@@ -142,64 +143,47 @@ test("a limit covers all sizes, and a second sale with the title leaves the firs
     expect(queue).toMatchObject({ opens_at, max_active: 20 });
 
     await page.getByRole("main").getByRole("link", { name: "Sales" }).click();
-    await expect(rowsOf(page, "Sales").filter({ hasText: "Tour shirt" }).getByRole("cell")).toHaveText([
-        ...["Tour shirt (tour-shirt)", "Open", "First come", "15", "0", "3"],
-        ...["Tour shirt (tour-shirt-2)", "Scheduled", "Queue", "7", "0", "0"],
-    ]);
+    const cells = rowsOf(page, "Sales").filter({ hasText: "Tour shirt" }).getByRole("cell");
+    const running = ["Tour shirt tour-shirt", "On sale", "First come", "15", "0", "3"];
+    const scheduled = ["Tour shirt tour-shirt-2", /^Scheduled Opens Jul 1, 2030/, "Queue", "7", "0", "0"];
+    await expect(cells).toHaveText([...running, ...scheduled]);
+    await page.getByLabel("Order", { exact: true }).selectOption("Newest first");
+    await expect(cells).toHaveText([...scheduled, ...running]);
+    await page.getByRole("searchbox").fill("SHIRT-2");
+    await page.keyboard.press("Enter");
+    await expect(rowsOf(page, "Sales").getByRole("cell")).toHaveText(scheduled);
 });
 
-test("a failure at any step leaves nothing on sale, and the corrected form finishes", async ({
-    page,
-    cluster,
-}) => {
+test("a failed photo neither leaves half a sale nor hides a whole one", async ({ page, cluster }) => {
     await signIn(page, cluster, "#/sales/new");
-    await describeSale(page, "Cap", [
-        ["S", "5"],
-        ["M", "5"],
-        ["L", "5"],
-    ]);
+    await describeSale(page, "Cap", [["S", "5"]]);
     await chooseFiles(button(page, "Add photos"), [file("a.jpg", await drawImage(page, "jpeg", "teal"))]);
     await expect(page.getByRole("img", { name: "Photo 1" })).toBeVisible();
-    await page.getByLabel("Raffle").check();
-    await enter(page, { "Entries close (Europe/Berlin)": "2030-11-27T10:00" });
 
-    await loseResponses(page, "**/v1/products/cap.s", 1);
-    // The last step is the second request for the mode, which opens the raffle.
-    const steps = ["products/cap.m", "images", "groups/cap/access", "groups/cap", "groups/cap/resume"];
-    for (const [step, body] of [...steps.map((step) => [step, ""] as const), ["groups/cap/access", "2030"]]) {
-        const allow = await refuse(page, `**/v1/${step}`, body);
-        const refusal = page.waitForResponse((it) => it.url().endsWith(step) && it.status() === 409);
-        await button(page, "Create and open the sale").click();
-        await refusal;
-        await expect(page.getByRole("alert"), step).toContainText(/Refused by the test.*Nothing is on sale/);
-        await expect(reserve(cluster, "cap.s", "early"), step).rejects.toThrow(/paused|not_admitted/);
-        await expect(enterDraw(cluster, "cap.s", "early"), step).rejects.toThrow(/conflict|not_started/);
-        await allow();
-    }
-    await inspect(page, "new-sale-failed");
-
-    await enter(page, { Price: "25", "Stock 1": "8", "Size 3": "XL" });
-    await page.getByLabel("First come").check();
+    const allowUpload = await refuse(page, "**/v1/images");
     await button(page, "Create and open the sale").click();
+    await expect(page.getByRole("alert")).toContainText(/Refused by the test.*No sale was created/);
+    expect(await productsOf(cluster, "cap")).toEqual([]);
+    await allowUpload();
+
+    const allowPhotos = await refuse(page, "**/v1/products/cap.s/photos");
+    await button(page, "Create and open the sale").click();
+    await expect(page.getByRole("alert")).toContainText("The sale is created, but its photos are not saved");
+    await expect(page.getByRole("link", { name: "go to the sale" })).toHaveAttribute("href", /groups\/cap$/);
+    await inspect(page, "new-sale-failed");
+    await allowPhotos();
+
+    await button(page, "Try again").click();
     await expect(heading(page)).toHaveText("Cap");
-    const sold = { status: "open", price: { amount: 2500 }, offer_seconds: null };
-    expect(await productsOf(cluster, "cap")).toMatchObject([
-        { id: "cap.l", status: "archived" },
-        { id: "cap.m", ...sold, current_stock: { available: 5 } },
-        { id: "cap.s", ...sold, current_stock: { available: 8 } },
-        { id: "cap.xl", ...sold, current_stock: { available: 5 } },
-    ]);
-    expect((await cluster.call("GET", "/v1/products/cap.xl/photos")).photos).toHaveLength(1);
-    await reserve(cluster, "cap.xl", "ann");
+    await expect(page.locator("img.sale-photo")).toHaveJSProperty("naturalWidth", 400);
 });
 
-test("a raffle whose opening was not confirmed keeps its entries", async ({ page, cluster }) => {
+test("a raffle whose creation was not confirmed keeps its entries", async ({ page, cluster }) => {
     await signIn(page, cluster, "#/sales/new");
     await describeSale(page, "Vase", [["", "5"]]);
     await page.getByLabel("Raffle").check();
     await enter(page, { "Entries close (Europe/Berlin)": "2030-11-27T10:00" });
-    await page.route("**/v1/groups/vase/access", async (route) => {
-        if (!route.request().postData()?.includes("2030")) return route.fallback();
+    await page.route("**/v1/groups", async (route) => {
         await route.fetch();
         await route.fulfill({ status: 504, headers: { "Retry-After": "3600" } });
     });
@@ -208,17 +192,16 @@ test("a raffle whose opening was not confirmed keeps its entries", async ({ page
     await expect(page.getByLabel("Title")).toBeDisabled();
 
     await enterDraw(cluster, "vase.item", "ann");
-    await page.unroute("**/v1/groups/vase/access");
-    await button(page, "Create and open the sale").click();
+    await page.unroute("**/v1/groups");
+    await button(page, "Try again").click();
     await expect(figure(page, "Entries").first()).toHaveText("1");
-    await expect(figure(page, "Moved from")).toHaveCount(0);
 });
 
 test("titles replace ids, and stay text", async ({ page, cluster }) => {
     await cluster.product("wh.m", { name: "Winter hoodie – M" });
     await cluster.product("wh.l", { name: "Winter hoodie – L" });
     await signIn(page, cluster, "#/sales");
-    await page.getByRole("link", { name: "Winter hoodie", exact: true }).click();
+    await page.getByRole("link", { name: "Winter hoodie wh", exact: true }).click();
     await expect(figure(page, "Limit per customer")).toContainText("None");
     await open(page, "Edit settings");
     await submit(page, "Save", { Title: MARKUP });
@@ -234,7 +217,7 @@ test("titles replace ids, and stay text", async ({ page, cluster }) => {
     await inspect(page, "products-with-sales");
 });
 
-test("a sale can be created paused, with a title that gives no id, and only by an admin", async ({
+test("a sale can be created paused, with a title that gives no link, and only by an admin", async ({
     page,
     cluster,
 }) => {
@@ -245,16 +228,22 @@ test("a sale can be created paused, with a title that gives no id, and only by a
     ]);
     await page.getByLabel("Create paused").check();
     await button(page, "Create sale").click();
+    await expect(page.getByLabel("Link")).toBeFocused();
+    await enter(page, { Link: "gentei", Description: "一人一足" });
+    await enter(page, { Title: "限定スニーカー" });
+    await button(page, "Create sale").click();
     await expect(heading(page)).toHaveText("限定スニーカー");
-    expect(await productsOf(cluster, "sale")).toMatchObject([
+    expect(await productsOf(cluster, "gentei")).toMatchObject([
         { name: "限定スニーカー – 大", status: "paused" },
         { name: "限定スニーカー – 小", status: "paused" },
     ]);
 
+    await expect(figure(page, "Description")).toHaveText("一人一足");
+
     await button(page, "Sign out").click();
     await signIn(page, cluster, "#/sales", "viewer");
     await expect(rowsOf(page, "Sales").filter({ hasText: "限定スニーカー" })).toContainText("Paused");
-    await expect(page.locator("main .button")).toHaveCount(0);
+    await expect(page.locator("main .button")).toHaveText(["Search"]);
     await page.goto(`${cluster.adminUrl}/console#/sales/new`);
     await expect(page.getByText("Only an admin can create a sale")).toBeVisible();
 });
@@ -289,11 +278,18 @@ test("an import asks how many one customer may buy in all", async ({ page, clust
     await reserve(cluster, products[0].id, "ann", 2);
     await expect(reserve(cluster, products[29].id, "ann")).rejects.toThrow("limit");
 
-    // The table of products shows 25 at a time, but the limit depends on all.
-    await page.goto(`${cluster.adminUrl}/console#/products/groups/pairs`);
-    await expect(figure(page, "Limit per customer")).toHaveText("2 units in all");
-    await cluster.call("PATCH", `/v1/products/${products[29].id}`, { max_per_buyer_in_group: null });
-    await expect(figure(page, "Limit per customer")).toContainText("None");
+    // The limit is the sale's, so it covers a later product, and a later import does not warn.
+    await cluster.product("pairs.late");
+    await expect(reserve(cluster, "pairs.late", "ann")).rejects.toThrow("limit");
+    await button(page, "Start another import").click();
+    const more = Buffer.from("sku,name,price,stock\nQ1,Pair A,90,5\nQ2,Pair B,90,5");
+    await page
+        .getByLabel("File", { exact: true })
+        .setInputFiles({ name: "b.csv", mimeType: "text/csv", buffer: more });
+    await enter(page, { "Limit per customer": "" });
+    await button(page, "Preview").click();
+    await expect(button(page, "Import 2 products")).toBeVisible();
+    await expect(page.getByText("One customer can buy")).toHaveCount(0);
 });
 
 test("a runner-up's offer is listed with its deadline", async ({ page, cluster }) => {

@@ -23,6 +23,7 @@ import {
     parseText,
     timeParser,
 } from "../kit/parse";
+import { updateProducts } from "../sales/model";
 import { MODE_SUMMARIES, MODES } from "../sales/state";
 import { SaleTitle } from "../sales/titles";
 
@@ -98,11 +99,10 @@ function toBody(
 }
 
 /** The products' time to pay covers winners and runners-up, whereas the draw's covers only winners. */
-async function setTimeToPay(group: string, offer_seconds: number): Promise<void> {
-    for await (const product of client.products.list({ group, limit: 100, consistent: true })) {
-        if (product.status !== "archived" && product.offer_seconds !== offer_seconds)
-            await client.products.update(product.id, { offer_seconds });
-    }
+function setTimeToPay(group: string, offer_seconds: number): Promise<void> {
+    return updateProducts(group, (product) =>
+        product.offer_seconds === offer_seconds ? null : { offer_seconds },
+    );
 }
 
 async function limitCards(group: string): Promise<void> {

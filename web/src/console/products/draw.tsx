@@ -1,26 +1,44 @@
 // The live state of a group's draw.
 
 import type { JSX } from "preact";
-import type { Draw, Product } from "@flashsale/client";
+import type { Access, Draw, Product } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
 import { count, dateTime, plural } from "../../shared/format";
 import { client, Details, FormDialog, href, Section, StatusBadge, Tiles, toast, useSession } from "../kit";
 import { DialogButton, TextField, useForm } from "../kit/form";
 import { formatDuration, parseSignature, TIME_ZONE } from "../kit/parse";
+import type { SaleDialogProps, SaleProps } from "../sales/model";
 import { ExclusionDialog } from "./exclusions";
 
 /** A leader normally has the round within seconds. */
 const OVERDUE_MS = 30_000;
 
-type PanelProps = { draw: Draw; products: Product[]; isCurrent: boolean; onChange: () => void };
+const AS_SALE_STATE: Partial<Record<Draw["status"], string>> = {
+    open: "entries_open",
+    closed: "drawing",
+    committed: "drawing",
+    allocating: "drawing",
+    done: "drawn",
+    purged: "drawn",
+};
 
-export function DrawPanel({ draw, products, isCurrent, onChange }: PanelProps): JSX.Element {
+/** Returns the units that a finished draw has left, and that its mode keeps from buyers. */
+export function unsoldUnits({ mode, draw }: Access, products: Product[]): number {
+    if (mode !== "draw" || (draw?.status !== "done" && draw?.status !== "purged")) return 0;
+
+    const onSale = products.filter(({ status }) => status === "open");
+    return onSale.reduce((sum, product) => sum + product.current_stock.available, 0);
+}
+
+export function DrawPanel({
+    draw,
+    sale: { access, products },
+    onChange,
+}: SaleProps & { draw: Draw }): JSX.Element {
     const { canEdit } = useSession();
     const { group, status, commitment, offer_seconds } = draw;
     const time = (at: string): string => `${dateTime(at)} (${TIME_ZONE})`;
-    const isOver = isCurrent && (status === "done" || status === "purged");
-    const onSale = products.filter((product) => product.status === "open");
-    const unsold = isOver ? onSale.reduce((sum, product) => sum + product.current_stock.available, 0) : 0;
+    const unsold = unsoldUnits(access, products);
     const actions = canEdit && (
         <>
             {status === "open" && (
@@ -33,11 +51,6 @@ export function DrawPanel({ draw, products, isCurrent, onChange }: PanelProps): 
                     {(close) => <BeaconDialog draw={draw} onChange={onChange} onClose={close} />}
                 </DialogButton>
             )}
-            {unsold > 0 && (
-                <DialogButton label="Sell the rest">
-                    {(close) => <SellRestDialog draw={draw} onChange={onChange} onClose={close} />}
-                </DialogButton>
-            )}
         </>
     );
     const proof = commitment && status !== "purged" && (
@@ -46,7 +59,7 @@ export function DrawPanel({ draw, products, isCurrent, onChange }: PanelProps): 
         </a>
     );
     return (
-        <Section title={isCurrent ? "Raffle" : "Previous raffle"} actions={actions}>
+        <Section title={access.mode === "draw" ? "Raffle" : "Previous raffle"} actions={actions}>
             {status === "committed" && Date.now() > Date.parse(draw.round_due_at) + OVERDUE_MS && (
                 <Notice tone="warning">
                     The beacon's round is overdue, and the stock stays frozen until it arrives. If the cluster
@@ -73,7 +86,7 @@ export function DrawPanel({ draw, products, isCurrent, onChange }: PanelProps): 
             />
             <Details
                 items={[
-                    ["State", <StatusBadge status={status} />],
+                    ["State", <StatusBadge status={AS_SALE_STATE[status] ?? status} />],
                     ["Entries", <a href={href(["products", "draw", group])}>View raffle entries</a>],
                     ["Entries open", draw.opens_at ? time(draw.opens_at) : "Immediately"],
                     ["Entries close", time(draw.closes_at)],
@@ -108,11 +121,9 @@ function offerTime(products: Product[]): string {
     return [...range].map(formatDuration).join(" to ");
 }
 
-type DialogProps = { draw: Draw; onChange: () => void; onClose: () => void };
-
-function SellRestDialog({ draw, onChange, onClose }: DialogProps): JSX.Element {
+export function SellRestDialog({ sale, onChange, onClose }: SaleDialogProps): JSX.Element {
     async function submit(): Promise<void> {
-        await client.groups.setAccess(draw.group, { mode: "open" });
+        await client.groups.setAccess(sale.access.group, { mode: "open" });
         toast("The rest is on sale");
         onChange();
     }
@@ -125,6 +136,8 @@ function SellRestDialog({ draw, onChange, onClose }: DialogProps): JSX.Element {
         </FormDialog>
     );
 }
+
+type DialogProps = { draw: Draw; onChange: () => void; onClose: () => void };
 
 function BeaconDialog({ draw, onChange, onClose }: DialogProps): JSX.Element {
     const form = useForm({ signature: "" });

@@ -1,10 +1,10 @@
 import type { JSX } from "preact";
 import { PhotosPage } from "../images/photos";
 import type { Route } from "../kit";
+import { SalePage } from "../sales/page";
 import { CancellationPage } from "./cancellation";
 import { CodesPage } from "./codes";
 import { EntriesPage } from "./entries";
-import { GroupPage } from "./group";
 import { ImportPage } from "./import";
 import { ProductList } from "./list";
 import { ProductPage } from "./product";
@@ -20,7 +20,7 @@ export function isAboutSale([page = ""]: string[]): boolean {
 
 export function ProductsSection({ route }: { route: Route }): JSX.Element {
     const [page, id] = route.path;
-    if (page === "groups" && id) return <GroupPage key={id} group={id} />;
+    if (page === "groups" && id) return <SalePage key={id} group={id} />;
     if (page === "photos" && id) return <PhotosPage key={id} group={id} />;
     if (page === "codes" && id) return <CodesPage key={id} group={id} />;
     if (page === "report" && id) return <ReportPage key={id} group={id} />;

@@ -2,6 +2,7 @@
 
 import type { ComponentChildren, JSX } from "preact";
 import type { Product } from "@flashsale/client";
+import { Badge } from "../../shared/controls";
 import { count, dateTime, money } from "../../shared/format";
 import {
     client,
@@ -70,7 +71,7 @@ export function ProductList({ search, isCreating }: { search: string; isCreating
                     pages.reload();
                 }}
             />
-            <ProductTable pages={pages} empty={empty} showGroup />
+            <ProductTable pages={pages} empty={empty} />
             {canEdit && isCreating && (
                 <CreateDialog
                     currency={pages.data?.data[0]?.price.currency}
@@ -81,16 +82,18 @@ export function ProductList({ search, isCreating }: { search: string; isCreating
     );
 }
 
+/** An open product of a raffle cannot be reserved, so "On sale" would mislead. */
+function describeStatus({ status, opens_at }: Product, isRaffle: boolean): JSX.Element {
+    if (isRaffle && status === "open") return <Badge tone="success">In the raffle</Badge>;
+    return (
+        <>
+            <ProductBadge status={status} />
+            {status === "scheduled" && opens_at && <span class="subtitle">{dateTime(opens_at)}</span>}
+        </>
+    );
+}
+
 const COLUMNS: Column<Product>[] = [
-    {
-        header: "Status",
-        cell: ({ status, opens_at }) => (
-            <>
-                <ProductBadge status={status} />
-                {status === "scheduled" && opens_at && <span class="subtitle">{dateTime(opens_at)}</span>}
-            </>
-        ),
-    },
     { header: "SKU", cell: (product) => product.sku, secondary: true },
     { header: "Price", cell: ({ price }) => money(price.amount, price.currency), numeric: true },
     {
@@ -103,13 +106,16 @@ const COLUMNS: Column<Product>[] = [
     { header: "Sold", cell: (product) => count(product.current_stock.sold), numeric: true },
 ];
 
-type TableProps = { pages: Pages<Product>; empty: ComponentChildren; showGroup?: boolean };
+/** `products` are those from which each must be told apart. */
+export function productColumns(products: Product[], isRaffle = false): Column<Product>[] {
+    return [
+        { header: "Product", cell: (product) => distinctName(product, products) },
+        { header: "Status", cell: (product) => describeStatus(product, isRaffle) },
+        ...COLUMNS,
+    ];
+}
 
-export function ProductTable({ pages, empty, showGroup }: TableProps): JSX.Element {
-    const name: Column<Product> = {
-        header: "Product",
-        cell: (product) => distinctName(product, pages.data?.data ?? []),
-    };
+function ProductTable({ pages, empty }: { pages: Pages<Product>; empty: ComponentChildren }): JSX.Element {
     const titleOf = useSaleTitles(pages.data?.data.map(({ id }) => groupOf(id)) ?? []);
     const sale: Column<Product> = {
         header: "Sale",
@@ -120,7 +126,7 @@ export function ProductTable({ pages, empty, showGroup }: TableProps): JSX.Eleme
             label="Products"
             pages={pages}
             empty={empty}
-            columns={[name, ...(showGroup ? COLUMNS.toSpliced(1, 0, sale) : COLUMNS)]}
+            columns={productColumns(pages.data?.data ?? []).toSpliced(2, 0, sale)}
             rowKey={(product) => product.id}
             rowHref={(product) => href(["products", "items", product.id])}
         />

@@ -44,7 +44,7 @@ export function ProductPage({ id }: { id: string }): JSX.Element {
 }
 
 function Actions(props: { product: Product; onChange: () => void }): JSX.Element {
-    const { product, onChange } = props;
+    const { product } = props;
     const archive = (
         <DialogButton label="Archive">{(close) => <ArchiveDialog {...props} onClose={close} />}</DialogButton>
     );
@@ -65,9 +65,7 @@ function Actions(props: { product: Product; onChange: () => void }): JSX.Element
                 {(close) => <StockDialog {...props} onClose={close} />}
             </DialogButton>
             <DialogButton label="Schedule">
-                {(close) => (
-                    <ScheduleDialog product={product} scope="product" onChange={onChange} onClose={close} />
-                )}
+                {(close) => <ScheduleDialog {...props} onClose={close} />}
             </DialogButton>
             <DialogButton label="Edit" variant="primary">
                 {(close) => <EditDialog {...props} onClose={close} />}

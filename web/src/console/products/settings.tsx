@@ -5,7 +5,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { Notice } from "../../shared/controls";
 import { money } from "../../shared/format";
-import { client, Details, FormDialog, Loaded, Section, toast, useLoad, useSession } from "../kit";
+import { client, Details, FormDialog, Section, toast, useSession } from "../kit";
 import { CountryField, countryName } from "../kit/country";
 import { Checkbox, DialogButton, SelectField, TextField, useForm } from "../kit/form";
 import { InputError, majorUnits, optional, parseAmount, parseCount } from "../kit/parse";
@@ -52,22 +52,22 @@ function parseByCountry<T>(
 const EU = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IT LT LU LV MT NL PL PT RO SE SI SK".split(" ");
 const ALIASES: Record<string, string> = { GB: "UK", GR: "EL" };
 
-export function SettingsPanel({ group, currency }: { group: string; currency?: string }): JSX.Element {
+type PanelProps = { settings: Group; currency: string | undefined; onChange: () => void };
+
+export function SettingsPanel({ settings, currency, onChange }: PanelProps): JSX.Element {
     const { canEdit } = useSession();
-    const load = useLoad(group, (signal) => client.groups.retrieve(group, { signal }));
-    const { data } = load;
-    const [saved, setSaved] = useState<Group>();
-    function onChange(settings: Group): void {
-        setSaved(settings);
-        load.reload();
+    const [warnings, setWarnings] = useState<string[]>();
+    function onSaved(saved: Group): void {
+        setWarnings(saved.warnings);
+        onChange();
     }
-    const actions = canEdit && data && currency && (
+    const actions = canEdit && currency && (
         <DialogButton label="Edit settings">
             {(close) => (
                 <SettingsDialog
-                    settings={data}
-                    currency={data.currency ?? currency}
-                    onChange={onChange}
+                    settings={settings}
+                    currency={settings.currency ?? currency}
+                    onChange={onSaved}
                     onClose={close}
                 />
             )}
@@ -75,13 +75,12 @@ export function SettingsPanel({ group, currency }: { group: string; currency?: s
     );
     return (
         <Section title="Sale settings" actions={actions}>
-            {saved?.group === group &&
-                saved.warnings?.map((warning) => (
-                    <Notice key={warning} tone="warning">
-                        {warning}
-                    </Notice>
-                ))}
-            <Loaded load={load}>{(settings) => <Summary settings={settings} />}</Loaded>
+            {warnings?.map((warning) => (
+                <Notice key={warning} tone="warning">
+                    {warning}
+                </Notice>
+            ))}
+            <Summary settings={settings} />
         </Section>
     );
 }
@@ -94,6 +93,7 @@ function Summary({ settings }: { settings: Group }): JSX.Element {
         <Details
             items={[
                 ["Title", settings.title],
+                !!settings.description && ["Description", settings.description],
                 ["Front page", settings.listed ? "Listed" : "Not listed"],
                 settings.language !== null && ["Language", settings.language],
                 [
@@ -131,7 +131,9 @@ type DialogProps = {
     onClose: () => void;
 };
 
-function SettingsDialog({ settings, currency, onChange, onClose }: DialogProps): JSX.Element {
+function SettingsDialog({ settings: latest, currency, onChange, onClose }: DialogProps): JSX.Element {
+    // The page polls the settings. A country that a colleague adds meanwhile must not count as removed.
+    const [settings] = useState(latest);
     const { shipping, free_shipping_from, pickup, tax_rates, tax_included } = settings;
     const amount = (text: string) => parseAmount(text, currency);
     const form = useForm({

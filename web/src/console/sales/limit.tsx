@@ -1,44 +1,56 @@
-// How many units of a sale one customer may buy in all. The API keeps that limit in each product.
+// How many units of a sale one customer may buy in all.
 
 import type { JSX } from "preact";
-import type { Product, ProductDescription } from "@flashsale/client";
+import { useState } from "preact/hooks";
+import type { Product, ProductPatch } from "@flashsale/client";
 import { plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
 import { TextField, useForm } from "../kit/form";
 import { optional, parseCount } from "../kit/parse";
+import { type Sale, type SaleDialogProps, updateProducts } from "./model";
 
 export const LIMIT_LABEL = "Limit per customer";
 
-type Limited = Pick<ProductDescription, "max_per_buyer_in_group">;
-
-/** Returns the highest limit, or null if a product has none: a customer who buys that one last passes all others. */
-export function limitOf(products: Limited[]): number | null {
-    const limit = Math.max(...products.map((product) => product.max_per_buyer_in_group ?? Infinity));
+/**
+ * Returns the limit over all products, or null. Products can carry it too. The highest of theirs counts, because a
+ * customer who buys that product last passes all others.
+ */
+function limitOf({ settings, products }: Sale): number | null {
+    const ofProducts = Math.max(...products.map((product) => product.max_per_buyer_in_group ?? Infinity));
+    const limit = Math.min(settings.max_per_buyer ?? Infinity, ofProducts);
     return Number.isFinite(limit) ? limit : null;
 }
 
-export function describeLimit(products: Product[]): string {
-    const limit = limitOf(products);
-    return limit ? `${plural(limit, "unit")} in all` : "None for the whole sale. Each product has its own.";
+export function describeLimit(sale: Sale): string {
+    const limit = limitOf(sale);
+    if (!limit) return "None for the whole sale. Each product has its own.";
+
+    const lower = sale.products.filter(({ max_per_buyer }) => max_per_buyer < limit).length;
+    const note = lower > 0 ? `. A lower limit applies to ${plural(lower, "product")}.` : "";
+    return `${plural(limit, "unit")} in all${note}`;
 }
 
-type Props = { group: string; products: Product[]; onChange: () => void; onClose: () => void };
+/** Changes a product's copies of the limit, which would hold back a higher one. A limit of its own stays. */
+function follow(product: Product, previous: number | null, limit: number | null): ProductPatch | null {
+    const { max_per_buyer, max_per_buyer_in_group } = product;
+    const isCopy = max_per_buyer === previous || max_per_buyer === max_per_buyer_in_group;
+    const own = limit && isCopy ? limit : max_per_buyer;
 
-export function LimitDialog({ group, products, onChange, onClose }: Props): JSX.Element {
-    const form = useForm({ limit: String(limitOf(products) ?? "") });
+    if (own === max_per_buyer && !max_per_buyer_in_group) return null;
+    return { max_per_buyer: own, max_per_buyer_in_group: null };
+}
+
+export function LimitDialog({ sale, onChange, onClose }: SaleDialogProps): JSX.Element {
+    const { group, max_per_buyer } = sale.settings;
+    const [previous] = useState(limitOf(sale));
+    const form = useForm({ limit: String(previous ?? "") });
 
     async function submit(): Promise<void> {
         const { limit } = form.parse({ limit: optional(parseCount) });
 
-        for await (const product of client.products.list({ group, limit: 100, consistent: true })) {
-            if (product.status === "archived" || (product.max_per_buyer_in_group ?? null) === limit) continue;
-            // A product's own limit that equals the sale's, as "New sale" sets it, would hold back a higher one.
-            const follows = limit && product.max_per_buyer === product.max_per_buyer_in_group;
-            await client.products.update(product.id, {
-                max_per_buyer_in_group: limit,
-                max_per_buyer: follows ? limit : undefined,
-            });
-        }
+        // The sale's limit comes first, so that it covers the products when they lose theirs.
+        if (limit ?? max_per_buyer) await client.groups.update(group, { max_per_buyer: limit });
+        await updateProducts(group, (product) => follow(product, previous, limit));
 
         toast("Limit saved");
         onChange();
@@ -50,7 +62,7 @@ export function LimitDialog({ group, products, onChange, onClose }: Props): JSX.
                 label={LIMIT_LABEL}
                 inputMode="numeric"
                 placeholder="No limit"
-                hint="How many units one customer may buy in all. Existing holds and orders count, and stay."
+                hint="How many units one customer may buy in all, also of sizes that you add later. Existing holds and orders count, and stay."
                 {...form.inputs.limit}
             />
         </FormDialog>

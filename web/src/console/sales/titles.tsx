@@ -27,14 +27,17 @@ export function titleChanged(group: string): void {
     void request(group);
 }
 
-/** Returns the name that all products have, or its part before their variants, as in "Hoodie – M". */
-function sharedName([first, ...others]: string[]): string | undefined {
-    if (!first || others.every((name) => name === first)) return first;
-
+/** Returns what all names have before their variants, as in "Hoodie – M". */
+export function sharedStart([first = "", ...others]: string[]):
+    { title: string; separator: string } | undefined {
     const cut = [...first.matchAll(SEPARATORS)].findLast(({ index, 0: separator }) =>
         others.every((name) => name.startsWith(first.slice(0, index + separator.length))),
     );
-    return cut && first.slice(0, cut.index);
+    return cut && { title: first.slice(0, cut.index), separator: cut[0] };
+}
+
+function sharedName(names: string[]): string | undefined {
+    return new Set(names).size > 1 ? sharedStart(names)?.title : names[0];
 }
 
 async function readTitle(group: string, listed?: SaleStatus): Promise<string> {

@@ -1,0 +1,39 @@
+// What the sale's page knows of a sale, and what its parts derive from that.
+
+import type { Access, Draw, Group, Product, ProductPatch } from "@flashsale/client";
+import { client } from "../kit";
+
+export type Sale = {
+    /** It lacks the state and the totals if the node lags behind, or runs an earlier release. */
+    settings: Group;
+    access: Access;
+    /** The products that are not archived, by position. */
+    products: Product[];
+    archived: Product[];
+};
+
+export type SaleProps = { sale: Sale; onChange: () => void };
+export type SaleDialogProps = SaleProps & { onClose: () => void };
+
+/** Returns the draw whose entries have not closed. Only that one can be moved or called off. */
+export function drawBeforeClosing({ mode, draw }: Access): Draw | undefined {
+    return mode === "draw" && (draw?.status === "scheduled" || draw?.status === "open") ? draw : undefined;
+}
+
+/** Returns the earliest opening and the latest closing. Null means that a product has none. */
+export function timesOf(products: Product[]): Record<"opens_at" | "closes_at", string | null> {
+    const openings = products.map(({ opens_at }) => opens_at ?? "").sort();
+    const closings = products.map(({ closes_at }) => closes_at ?? "").sort();
+    return { opens_at: openings[0] || null, closes_at: closings[0] ? (closings.at(-1) ?? null) : null };
+}
+
+/** Patches the products one by one. `patchOf` returns null for one that is done, so that a repeat continues. */
+export async function updateProducts(
+    group: string,
+    patchOf: (product: Product) => ProductPatch | null,
+): Promise<void> {
+    for await (const product of client.products.list({ group, limit: 100, consistent: true })) {
+        const patch = product.status !== "archived" && patchOf(product);
+        if (patch) await client.products.update(product.id, patch);
+    }
+}

@@ -1,0 +1,193 @@
+// Running a sale from its page in the console.
+
+import type { Page } from "@playwright/test";
+import { figure, fill, loseResponses, open, rowsOf, signIn, submit } from "./console";
+import { type Cluster, expect, inspect, test } from "./fixtures";
+import { enterShortDraw, uploadImage } from "./shop";
+
+test.use({ viewport: { width: 1366, height: 850 } });
+
+const overview = (page: Page) => page.getByRole("region", { name: "State" });
+const price = { amount: 2500, currency: "eur" };
+
+async function expectState(page: Page, state: string, mainAction: string) {
+    await expect(overview(page).getByRole("heading")).toHaveText(state);
+    await expect(page.locator("main .primary")).toHaveText([mainAction]);
+}
+
+/** Creates a sale of two sizes, and opens its page. `fields` overrides the defaults. */
+async function openSale(page: Page, cluster: Cluster, group: string, fields = {}) {
+    const products = ["S", "M"].map((size, position) => ({
+        id: `${group}.${size.toLowerCase()}`,
+        name: `Tee – ${size}`,
+        price,
+        stock: 5,
+        position,
+        payment: "none",
+    }));
+    const settings = { title: "Tour tee", max_per_buyer: 2 };
+    await cluster.call("POST", "/v1/groups", { group, products, settings, ...fields });
+    const { id } = await uploadImage(page, cluster, 300, 300);
+    await cluster.call("PUT", `/v1/products/${group}.s/photos`, { photos: [id] });
+    await signIn(page, cluster, `#/products/groups/${group}`);
+}
+
+const reserve = (cluster: Cluster, id: string, buyer: string, quantity = 1) =>
+    cluster.call("POST", `/v1/products/${id}/reservations`, { quantity }, { buyer });
+
+const RAFFLE = {
+    opens_at: "2030-10-21T08:00:00Z",
+    access: { mode: "draw", closes_at: "2030-10-24T16:00:00Z" },
+};
+
+test("a sale is postponed, opened, extended, repriced, paused and ended on its page", async ({
+    page,
+    cluster,
+}) => {
+    await openSale(page, cluster, "tee", { opens_at: "2030-07-01T16:00:00Z" });
+    await expectState(page, "Scheduled", "Schedule");
+    await expect(page.getByText("Buyers get no mail.")).toBeInViewport();
+    await inspect(page, "sale-scheduled");
+
+    await open(page, "Schedule");
+    await submit(page, "Save schedule", { "Opens (Europe/Berlin)": "2030-07-08T18:00" });
+    await expect(overview(page)).toContainText("Opens on Jul 8, 2030, 6:00 PM");
+
+    const dialog = await open(page, "Add a size");
+    await fill(page, { Size: "m", Stock: "3" });
+    await dialog.getByRole("button", { name: "Add size" }).click();
+    await expect(dialog).toContainText("The sale has this size");
+    await fill(page, { Size: "L" });
+    await inspect(page, "sale-add-size");
+    await loseResponses(page, "**/v1/products/tee.l", 1);
+    await submit(page, "Add size");
+    await expect(rowsOf(page, "Products")).toHaveText([/^Tee – S/, /^Tee – M/, /^Tee – L.*Jul 8.*€25\.00/]);
+
+    await open(page, "Schedule");
+    await submit(page, "Open the sale now", { "Opens (Europe/Berlin)": "" });
+    await expectState(page, "On sale", "Pause sale");
+    await reserve(cluster, "tee.l", "ann", 2);
+    await expect(reserve(cluster, "tee.s", "ann")).rejects.toThrow("limit");
+    await expect(figure(page, "Sold")).toHaveText("2");
+    await expect(figure(page, "Revenue")).toHaveText("€50.00");
+    await expect(page.getByLabel("Sale page")).toBeInViewport();
+    await inspect(page, "sale-on-sale");
+
+    await open(page, "Change prices");
+    await inspect(page, "sale-prices");
+    await submit(page, "Save", { Price: "19,90" });
+    await expect(rowsOf(page, "Products").filter({ hasText: "€19.90" })).toHaveCount(3);
+
+    await open(page, "Pause sale");
+    await submit(page, "Pause sale");
+    await expectState(page, "Paused", "Resume sale");
+    await expect(page.getByRole("button", { name: "Pause sale" })).toHaveCount(0);
+    await inspect(page, "sale-paused");
+    await open(page, "Add a size");
+    await submit(page, "Add size", { Size: "XL", Stock: "1" });
+    await expect(reserve(cluster, "tee.xl", "ben")).rejects.toThrow("paused");
+
+    // The sale must end now, whatever the browser's clock says.
+    await page.clock.setSystemTime(Date.now() + 3_600_000);
+    await open(page, "End sale");
+    await submit(page, "End sale");
+    await expectState(page, "Ended", "Report");
+    const { closes_at } = await cluster.call("GET", "/v1/products/tee.xl");
+    expect(Date.parse(closes_at)).toBeLessThanOrEqual(Date.now());
+    await inspect(page, "sale-ended");
+});
+
+test("a raffle moves with its sale, and once it has entries, only its closing does", async ({
+    page,
+    cluster,
+}) => {
+    const draw = async () => (await cluster.call("GET", "/v1/groups/lot/access")).draw;
+    await openSale(page, cluster, "lot", RAFFLE);
+
+    // The clocks change in this week, and the closing keeps its time of day.
+    const dialog = await open(page, "Schedule");
+    await fill(page, { "Entries open (Europe/Berlin)": "2030-10-26T10:00" });
+    await expect(dialog.getByLabel("Entries close")).toHaveValue("2030-10-29T18:00");
+    await inspect(page, "sale-postpone-raffle");
+    await submit(page, "Save schedule");
+    expect(await draw()).toMatchObject({
+        opens_at: "2030-10-26T08:00:00.000Z",
+        closes_at: "2030-10-29T17:00:00.000Z",
+    });
+
+    await expect(overview(page)).toContainText("Entries open on Oct 26");
+    await open(page, "Schedule");
+    await submit(page, "Open the sale now", {
+        "Entries close (Europe/Berlin)": "2030-11-01T18:00",
+        "Entries open (Europe/Berlin)": "",
+    });
+    await expectState(page, "Entries open", "Schedule");
+    await cluster.call("POST", "/v1/groups/lot/draw/entries", { product_id: "lot.s" }, { buyer: "ann" });
+    await expect(figure(page, "Entries").first()).toHaveText("1");
+    await inspect(page, "sale-entries-open");
+
+    await open(page, "Schedule");
+    await expect(dialog.getByLabel("Entries open")).toHaveCount(0);
+    await submit(page, "Save schedule", { "Entries close (Europe/Berlin)": "2030-11-08T18:00" });
+    expect(await draw()).toMatchObject({ entries: 1, status: "open", closes_at: "2030-11-08T17:00:00.000Z" });
+
+    await expect(await open(page, "End sale")).toContainText("nobody wins");
+    await inspect(page, "sale-end-raffle");
+    await submit(page, "End sale");
+    await expectState(page, "Ended", "Report");
+    expect(await draw()).toBeNull();
+    await expect(reserve(cluster, "lot.s", "ben")).rejects.toThrow(/ended|closed/);
+});
+
+test("a sale ends before its opening, and a drawn one offers its rest", async ({ page, cluster }) => {
+    await openSale(page, cluster, "early", RAFFLE);
+    await open(page, "End sale");
+    await submit(page, "End sale");
+    await expectState(page, "Ended", "Report");
+
+    await cluster.product("rest.a");
+    await enterShortDraw(cluster, "rest.a");
+    await page.goto(`${cluster.adminUrl}/console#/products/groups/rest`);
+    await expectState(page, "Drawn", "Sell the rest");
+    await inspect(page, "sale-drawn");
+});
+
+test("warnings about the setup come with their remedies", async ({ page, cluster }) => {
+    const opens_at = "2030-07-01T16:00:00Z";
+    await cluster.product("old.s", { name: "Cap, S", opens_at, max_per_buyer: 2, max_per_buyer_in_group: 2 });
+    await cluster.product("old.m", { name: "Cap, M", opens_at, paused: true });
+    await signIn(page, cluster, "#/products/groups/old");
+    const warnings = page.locator(".setup-warnings li");
+    await expect(warnings).toContainText([/test mode/, /paused/, /no mail/, /no limit/]);
+    await inspect(page, "sale-warnings");
+
+    await open(page, "Resume all");
+    await submit(page, "Resume sale");
+    await open(page, "Set a limit");
+    await submit(page, "Save", { "Limit per customer": "3" });
+    await expect(warnings).toHaveText([/test mode/, /no mail/]);
+
+    // The copy of the old limit follows, and a product's own limit stays.
+    await expect(figure(page, "Limit per customer")).toHaveText(
+        "3 units in all. A lower limit applies to 1 product.",
+    );
+    expect(await cluster.call("GET", "/v1/products/old.s")).toMatchObject({
+        max_per_buyer: 3,
+        max_per_buyer_in_group: null,
+    });
+});
+
+test("a sale can be paused through a node of an earlier release", async ({ page, cluster }) => {
+    await page.route("**/v1/groups/legacy", async (route) => {
+        const json = await (await route.fetch()).json();
+        for (const field of ["state", "totals", "setup_warnings", "max_per_buyer"]) delete json[field];
+        await route.fulfill({ json });
+    });
+    await openSale(page, cluster, "legacy");
+    await expect(overview(page)).toContainText("State unknown");
+
+    await open(page, "Pause sale");
+    await submit(page, "Pause sale");
+    await expect(page.getByRole("button", { name: "Resume sale" })).toBeVisible();
+    await page.unrouteAll({ behavior: "ignoreErrors" });
+});
