@@ -174,7 +174,8 @@ impl<'a> Planner<'a> {
         let products = self.index.with_sku(planned.sku.as_deref());
         let unarchived = products.iter().filter(|product| product.status != ProductStatus::Archived);
         let other = unarchived.map(|product| product_id::group_of(&product.id)).find(|it| *it != group)?;
-        Some(format!("the group {other} also sells this SKU, and keeps its own price and stock; if both sell the same units, divide them").into())
+        let cause = format!("the group {other} also sells this SKU, and keeps its own price and stock");
+        Some(message::SHARED_SKU.after(cause))
     }
 
     fn find_existing(&self, parsed: &ParsedProduct) -> Result<Option<&'a ProductJson>, FieldError> {

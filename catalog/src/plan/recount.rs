@@ -15,7 +15,7 @@ const REASON: &str = "catalog import";
 const SHORTFALL: &str = "fewer units exist than are held or sold, so none stay on sale and the rest is a shortfall; \
     add stock, or cancel holds or orders";
 const SHORTFALL_WITH_LANES: &str = "fewer units exist than are held or sold, so none stay on sale, but a product with \
-    lanes sells its held units again when they return; pause it";
+    lanes sells its held units again when they return";
 
 /// What a file says about a product's stock.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -81,7 +81,7 @@ pub(crate) fn plan_adjustment(
     let committed = stock.held + stock.sold;
     if allows_shortfall && count < committed {
         if product.lanes > 1 {
-            warnings.push(SHORTFALL_WITH_LANES.into());
+            warnings.push(message::SHORTFALL_WITH_LANES.after(SHORTFALL_WITH_LANES));
             count = committed;
         } else {
             warnings.push(SHORTFALL.into());
@@ -130,7 +130,7 @@ pub(crate) fn plan_adjustment(
     changes.extend(protection);
 
     if total - count < stock.shortfall {
-        warnings.push("this count lowers the shortfall; check that the missing units exist".into());
+        warnings.push(message::LOWER_SHORTFALL.after("this count lowers the shortfall"));
     }
     if is_on_hand && count > current_count && stock.sold > 0 && row.expected_sold.is_none() {
         let cause =

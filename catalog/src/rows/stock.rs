@@ -25,7 +25,7 @@ pub(crate) fn read(
     let units = apply_stock_status(record, units, warnings)?;
 
     if units.is_some() && record.columns.headers.contains_key("tracker") && record.text("tracker").is_none() {
-        warnings.push("Shopify does not track this inventory; check the quantity".into());
+        warnings.push(message::DOUBTFUL_STOCK.after("Shopify does not track this inventory"));
     }
     Ok(units)
 }
@@ -68,9 +68,8 @@ fn apply_stock_status(
     }
     if parse_bool(state).is_err() && !is_among(&word, "instock available") {
         let header = text::abbreviate(header("in_stock"));
-        warnings.push(
-            format!("the stock is sold although the column {header:?} does not say yes or in stock").into(),
-        );
+        let cause = format!("the stock is sold although the column {header:?} does not say yes or in stock");
+        warnings.push(message::DOUBTFUL_STOCK.after(cause));
     }
     Ok(units)
 }

@@ -7,6 +7,9 @@ use super::*;
 use crate::{StockMeaning, buyers, codes};
 
 const WARNING: &str = "warning ";
+/// The release gave these warnings without a code.
+const LATER_CODES: [&str; 4] =
+    ["shortfall_lowered", "shortfall_with_lanes", "sku_in_other_group", "stock_doubtful"];
 
 /// One line for each product, refusal and kind of warning.
 type Outcome = Vec<String>;
@@ -212,7 +215,9 @@ fn run_sheet(case: &Case<'_>) -> Outcome {
         let column = error.column.as_deref().unwrap_or("-");
         lines.push(format!("{} invalid {column} {}", error.row, error.code.unwrap_or("-")));
     }
-    let codes = BTreeSet::from_iter(report.warnings.keys().map(|warning| warning.code().unwrap_or("-")));
+    let codes =
+        report.warnings.keys().map(|warning| warning.code().filter(|code| !LATER_CODES.contains(code)));
+    let codes = BTreeSet::from_iter(codes.map(|code| code.unwrap_or("-")));
     lines.extend(codes.iter().map(|code| format!("{WARNING}{code}")));
     lines
 }

@@ -169,6 +169,14 @@ remedies! {
     SOLD_AGAIN = "sold_units_counted",
         "add a column expected_sold with the sold units that the count leaves out, and pass --deduct-sales",
         "add a column expected_sold with the sold units that the count leaves out, and turn on the `deduct_sales` option";
+    LOWER_SHORTFALL = "shortfall_lowered",
+        "check that the missing units exist",
+        "check that the missing units exist";
+    SHORTFALL_WITH_LANES = "shortfall_with_lanes", "pause it", "pause it";
+    SHARED_SKU = "sku_in_other_group",
+        "if both sell the same units, divide them",
+        "if both sell the same units, divide them";
+    DOUBTFUL_STOCK = "stock_doubtful", "check the quantity", "check the quantity";
     EXPECTED_SOLD = "expected_sold_needed",
         "enter the sold units that the count leaves out in a column expected_sold, or remove --deduct-sales",
         "enter the sold units that the count leaves out in a column expected_sold, or turn off the `deduct_sales` option";

@@ -48,6 +48,10 @@ const RISKS: Record<string, { title: string; advice?: string }> = {
         advice: "The file raises the stock. If you counted units that are sold but not shipped yet, subtract them in the file and choose it again.",
     },
     expected_sold_needed: { title: "Units that were sold after the count may go on sale again." },
+    shortfall_lowered: { title: "Units that were missing count as found." },
+    shortfall_with_lanes: { title: "Units that do not exist may go on sale again." },
+    sku_in_other_group: { title: "Two sales may sell the same units." },
+    stock_doubtful: { title: "The file's stock may not exist." },
     location_not_selling: { title: "Units at a location that does not sell may go on sale." },
     mapping_needed: { title: "A column may be misread, which can change what is sold." },
 };
