@@ -139,6 +139,49 @@ test("a raffle moves with its sale, and once it has entries, only its closing do
     await expect(reserve(cluster, "lot.s", "ben")).rejects.toThrow(/ended|closed/);
 });
 
+test("a changed closing leaves a presale's opening alone, and a changed opening warns", async ({
+    page,
+    cluster,
+}) => {
+    const openings = { "pre.s": "2030-03-10T09:00:00.000Z", "pre.vip": "2030-03-01T09:00:00.000Z" };
+    await openSale(page, cluster, "pre", { opens_at: openings["pre.s"] });
+    await cluster.product("pre.vip", { opens_at: openings["pre.vip"], requires_code: true });
+    await page.reload();
+
+    const dialog = await open(page, "Schedule");
+    await expect(dialog.getByLabel("Opens")).toHaveValue("2030-03-10T10:00");
+    await submit(page, "Save schedule", { "Closes (Europe/Berlin)": "2030-04-01T10:00" });
+    for (const [id, opens_at] of Object.entries(openings)) {
+        const closes_at = "2030-04-01T08:00:00.000Z";
+        expect(await cluster.call("GET", `/v1/products/${id}`)).toMatchObject({ opens_at, closes_at });
+    }
+
+    await open(page, "Schedule");
+    await fill(page, { "Opens (Europe/Berlin)": "2030-03-11T10:00" });
+    await expect(dialog).toContainText("The products have different times");
+
+    await page.goto(`${cluster.adminUrl}/console#/products/items/pre.s`);
+    await expect(figure(page, "Limit per customer in all sizes")).toHaveText("2");
+});
+
+test("opening a sale now opens its queue, which keeps its settings", async ({ page, cluster }) => {
+    const settings = { max_active: 7, admit_per_minute: 30, message: "Soon" };
+    const access = { mode: "queue", ...settings };
+    await openSale(page, cluster, "line", { opens_at: "2030-03-10T09:00:00Z", access });
+
+    const dialog = await open(page, "Schedule");
+    await fill(page, { "Opens (Europe/Berlin)": "" });
+    await dialog.getByLabel("The queue opens at the same time").uncheck();
+    await expect(dialog).toContainText("only the buyers of a presale");
+    await dialog.getByLabel("The queue opens at the same time").check();
+    await inspect(page, "sale-open-queue");
+    await submit(page, "Open the sale now");
+
+    await expectState(page, "On sale", "Pause sale");
+    const { queue } = await cluster.call("GET", "/v1/groups/line/access");
+    expect(queue).toMatchObject({ ...settings, state: "admitting" });
+});
+
 test("a sale ends before its opening, and a drawn one offers its rest", async ({ page, cluster }) => {
     await openSale(page, cluster, "early", RAFFLE);
     await open(page, "End sale");

@@ -79,6 +79,8 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
     const { opens_at, closes_at, max_per_buyer_in_group, offer_seconds, hold_seconds } = product;
     const group = groupOf(product.id);
     const metadata = Object.entries(product.metadata);
+    const sale = useLoad(group, (signal) => client.groups.retrieve(group, { signal })).data;
+    const limitInAll = Math.min(max_per_buyer_in_group ?? Infinity, sale?.max_per_buyer ?? Infinity);
     return (
         <>
             {product.status === "frozen" && (
@@ -147,7 +149,7 @@ function ProductDetails({ product }: { product: Product }): JSX.Element {
                             [LABELS.max_per_buyer, count(product.max_per_buyer)],
                             [
                                 LABELS.max_per_buyer_in_group,
-                                max_per_buyer_in_group ? count(max_per_buyer_in_group) : "None",
+                                Number.isFinite(limitInAll) ? count(limitInAll) : sale && "None",
                             ],
                             ["Lanes", count(product.lanes)],
                             ["Hold time", formatDuration(hold_seconds)],

@@ -20,8 +20,15 @@ export function drawBeforeClosing({ mode, draw }: Access): Draw | undefined {
     return mode === "draw" && (draw?.status === "scheduled" || draw?.status === "open") ? draw : undefined;
 }
 
+/** Returns the products that decide a sale's times. A presale's do so only if there are no others. */
+export function leadingProducts(products: Product[]): Product[] {
+    const open = products.filter(({ requires_code }) => !requires_code);
+    return open.length > 0 ? open : products;
+}
+
 /** Returns the earliest opening and the latest closing. Null means that a product has none. */
-export function timesOf(products: Product[]): Record<"opens_at" | "closes_at", string | null> {
+export function timesOf(all: Product[]): Record<"opens_at" | "closes_at", string | null> {
+    const products = leadingProducts(all);
     const openings = products.map(({ opens_at }) => opens_at ?? "").sort();
     const closings = products.map(({ closes_at }) => closes_at ?? "").sort();
     return { opens_at: openings[0] || null, closes_at: closings[0] ? (closings.at(-1) ?? null) : null };

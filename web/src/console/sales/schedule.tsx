@@ -1,15 +1,15 @@
 // Dialogs that move the times of a whole sale, and end it.
 
-import type { Draw, Schedule } from "@flashsale/client";
+import type { Draw, Queue, Schedule } from "@flashsale/client";
 import type { JSX } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { Notice } from "../../shared/controls";
 import { count, dateTime, plural } from "../../shared/format";
 import { checkSession, client, errorMessage, FormDialog, href, toast } from "../kit";
-import { TimeField, useForm } from "../kit/form";
+import { Checkbox, TimeField, useForm } from "../kit/form";
 import { closingParser, InputError, localTime, parseText, timeParser, tryParse } from "../kit/parse";
 import { isOpenNow } from "../products/model";
-import { drawBeforeClosing, type SaleDialogProps, timesOf } from "./model";
+import { drawBeforeClosing, leadingProducts, type SaleDialogProps, timesOf } from "./model";
 
 const API_TIME = /\d{4}-\d\d-\d\dT[\d:.]+Z/g;
 
@@ -33,19 +33,43 @@ function parseEntryClosing(text: string, opening: string, draw: Draw): string {
     return time;
 }
 
+function unopened(queue: Queue | null | undefined): Queue | undefined {
+    return queue?.opens_at && Date.parse(queue.opens_at) > Date.now() ? queue : undefined;
+}
+
+/** The server moves a queue by itself only where that is harmless. It never opens one. */
+async function moveQueue(group: string, opens_at: string | null | undefined): Promise<void> {
+    const queue = unopened((await client.groups.retrieveAccess(group)).queue);
+    if (!queue || (opens_at && Date.parse(opens_at) === Date.parse(queue.opens_at ?? ""))) return;
+
+    const { max_active, admit_per_minute, admission_seconds, max_waiting, paused, message } = queue;
+    const kept = { max_active, admit_per_minute, admission_seconds, max_waiting, paused, message };
+    await client.groups.setAccess(group, { mode: "queue", ...kept, opens_at });
+}
+
 export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JSX.Element {
     const { settings, access, products } = sale;
     // If the entries close meanwhile, the server must refuse, instead of moving only the products.
     const [draw] = useState(drawBeforeClosing(access));
     const [stored] = useState({ ...timesOf(products), ...(draw && { opens_at: draw.opens_at }) });
-    const form = useForm({
+    const [initial] = useState({
         opens_at: localTime(stored.opens_at),
         draw_closes_at: localTime(draw?.closes_at),
         closes_at: localTime(stored.closes_at),
     });
+    const form = useForm(initial);
     const { values, inputs } = form;
     const followsOpening = useRef(true);
     const hasEntries = !!draw?.entries;
+    const isChanged = (name: keyof typeof initial): boolean => values[name] !== initial[name];
+
+    const [queue] = useState(unopened(access.queue));
+    // A queue that opens after its products belongs to a presale.
+    const [takesQueue, setTakesQueue] = useState(
+        settings.state === "ended" || queue?.opens_at === stored.opens_at,
+    );
+    const asksAboutQueue = !!queue && isChanged("opens_at");
+    const movesQueue = asksAboutQueue && takesQueue;
 
     function moveOpening(opening: string): void {
         inputs.opens_at.onChange(opening);
@@ -68,16 +92,25 @@ export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JS
     };
 
     async function submit(idempotencyKey: string): Promise<JSX.Element | null> {
-        const times = form.parse(parsers);
+        const parsed = form.parse(parsers);
+        // The products can have different times, which an untouched field must not replace.
+        const names = (Object.keys(initial) as (keyof typeof initial)[]).filter(isChanged);
+        if (names.length === 0) return null;
+        const times: Schedule = Object.fromEntries(names.map((name) => [name, parsed[name]]));
+        if (draw) times.draw_closes_at = parsed.draw_closes_at;
+
         const { warnings = [] } = await client.groups.schedule(settings.group, times, { idempotencyKey });
+        if (movesQueue) await moveQueue(settings.group, parsed.opens_at);
         toast("Schedule saved");
         onChange();
 
-        if (warnings.length === 0) return null;
+        // The server's warning about the queue is from before its move.
+        const current = warnings.filter((warning) => !movesQueue || !warning.includes("queue"));
+        if (current.length === 0) return null;
         return (
             <>
                 <p>The schedule is saved.</p>
-                {warnings.map((warning) => (
+                {current.map((warning) => (
                     <Notice key={warning} tone="warning">
                         {errorMessage(warning.replace(API_TIME, dateTime))}
                     </Notice>
@@ -92,15 +125,18 @@ export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JS
             closes_at: parsers.closes_at(values.closes_at),
         }),
     );
-    const isWaiting = draw ? draw.status === "scheduled" : !products.every(isOpenNow);
-    const isOpen = draw
-        ? !isWaiting
-        : products.some(({ status }) => status === "open" || status === "sold_out");
-    const opens = willBeOpen === true && isWaiting;
+    const leading = leadingProducts(products);
+    const isWaiting = draw ? draw.status === "scheduled" : !leading.every(isOpenNow);
+    const isOpen = draw ? !isWaiting : settings.state !== "drawing" && !queue && leading.some(isOpenNow);
+    const reopens = isChanged("closes_at") && !draw && !leading.some(isOpenNow);
+    const opens = willBeOpen === true && (reopens || (isChanged("opens_at") && isWaiting));
+    const replacesOwnTimes = (["opens_at", "closes_at"] as const).some(
+        (name) => isChanged(name) && new Set(products.map((product) => product[name])).size > 1,
+    );
     return (
         <FormDialog
             title="Schedule the sale"
-            submitLabel={opens ? "Open the sale now" : "Save schedule"}
+            submitLabel={opens && (!queue || movesQueue) ? "Open the sale now" : "Save schedule"}
             onSubmit={submit}
             onClose={onClose}
         >
@@ -117,6 +153,14 @@ export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JS
                     onChange={moveOpening}
                 />
             )}
+            {asksAboutQueue && (
+                <Checkbox
+                    label="The queue opens at the same time"
+                    hint={`It is set to open on ${dateTime(queue.opens_at ?? "")}. Once it is open, it cannot be postponed.`}
+                    value={takesQueue}
+                    onChange={setTakesQueue}
+                />
+            )}
             {draw && (
                 <TimeField
                     label="Entries close"
@@ -130,12 +174,18 @@ export function ScheduleDialog({ sale, onChange, onClose }: SaleDialogProps): JS
                 hint="Leave empty to stay open."
                 {...inputs.closes_at}
             />
-            <p class="muted">This replaces the times of every product in the sale.</p>
+            <p class="muted">A time that you change applies to every product in the sale.</p>
+            {replacesOwnTimes && (
+                <Notice tone="warning">
+                    The products have different times, as in a presale. Saving gives them all the same one.
+                </Notice>
+            )}
             {settings.state === "drawing" && <Notice tone="warning">{STILL_DRAWS}</Notice>}
             {opens && (
                 <Notice tone="warning">
                     {draw ? "Buyers can enter" : "Every product that is not paused is on sale"} as soon as you
-                    save.
+                    save.{" "}
+                    {queue && !movesQueue && "Until the queue opens, only the buyers of a presale can buy."}
                 </Notice>
             )}
             {willBeOpen === false && isOpen && (
