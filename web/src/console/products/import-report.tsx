@@ -105,8 +105,8 @@ export function Preview({ preview, onBack }: { preview: ImportPlan; onBack: () =
                 )}
             </div>
             <Rows title="Invalid rows" rows={problems} columns={MESSAGE_COLUMNS} />
-            <Rows title="Not in the file" rows={missing} columns={MISSING_COLUMNS} />
             <Rows title="Changes" rows={changes} columns={CHANGE_COLUMNS} />
+            <Rows title="Not in the file" rows={missing} columns={MISSING_COLUMNS} />
             <p class="muted">
                 Layout: {label(preview.layout)} ({preview.encoding ?? "XLSX"}).{" "}
                 {ignored_columns.length > 0 && `Ignored columns: ${ignored_columns.join(", ")}.`} Go back to

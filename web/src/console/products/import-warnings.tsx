@@ -41,7 +41,7 @@ export function withLabels(message: string): string {
 
 type Warning = ImportPreview["warnings"][number];
 
-/** The warnings that can sell more units than exist, by code. Without `advice`, the server's message follows. */
+/** The warnings that can leave more units on sale than exist, by code. Without `advice`, the server's message follows. */
 const RISKS: Record<string, { title: string; advice?: string }> = {
     sold_units_counted: {
         title: "Units that are already sold may go on sale again.",
@@ -52,6 +52,10 @@ const RISKS: Record<string, { title: string; advice?: string }> = {
     shortfall_with_lanes: { title: "Units that do not exist may go on sale again." },
     sku_in_other_group: { title: "Two sales may sell the same units." },
     stock_doubtful: { title: "The file's stock may not exist." },
+    draw_closed: {
+        title: "Some rows will fail, and their products keep their stock.",
+        advice: "A raffle fixes stock, prices and limits from the closing of its entries until its result. Import these rows afterwards.",
+    },
     location_not_selling: { title: "Units at a location that does not sell may go on sale." },
     mapping_needed: { title: "A column may be misread, which can change what is sold." },
 };

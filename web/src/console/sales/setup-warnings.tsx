@@ -30,9 +30,10 @@ const TEXTS: Record<Code, [problem: string, remedy: string]> = {
 
 export function SetupWarnings({ sale, onChange }: SaleProps): JSX.Element | null {
     const { canEdit } = useSession();
-    const { state, setup_warnings = [] } = sale.settings;
-    // The state says so already.
-    const codes = setup_warnings.filter((code) => code !== "paused_products" || state !== "paused");
+    const { state, totals, setup_warnings = [] } = sale.settings;
+    // The overview offers "Resume sale" then.
+    const isPaused = state === "paused" || sale.products.every(({ status }) => status === "paused");
+    const codes = setup_warnings.filter((code) => code !== "paused_products" || !isPaused);
     if (codes.length === 0) return null;
 
     function item(code: Code): JSX.Element {
@@ -52,7 +53,8 @@ export function SetupWarnings({ sale, onChange }: SaleProps): JSX.Element | null
     }
 
     // Once buyers can order, the figures matter more.
-    const isEarly = state === "scheduled" || state === "paused" || state === "entries_open";
+    const hasBuyers = !!totals && totals.stock.held + totals.stock.sold > 0;
+    const isEarly = !hasBuyers && (state === "scheduled" || state === "paused" || state === "entries_open");
     return (
         <details class="notice setup-warnings" data-tone="warning" open={isEarly}>
             <summary>{plural(codes.length, "warning")} about the setup</summary>
