@@ -7,9 +7,9 @@ use api_model::SaleJson;
 use api_model::request::{AccessModeBody, Body, NewSaleBody, ProductBody};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::access::{AccessMode, AccessModeKind};
+use engine::access::{AccessField, AccessMode, AccessModeKind};
 use engine::sale::{CreateSale, NewProduct, SaleSettings};
-use engine::{Command, GroupId, ProductDetails, ProductId};
+use engine::{Command, GroupId, InvalidField, ProductDetails, ProductId, Refusal};
 
 use crate::access::mode_body::to_mode;
 use crate::groups::changes::reject_preconditions;
@@ -50,12 +50,13 @@ async fn create_sale(mut request: ApiRequest) -> Result<Response, Problem> {
     let (context, operator) = request.authorize_operator()?;
 
     let sale = to_command(&context, body)?;
+    // Only the group's shard stores the key, so the scope includes the group.
     let path = format!("/v1/groups/{}", sale.group);
     let scoped_key = key.into_scoped(operator.role.idempotency_namespace(), format!("POST {path}"));
     let shard = context.shard_of(&ProductId::from(&sale.group));
-    let output = context
-        .submit(shard, Command::CreateSale(Box::new(sale)), Some(scoped_key), request.deadline)
-        .await?;
+    let command = Command::CreateSale(Box::new(sale));
+    let output =
+        context.submit_explaining(shard, command, scoped_key, request.deadline, explain_refusal).await?;
 
     let settings = settings_json(&context, &responses::expect_sale(output.response)?);
     let response = responses::with_location(json_response(StatusCode::CREATED, &settings), &path);
@@ -78,6 +79,13 @@ fn to_command(context: &HandlerContext, mut body: NewSaleBody) -> Result<CreateS
         }
         None => AccessMode::Open,
     };
+
+    if matches!(&mode, AccessMode::Draw(draw) if valid.closes_at.is_some_and(|time| time <= draw.closes_at)) {
+        return Err(Problem::invalid_field(
+            "closes_at",
+            "after `access.closes_at`, when the draw's entries close",
+        ));
+    }
 
     let mut ids = BTreeSet::new();
     let mut products = Vec::new();
@@ -137,6 +145,15 @@ fn to_product(
 
     let details = product.merge_details(ProductDetails::default());
     Ok(NewProduct { id, terms: product.terms, details, is_paused: product.paused == Some(true) })
+}
+
+fn explain_refusal(refusal: Refusal) -> Problem {
+    match refusal {
+        Refusal::Invalid(InvalidField::Access(AccessField::DrawClosesAt)) => {
+            in_part("access", refusal.into())
+        }
+        _ => refusal.into(),
+    }
 }
 
 fn in_part(part: &str, problem: Problem) -> Problem {

@@ -109,6 +109,8 @@ pub struct ProductGroupTotals {
     pub sales: SalesStats,
     /// The most lanes of any product.
     pub lane_count: u16,
+    /// The part of `stock.available` that belongs to archived products.
+    pub archived_units: u64,
     pub unended: UnendedProducts,
 }
 
@@ -162,6 +164,7 @@ impl ProductGroupTotals {
             units_over_quota: None,
             sales: SalesStats::default(),
             lane_count: 1,
+            archived_units: 0,
             unended: UnendedProducts::default(),
         }
     }
@@ -177,6 +180,9 @@ impl ProductGroupTotals {
         self.outlook.add(product, now);
 
         add_stock(&mut self.stock, product.stock);
+        if product.status == ProductStatus::Archived {
+            self.archived_units = self.archived_units.saturating_add(product.stock.available);
+        }
         if product.quota_room.is_some() {
             self.units_over_quota = Some(0);
         }

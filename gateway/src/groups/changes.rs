@@ -72,6 +72,9 @@ async fn schedule_group(
             "provide at least one of `opens_at`, `closes_at` and `draw_closes_at`",
         ));
     }
+    if body.closes_at.flatten().zip(body.draw_closes_at).is_some_and(|(sale, draw)| sale <= draw) {
+        return Err(Problem::invalid_field("closes_at", "after `draw_closes_at`"));
+    }
 
     let opens_at = body.opens_at.map(Option::unwrap_or_default);
     let change = GroupChange { paused: None, opens_at, closes_at: body.closes_at };

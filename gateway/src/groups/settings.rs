@@ -1,5 +1,6 @@
 //! Routes that read and change the settings of a group's sale.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use api_model::SaleJson;
@@ -8,6 +9,7 @@ use axum::http::StatusCode;
 use axum::response::Response;
 use engine::limits::PRODUCTS_PER_SHARD;
 use engine::sale::{SaleView, SetSale};
+use engine::view::ProductView;
 use engine::{Command, Currency, GroupId, ProductFilter, ProductId, ProductStatus, Query};
 
 use super::changes::{explain_group_not_found, reject_preconditions};
@@ -85,12 +87,32 @@ async fn update_settings(
             result => {
                 let mut new = settings_json(&context, &expect_sale(result?.response)?);
                 new.warnings = settings_body::warnings(&patch, &old, &new);
+                new.warnings.extend(lower_limits_warning(&context, &group, patch.max_per_buyer.flatten()));
                 return Ok(json_response(StatusCode::OK, &new));
             }
         }
     }
 
     Err(Problem::new(ErrorCode::Conflict, "other requests keep changing these settings; repeat the request"))
+}
+
+/// A product's own limit is often the sale's old one, which would silently hold back a higher one.
+fn lower_limits_warning(context: &HandlerContext, group: &GroupId, limit: Option<u32>) -> Option<String> {
+    let limit = limit?;
+    let products = cached_products(context, group);
+    let mut lower =
+        products.iter().filter(|it| it.status != ProductStatus::Archived && it.terms.max_per_buyer < limit);
+    let first = lower.next()?;
+
+    let others = match lower.count() {
+        0 => String::new(),
+        count => format!(" and of {count} more"),
+    };
+    Some(format!(
+        "the own `max_per_buyer` of {}{others} is below {limit}, and applies too; raise it if one buyer may have {limit} \
+         of the same product",
+        first.id
+    ))
 }
 
 pub(crate) fn settings_json(context: &HandlerContext, sale: &SaleView) -> SaleJson {
@@ -112,8 +134,12 @@ async fn read_settings(
 
 /// Returns the currency of one of the group's products. The shard checks that the others agree.
 fn currency_of(context: &HandlerContext, group: &GroupId) -> Result<Currency, Problem> {
-    let filter = ProductFilter { sku: None, group: Some(group.clone()) };
-    let products = context.backend.shard_client.cached_products(&filter, None, PRODUCTS_PER_SHARD);
+    let products = cached_products(context, group);
     let product = products.iter().min_by_key(|product| product.status == ProductStatus::Archived);
     Ok(product.ok_or(SubmitError::Unavailable)?.terms.price.currency)
+}
+
+fn cached_products(context: &HandlerContext, group: &GroupId) -> Vec<Arc<ProductView>> {
+    let filter = ProductFilter { sku: None, group: Some(group.clone()) };
+    context.backend.shard_client.cached_products(&filter, None, PRODUCTS_PER_SHARD)
 }

@@ -91,7 +91,9 @@ fn setup_warnings(
     let products = totals.unended;
     // A shop without the sale page collects external payments and sends mail by itself.
     let has_page = sale.page_url.is_some();
-    let needs_provider = products.paid_by_provider > 0 || (has_page && products.paid_externally > 0);
+    let has_checkout = context.sale_page.as_ref().is_some_and(|page| page.profile.checkout_url.is_some());
+    let needs_provider =
+        products.paid_by_provider > 0 || (has_page && !has_checkout && products.paid_externally > 0);
     // The limit of an only product is the sale's, and a group with lanes cannot have another.
     let could_have_limit = products.all > 1 && totals.lane_count == 1;
     let has_limit =
@@ -107,7 +109,7 @@ fn setup_warnings(
         (SetupWarning::NoMailServer, has_page && context.mail_interval.is_none()),
         (SetupWarning::NoLimit, could_have_limit && !has_limit),
     ];
-    warnings.into_iter().filter_map(|(warning, applies)| applies.then(|| warning.into())).collect()
+    warnings.into_iter().filter(|&(_, applies)| applies).map(|(warning, _)| warning.into()).collect()
 }
 
 fn outlook(totals: &ProductGroupTotals) -> SaleOutlook {
@@ -115,10 +117,14 @@ fn outlook(totals: &ProductGroupTotals) -> SaleOutlook {
 }
 
 fn totals_json(totals: &ProductGroupTotals) -> SaleTotalsJson {
+    let mut stock = totals.stock;
+    stock.total = stock.total.saturating_sub(totals.archived_units);
+    stock.available = stock.available.saturating_sub(totals.archived_units);
+
     SaleTotalsJson {
         products: totals.product_count,
         paused_products: totals.unended.paused,
-        stock: StockTotalsJson::new(totals.stock, totals.units_over_quota),
+        stock: StockTotalsJson::new(stock, totals.units_over_quota),
         revenue: totals.sales.revenues().iter().map(CurrencyRevenueJson::from).collect(),
     }
 }

@@ -94,7 +94,17 @@ async fn invalid_part_is_named_and_nothing_is_created() {
         (sale("cap", json!({ "access": { "mode": "queue" } })), &["`access`", "max_active"]),
         (
             sale("cap", json!({ "access": { "mode": "draw", "closes_at": "2020-01-01T00:00:00Z" } })),
-            &["closes_at"],
+            &["`access`", "closes_at"],
+        ),
+        (
+            sale(
+                "cap",
+                json!({
+                    "closes_at": "2099-01-01T00:00:00Z",
+                    "access": { "mode": "draw", "closes_at": "2099-01-02T00:00:00Z" },
+                }),
+            ),
+            &["`closes_at` must be after `access.closes_at`"],
         ),
         (
             sale("cap", json!({ "opens_at": "2099-01-02T00:00:00Z", "closes_at": "2099-01-01T00:00:00Z" })),
@@ -119,8 +129,13 @@ async fn sale_limit_covers_a_size_that_is_added_later() {
     let with_lanes = fixture.put_product("cap.xxl", json!({ "lanes": 2 })).await;
     with_lanes.assert_problem_detail(409, "conflict", &["`max_per_buyer`", "`lanes`"]);
 
-    let patch = TestRequest::new(&fixture.app, Method::PATCH, "/v1/groups/cap").bearer_token(ADMIN_TOKEN);
-    patch.json(&json!({ "max_per_buyer": null })).await.assert_status(200);
+    let set_limit = async |limit: Option<u32>| {
+        let patch = TestRequest::new(&fixture.app, Method::PATCH, "/v1/groups/cap").bearer_token(ADMIN_TOKEN);
+        patch.json(&json!({ "max_per_buyer": limit })).await.assert_status(200)["warnings"].take()
+    };
+    assert!(set_limit(Some(3)).await.to_string().contains("and of 2 more is below 3"));
+    assert_eq!(set_limit(Some(2)).await, Value::Null);
+    set_limit(None).await;
     fixture.reservation_request("cap.xl", "ann", "third", 1).await.assert_status(201);
 }
 
@@ -154,12 +169,33 @@ async fn state_follows_the_products_that_are_closest_to_being_on_sale() {
     assert_eq!(state().await, "paused");
     fixture.admin_post("/v1/products/cap.l/archive", "archive").await.assert_status(200);
     assert_eq!(state().await, "sold_out");
+    let stock = read(&fixture, "/v1/groups/cap").await["totals"]["stock"].take();
+    assert_eq!(
+        stock,
+        json!({ "total": 20, "available": 10, "held": 9, "sold": 1 }),
+        "only the presale is left"
+    );
 
     // A product's status hides its end while it is paused.
     fixture.admin_post("/v1/groups/cap/pause", "pause").await.assert_status(200);
     schedule(&fixture, "cap", json!({ "closes_at": "2020-01-01T00:00:00Z" })).await.assert_status(200);
     let group = read(&fixture, "/v1/groups/cap").await;
     assert_eq!(json!([group["state"], group["setup_warnings"]]), json!(["ended", null]));
+}
+
+#[tokio::test]
+async fn external_payment_needs_no_provider_if_the_page_has_a_checkout() {
+    for checkout_url in [None, Some("https://shop.example/pay".to_owned())] {
+        let mut page = SalePageConfig::default();
+        page.profile.checkout_url.clone_from(&checkout_url);
+        let config = Config { sale_page: Some(page), ..test_config(BuyerAuth::Open) };
+        let fixture = GatewayFixture::new(config);
+        fixture.backend.with_provider(|provider| provider.is_configured = false);
+        create(&fixture, "k", &sale("cap", json!({}))).await.assert_status(201);
+
+        let warnings = read(&fixture, "/v1/groups/cap").await["setup_warnings"].to_string();
+        assert_eq!(warnings.contains("no_payment_provider"), checkout_url.is_none());
+    }
 }
 
 #[tokio::test]
@@ -211,6 +247,9 @@ async fn schedule_moves_a_draw_and_keeps_its_delay() {
 
     let too_early = schedule(&fixture, "cap", json!({ "draw_closes_at": day(7) })).await;
     too_early.assert_invalid_request(&["`draw_closes_at`"]);
+    let too_late =
+        schedule(&fixture, "cap", json!({ "closes_at": day(10), "draw_closes_at": day(11) })).await;
+    too_late.assert_invalid_request(&["`closes_at` must be after `draw_closes_at`"]);
 }
 
 #[tokio::test]

@@ -45,6 +45,8 @@ pub enum Error {
         "the import is incomplete: {remaining} of {total} rows are not confirmed; run the same command again to finish it"
     )]
     ImportIncomplete { remaining: usize, total: usize },
+    #[error("{failed} of {total} rows would fail")]
+    ImportWouldFail { failed: usize, total: usize },
     #[error(
         "the count is incomplete: the products of the invalid rows ({invalid}) keep their old stock; correct those rows, and run the command again"
     )]

@@ -60,7 +60,7 @@ impl From<Refusal> for Problem {
             }
             Refusal::EditForbidden => Problem::new(
                 ErrorCode::Forbidden,
-                "a buyer can change only `quantity` and `metadata`, and only if the product's \
+                "a buyer can change only `quantity`, `lines` and `metadata`, and only if each product's \
                  `buyer_can_edit` is true; use a service token for other changes",
             ),
             Refusal::SaleNotStarted { opens_at } => sale_not_started_problem(opens_at, time::now()),
@@ -598,8 +598,7 @@ fn invalid_field_problem(field: InvalidField) -> Problem {
                 "the total is {total}, but the payment provider charges at least {min}; reserve a cart \
                  with more in it"
             );
-            let reason = Box::new(("total_too_small".to_owned(), Vec::new()));
-            Problem::invalid_request(detail).with_extension(ProblemExtension::Reason(reason))
+            Problem::invalid_request(detail).with_extension(total_too_small())
         }
         InvalidField::Access(field) => access::invalid_field_problem(field),
     }
@@ -610,9 +609,16 @@ fn invalid_total_problem(total: i64, limits: Option<AmountLimits>) -> Problem {
         Some(limits) => format!("the payment provider can only charge {}", describe_amounts(limits)),
         None => "it cannot be negative".to_owned(),
     };
-    Problem::invalid_request(format!(
-        "the total would be {total}, but {rule}; change `charges` or `quantity`"
-    ))
+    let problem = Problem::invalid_request(format!(
+        "the total would be {total}, but {rule}; change `charges`, `quantity` or `lines`"
+    ));
+
+    let is_too_small = limits.is_some_and(|limits| total < limits.min.cast_signed());
+    if is_too_small { problem.with_extension(total_too_small()) } else { problem }
+}
+
+fn total_too_small() -> ProblemExtension {
+    ProblemExtension::Reason(Box::new(("total_too_small".to_owned(), Vec::new())))
 }
 
 impl From<ListQueryUnavailable> for Problem {

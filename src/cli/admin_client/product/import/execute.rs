@@ -92,7 +92,9 @@ pub(super) async fn predict(
             None => outcome.record(planned),
         }
     }
-    outcome.finish(planned_products.len())
+
+    let total = planned_products.len();
+    outcome.finish(total).map_err(|_| Error::ImportWouldFail { failed: outcome.failed.len(), total })
 }
 
 /// Asks the public route, because a `stock` token can read no other. Most groups have no draw, and answer with an error.
