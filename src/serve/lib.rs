@@ -47,7 +47,7 @@ pub use error::Error;
 use events::EventDeliveryTasks;
 use gateway::{Backend, Gateway};
 use jwt_keys::JwtKeyWatcher;
-use list_endpoints::ListCache;
+use list_endpoints::{ListCache, ListWorkers};
 use memory_monitor::MemoryMonitor;
 use node::jobs::payments::{PaymentWorker, ProviderHandle};
 use node::replica::shard::leader::payment_admission::{AdmitAllPayments, SharedPaymentAdmission};
@@ -60,7 +60,6 @@ use threads::HttpWorkerThreads;
 use tokio::net::TcpListener;
 use tokio::runtime::{self, Handle, LocalOptions};
 use tokio::sync::Semaphore;
-use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use trace_export::TraceExporter;
 use tracing::info;
@@ -201,7 +200,7 @@ async fn serve(
     memory::disable_huge_pages();
     let node = Arc::new(node);
 
-    let (list_cache, list_worker) = ListCache::start(&node);
+    let (list_cache, list_workers) = ListCache::start(&node);
     let is_draining = Arc::new(AtomicBool::new(false));
     let payment_worker = payment_provider
         .map(|provider| Arc::new(PaymentWorker::start(provider, &node.orders, &node.payment_tasks)));
@@ -307,7 +306,7 @@ async fn serve(
     if let Some(payment_worker) = payment_worker {
         payment_worker.shutdown().await;
     }
-    stop_node(node, list_worker).await;
+    stop_node(node, list_workers).await;
     if let Some(trace_exporter) = trace_exporter {
         trace_exporter.shutdown().await;
     }
@@ -319,8 +318,8 @@ async fn serve(
     })
 }
 
-async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
-    // Stopping needs the only `Arc<Node>`. The gateway has dropped its clones, but `list_worker` holds one
+async fn stop_node(node: Arc<Node>, list_workers: ListWorkers) {
+    // Stopping needs the only `Arc<Node>`. The gateway has dropped its clones, but a list worker holds one
     // while it runs a query, so wait for that query to end.
     let mut node = node;
     let node = loop {
@@ -331,7 +330,7 @@ async fn stop_node(node: Arc<Node>, list_worker: JoinHandle<()>) {
         tokio::time::sleep(NODE_RELEASE_POLL_INTERVAL).await;
     };
     node.stop().await;
-    list_worker.await.expect("the list worker catches its panics");
+    list_workers.await.expect("the list workers catch their panics");
 }
 
 /// Builds a registry with the metrics of the node, of payment processing and of the TLS certificates.

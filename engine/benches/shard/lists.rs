@@ -3,7 +3,7 @@
 //!
 //! Runs with 10^5 to 10^7 live holds across eight products. The update cost is reported per new hold.
 
-use engine::record_lists::{self, ListFilter, ShardListIndex};
+use engine::record_lists::{self, ListFilter, ListKind, ShardListIndex};
 use engine::view::ReservationStatus;
 
 use crate::{BATCH_SIZE, BuyerMix, DAY, Options, ROUND_COUNT, Reporter, ShardFixture, Timing};
@@ -16,7 +16,11 @@ pub(crate) fn run(reporter: &Reporter, options: Options) {
     for live_hold_count in [100_000, 1_000_000, 10_000_000].map(|live| options.scaled(live)) {
         let mut fixture = ShardFixture::new(DAY);
         fixture.fill_with_holds(live_hold_count, true);
-        let (build_time, mut index) = Timing::measure(|| ShardListIndex::new(fixture.shard.snapshot()));
+        let (build_time, mut index) = Timing::measure(|| {
+            let index = ShardListIndex::new(fixture.shard.snapshot());
+            index.build(ListKind::Reservations);
+            index
+        });
         reporter.print_per_item(&format!("index {live_hold_count}, each"), build_time, live_hold_count);
         let (mut update_times, mut reserve_times) = (Vec::new(), Vec::new());
         for _ in 0..ROUND_COUNT {

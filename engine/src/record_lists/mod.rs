@@ -13,7 +13,7 @@ mod shard_lists;
 
 pub use record::ListFilter;
 pub use search::OrderSearch;
-pub use shard_lists::{ListPage, ShardListIndex, list_orders, list_reservations};
+pub use shard_lists::{ListKind, ListPage, ShardListIndex, list_orders, list_reservations};
 
 pub use crate::types::list_cursor::ListCursor;
 pub use crate::types::text_folding::fold_text;

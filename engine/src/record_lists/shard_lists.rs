@@ -19,12 +19,28 @@ use crate::types::list_cursor::ListCursor;
 use crate::types::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use crate::types::{ProductId, ReservationId};
 
-/// A snapshot of one shard's reservations and orders, with the indexes that list queries need.
+/// Each kind of list has an index of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ListKind {
+    Reservations,
+    Orders,
+    OrderSearch,
+}
+
+impl ListKind {
+    pub const ALL: [ListKind; 3] = [ListKind::Reservations, ListKind::Orders, ListKind::OrderSearch];
+
+    pub fn of_orders(filter: &ListFilter<OrderStatus>) -> ListKind {
+        if filter.search.is_some() { ListKind::OrderSearch } else { ListKind::Orders }
+    }
+}
+
+/// A snapshot of one shard's reservations and orders, with the indexes that list queries need. An index is built when
+/// it is first used, so that a list waits for no other.
 pub struct ShardListIndex {
     state: StateSnapshot,
-    reservation_index: RecordIndex,
-    order_index: RecordIndex,
-    /// Built by the first search, so that other lists do not wait for it.
+    reservation_index: OnceLock<RecordIndex>,
+    order_index: OnceLock<RecordIndex>,
     search_index: OnceLock<SearchIndex>,
     product_slots: BTreeMap<ProductId, StorageSlot>,
     /// The storage position of each reservation's saga.
@@ -32,21 +48,17 @@ pub struct ShardListIndex {
 }
 
 impl ShardListIndex {
-    /// Indexes a snapshot. This takes up to a microsecond and 35 to 70 bytes per reservation or order.
-    ///
     /// The snapshot shares copy-on-write memory pages with the live shard. While the lists keep the snapshot
     /// alive, the shard must copy a shared page before writing to it.
     pub fn new(state: StateSnapshot) -> ShardListIndex {
         let state = state.trim_for_listing();
-        let reservation_index = RecordIndex::new::<Reservation>(&state);
-        let order_index = RecordIndex::new::<Order>(&state);
         let product_slots =
             state.products.enumerate().map(|(slot, product)| (product.id.clone(), slot)).collect();
         let saga_slots = state.sagas.enumerate().map(|(slot, saga)| (saga.reservation, slot)).collect();
         ShardListIndex {
             state,
-            reservation_index,
-            order_index,
+            reservation_index: OnceLock::new(),
+            order_index: OnceLock::new(),
             search_index: OnceLock::new(),
             product_slots,
             saga_slots,
@@ -58,16 +70,46 @@ impl ShardListIndex {
         &self.state
     }
 
-    pub fn has_search_index(&self) -> bool {
-        self.search_index.get().is_some()
+    /// Builds an index before its first use. Except for a search's, this takes up to a microsecond and 35 to 70 bytes
+    /// per reservation or order.
+    pub fn build(&self, kind: ListKind) {
+        match kind {
+            ListKind::Reservations => _ = self.reservation_index(),
+            ListKind::Orders => _ = self.order_index(),
+            ListKind::OrderSearch => _ = self.search_index(),
+        }
+    }
+
+    pub fn is_built(&self, kind: ListKind) -> bool {
+        match kind {
+            ListKind::Reservations => self.reservation_index.get().is_some(),
+            ListKind::Orders => self.order_index.get().is_some(),
+            ListKind::OrderSearch => self.search_index.get().is_some(),
+        }
+    }
+
+    fn reservation_index(&self) -> &RecordIndex {
+        self.reservation_index.get_or_init(|| RecordIndex::new::<Reservation>(&self.state))
+    }
+
+    fn order_index(&self) -> &RecordIndex {
+        self.order_index.get_or_init(|| RecordIndex::new::<Order>(&self.state))
+    }
+
+    fn search_index(&self) -> &SearchIndex {
+        self.search_index.get_or_init(|| SearchIndex::new(&self.state))
     }
 
     /// Updates the lists to a later snapshot. This takes a few microseconds per changed record.
     pub fn update(&mut self, state: StateSnapshot) {
         let old = &self.state;
         let new = state.trim_for_listing();
-        self.reservation_index.update::<Reservation>(old, &new);
-        self.order_index.update::<Order>(old, &new);
+        if let Some(reservation_index) = self.reservation_index.get_mut() {
+            reservation_index.update::<Reservation>(old, &new);
+        }
+        if let Some(order_index) = self.order_index.get_mut() {
+            order_index.update::<Order>(old, &new);
+        }
         if let Some(search_index) = self.search_index.get_mut() {
             search_index.update(old, &new);
         }
@@ -135,7 +177,7 @@ pub fn list_reservations<'a>(
         let saga = lists.saga_slots.get(&reservation.id).map(|&slot| lists.state.sagas.at(slot));
         lists.state.reservation_view(reservation, saga)
     };
-    read_page::<Reservation, _>(shards, filter, after, limit, |lists| &lists.reservation_index, view)
+    read_page::<Reservation, _>(shards, filter, after, limit, ShardListIndex::reservation_index, view)
 }
 
 /// Like [`list_reservations`], for orders. A search reads and skips its matches that fail another filter.
@@ -148,14 +190,13 @@ pub fn list_orders<'a>(
     let view = |lists: &ShardListIndex, order: &Order| lists.state.order_view(order);
     if let Some(search) = &*filter.search {
         let scans = shards.into_iter().flat_map(|lists| {
-            let index = lists.search_index.get_or_init(|| SearchIndex::new(&lists.state));
-            index.scans(&lists.state, search, after).map(move |scan| (lists, scan))
+            lists.search_index().scans(&lists.state, search, after).map(move |scan| (lists, scan))
         });
         let orders = merge_scans(scans, after).map(|(lists, order)| view(lists, order));
         let mut orders = orders.filter(|order| filter.matches_order(order));
         return ListPage { items: orders.by_ref().take(limit).collect(), has_more: orders.next().is_some() };
     }
-    read_page::<Order, _>(shards, filter, after, limit, |lists| &lists.order_index, view)
+    read_page::<Order, _>(shards, filter, after, limit, ShardListIndex::order_index, view)
 }
 
 fn read_page<'a, T: ListedRecord + 'a, View>(

@@ -1,22 +1,23 @@
 //! Serves the list endpoints for reservations and orders.
 //!
 //! A response merges one page from this node's shards with one page from each shard that this node does not
-//! store. Other nodes compute those remote pages. A worker thread keeps the indexes for the local pages.
+//! store. Other nodes compute those remote pages. Worker threads keep the indexes for the local pages. An
+//! index can take seconds to build, so each kind of list has its own worker.
 
 mod worker;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use engine::lanes::lane_shard;
-use engine::record_lists::ListCursor;
+use engine::record_lists::{ListCursor, ListKind};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use engine::{BuyerId, OrderId, ReservationId, ShardId};
 use futures_util::TryFutureExt;
-use futures_util::future::{join_all, try_join, try_join_all};
+use futures_util::future::{TryJoinAll, join_all, try_join, try_join_all};
 use gateway::backend_api::{ListFilter, ListPage, ListQueryUnavailable, ReservationAndOrderLister};
 use node::storage::order_archive::{ArchiveUnavailable, ArchiveView, PageQuery};
 use node::{LocalReservationsAndOrders, Node};
@@ -36,31 +37,58 @@ const BUYER_ORDERS_MAX: usize = 1_000;
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(5);
 const ARCHIVE_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A handle to the list worker thread.
+/// Completes when all workers have exited.
+pub(super) type ListWorkers = TryJoinAll<JoinHandle<()>>;
+
+/// A handle to the list workers.
 #[derive(Clone)]
 pub(super) struct ListCache {
-    requests: SyncSender<ListRequest>,
-    is_stale: Arc<AtomicBool>,
+    workers: Arc<[WorkerHandle]>,
     node: Weak<Node>,
-    /// Limits the number of pages in progress. The worker's bounded queue is not enough, because some pages
-    /// bypass it.
+    /// Limits the number of pages in progress. The workers' bounded queues are not enough, because some pages
+    /// bypass them.
     page_permits: Arc<Semaphore>,
 }
 
+struct WorkerHandle {
+    kind: ListKind,
+    requests: SyncSender<ListRequest>,
+    is_stale: Arc<AtomicBool>,
+}
+
 impl ListCache {
-    /// Starts the worker thread, which exits when the last handle is dropped.
-    pub(super) fn start(node: &Arc<Node>) -> (ListCache, JoinHandle<()>) {
-        let (requests, receiver) = sync_channel(QUEUED_REQUESTS_MAX);
-        let is_stale = Arc::new(AtomicBool::new(false));
-        let worker = ListWorker::new(Arc::downgrade(node), Handle::current(), Arc::clone(&is_stale));
+    /// Starts the worker threads, which exit when the last handle is dropped.
+    pub(super) fn start(node: &Arc<Node>) -> (ListCache, ListWorkers) {
+        let (cache, workers) = ListCache::with_idle_workers(node);
+        let threads =
+            workers.into_iter().map(|(worker, requests)| spawn_blocking(move || worker.run(&requests)));
+        (cache, try_join_all(threads))
+    }
+
+    /// Returns the workers with their queues, in the order of [`ListKind::ALL`].
+    fn with_idle_workers(node: &Arc<Node>) -> (ListCache, Vec<(ListWorker, Receiver<ListRequest>)>) {
         let node = Arc::downgrade(node);
+        let mut handles = Vec::new();
+        let mut workers = Vec::new();
+        for kind in ListKind::ALL {
+            let (requests, receiver) = sync_channel(QUEUED_REQUESTS_MAX);
+            let is_stale = Arc::new(AtomicBool::new(false));
+            workers.push((
+                ListWorker::new(kind, node.clone(), Handle::current(), Arc::clone(&is_stale)),
+                receiver,
+            ));
+            handles.push(WorkerHandle { kind, requests, is_stale });
+        }
+
         let page_permits = Arc::new(Semaphore::new(QUEUED_REQUESTS_MAX));
-        (ListCache { requests, is_stale, node, page_permits }, spawn_blocking(move || worker.run(&receiver)))
+        (ListCache { workers: handles.into(), node, page_permits }, workers)
     }
 
     /// Makes the next page request reflect everything that this node has applied so far.
     pub(super) fn invalidate(&self) {
-        self.is_stale.store(true, Ordering::Release);
+        for worker in &*self.workers {
+            worker.is_stale.store(true, Ordering::Release);
+        }
     }
 
     /// Returns the node. Callers must drop this reference before they wait for the worker. The worker may be
@@ -99,9 +127,11 @@ impl ListCache {
         into_list_request: fn(PageRequest<S, T>) -> ListRequest,
     ) -> Result<T, ListQueryUnavailable> {
         let (reply, page_receiver) = oneshot::channel();
-        self.requests
-            .try_send(into_list_request(PageRequest { scope, query, reply }))
-            .map_err(|_| unavailable(QUEUE_FULL_MESSAGE))?;
+        let request = into_list_request(PageRequest { scope, query, reply });
+        let worker = self.workers.iter().find(|worker| worker.kind == request.kind());
+        let worker = worker.expect("each kind has a worker");
+
+        worker.requests.try_send(request).map_err(|_| unavailable(QUEUE_FULL_MESSAGE))?;
         page_receiver.await.map_err(|_| unavailable("the lists could not be built"))
     }
 
@@ -278,7 +308,9 @@ impl LocalReservationsAndOrders for ListCache {
 #[cfg(test)]
 mod tests {
     use engine::command::{PutProduct, Reserve};
-    use engine::{Command, CommandResult};
+    use engine::record_lists::OrderSearch;
+    use engine::{Command, CommandResult, OmittedIfDefault};
+    use futures_util::FutureExt;
     use node::replica::shard::request;
 
     use super::*;
@@ -322,10 +354,34 @@ mod tests {
     }
 
     #[tokio::test(flavor = "local")]
+    async fn orders_are_listed_while_a_search_and_a_list_of_reservations_wait_for_their_indexes() {
+        let data_dir = tempfile::tempdir().expect("a directory");
+        let node = start_cluster(1, data_dir.path()).await.remove(0);
+        submit_command(&node, put_product_command()).await;
+        let (list_cache, mut workers) = ListCache::with_idle_workers(&node);
+        let (orders_worker, requests) = workers.remove(1);
+        spawn_blocking(move || orders_worker.run(&requests));
+
+        let search = OmittedIfDefault(OrderSearch::parse("ann", None));
+        let mut searching =
+            list_cache.list_orders(ListFilter { search, ..ListFilter::default() }, Vec::new(), None, 10);
+        let mut reservations = list_cache.list_reservations(ListFilter::default(), Vec::new(), None, 10);
+        assert!((&mut searching).now_or_never().is_none());
+        assert!((&mut reservations).now_or_never().is_none());
+
+        let orders = list_cache.list_orders(ListFilter::default(), Vec::new(), None, 10);
+        let orders = tokio::time::timeout(Duration::from_secs(60), orders).await.expect("no wait");
+        assert_eq!(orders.expect("a page").items, []);
+        for (_, requests) in &workers {
+            assert_eq!(requests.try_iter().count(), 1, "the other workers have not answered");
+        }
+    }
+
+    #[tokio::test(flavor = "local")]
     async fn lists_track_node_state_and_fail_after_stop() {
         let data_dir = tempfile::tempdir().expect("a directory");
         let node = start_cluster(1, data_dir.path()).await.remove(0);
-        let (list_cache, worker) = ListCache::start(&node);
+        let (list_cache, workers) = ListCache::start(&node);
         submit_command(&node, put_product_command()).await;
         assert_eq!(list_reservation_ids(&list_cache, None).await, []);
 
@@ -365,6 +421,6 @@ mod tests {
             "the node has stopped"
         );
         drop(list_cache);
-        worker.await.expect("the worker exits when its handles are dropped");
+        workers.await.expect("the workers exit when their handles are dropped");
     }
 }

@@ -1,5 +1,5 @@
-//! The thread that serves pages of reservations and orders. It builds and caches these lists for each shard
-//! that has a replica on this node.
+//! A thread that serves the pages of one kind of list. It builds and caches that list's index for each shard that has a
+//! replica on this node.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use engine::ShardId;
-use engine::record_lists::{self, ListPage, ShardListIndex};
+use engine::record_lists::{self, ListKind, ListPage, ShardListIndex};
 use engine::view::{OrderStatus, OrderView, ReservationStatus, ReservationView};
 use futures_util::future::join_all;
 use node::Node;
@@ -28,6 +28,15 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) enum ListRequest {
     Reservations(PageRequest<ReservationStatus, ListPage<ReservationView>>),
     Orders(PageRequest<OrderStatus, InMemoryOrdersPage>),
+}
+
+impl ListRequest {
+    pub(super) fn kind(&self) -> ListKind {
+        match self {
+            ListRequest::Reservations(_) => ListKind::Reservations,
+            ListRequest::Orders(request) => ListKind::of_orders(&request.query.filter),
+        }
+    }
 }
 
 /// A page of the orders that are still in memory. `archives` gives access to the older orders, which have
@@ -61,6 +70,7 @@ struct CachedLists {
 }
 
 pub(super) struct ListWorker {
+    kind: ListKind,
     node: Weak<Node>,
     runtime: Handle,
     is_cache_invalidated: Arc<AtomicBool>,
@@ -69,11 +79,12 @@ pub(super) struct ListWorker {
 
 impl ListWorker {
     pub(super) fn new(
+        kind: ListKind,
         node: Weak<Node>,
         runtime: Handle,
         is_cache_invalidated: Arc<AtomicBool>,
     ) -> ListWorker {
-        ListWorker { node, runtime, is_cache_invalidated, lists_by_shard: BTreeMap::new() }
+        ListWorker { kind, node, runtime, is_cache_invalidated, lists_by_shard: BTreeMap::new() }
     }
 
     /// Serves requests until all senders are dropped.
@@ -100,7 +111,7 @@ impl ListWorker {
     fn drop_or_refresh_idle_lists(&mut self, now: Instant) {
         self.lists_by_shard.retain(|_, cached| {
             now - cached.used_at < IDLE_TIMEOUT
-                || (cached.lists.has_search_index() && has_spare_memory(&self.node))
+                || (self.kind == ListKind::OrderSearch && has_spare_memory(&self.node))
         });
         let old = self.lists_by_shard.iter().filter(|(_, cached)| now - cached.refreshed_at >= IDLE_TIMEOUT);
         self.refresh(old.map(|(&shard, _)| shard).collect());
@@ -109,6 +120,8 @@ impl ListWorker {
     /// Serves one request. If a replica has closed or the client has gone, drops the reply channel and
     /// returns `None`.
     fn handle(&mut self, request: ListRequest) -> Option<()> {
+        debug_assert_eq!(request.kind(), self.kind);
+
         match request {
             ListRequest::Reservations(PageRequest { scope, query, reply }) => {
                 self.refresh_stale_lists(&scope, &reply)?;
@@ -185,6 +198,7 @@ impl ListWorker {
                 }
                 None => ShardListIndex::new(snapshot),
             };
+            lists.build(self.kind);
             self.lists_by_shard.insert(shard, CachedLists { lists, refreshed_at, used_at, is_stale: false });
         }
         Some(())
@@ -216,6 +230,10 @@ mod tests {
         worker.handle(ListRequest::Orders(PageRequest { scope, query, reply })).expect("a page");
     }
 
+    fn built_indexes(worker: &ListWorker) -> Vec<ListKind> {
+        ListKind::ALL.into_iter().filter(|&kind| worker.lists_by_shard[&SHARD].lists.is_built(kind)).collect()
+    }
+
     #[tokio::test(flavor = "local")]
     async fn idle_lists_stay_only_with_a_search_index_and_spare_memory() {
         let data_dir = tempfile::tempdir().expect("a directory");
@@ -223,17 +241,21 @@ mod tests {
         let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
         let query = node::replica::shard::request::ShardOp::Query(engine::Query::EventSequence);
         node.router.request(SHARD, query, deadline).await.expect("the shard serves");
-        let mut worker = ListWorker::new(Arc::downgrade(&node), Handle::current(), Arc::default());
+        let new_worker =
+            |kind| ListWorker::new(kind, Arc::downgrade(&node), Handle::current(), Arc::default());
+        let mut orders_worker = new_worker(ListKind::Orders);
+        let mut worker = new_worker(ListKind::OrderSearch);
         let check = move || {
-            list_orders(&mut worker, None);
-            worker.drop_or_refresh_idle_lists(Instant::now() + IDLE_TIMEOUT);
-            assert!(worker.lists_by_shard.is_empty());
+            list_orders(&mut orders_worker, None);
+            assert_eq!(built_indexes(&orders_worker), [ListKind::Orders]);
+            orders_worker.drop_or_refresh_idle_lists(Instant::now() + IDLE_TIMEOUT);
+            assert!(orders_worker.lists_by_shard.is_empty());
 
             list_orders(&mut worker, OrderSearch::parse("ann", None));
             let searched_at = worker.lists_by_shard[&SHARD].refreshed_at;
             worker.drop_or_refresh_idle_lists(Instant::now() + IDLE_TIMEOUT);
-            let kept = &worker.lists_by_shard[&SHARD];
-            assert!(kept.lists.has_search_index() && kept.refreshed_at > searched_at);
+            assert_eq!(built_indexes(&worker), [ListKind::OrderSearch]);
+            assert!(worker.lists_by_shard[&SHARD].refreshed_at > searched_at);
 
             node.memory_room.set(1);
             worker.drop_or_refresh_idle_lists(Instant::now() + IDLE_TIMEOUT);
