@@ -8,6 +8,7 @@ use engine::{
     ShardId, ShardResponse,
 };
 use node::replica::shard::request::ShardOp;
+use simulator::ChargeStatus;
 
 use super::client::SimClient;
 use super::hold_editor;
@@ -173,11 +174,21 @@ impl Payer<'_> {
         let outcome = if self.client.rng.percent_chance(80) { "succeed" } else { "fail" };
         let status = self.provider.post(None, url, format!("outcome={outcome}")).await;
 
-        // After a failure, a confirmation that takes effect late starts a second challenge, which this buyer ignores.
-        let is_final = outcome == "succeed" || !self.provider.plan.fault_script.contains("error_late");
+        // After a failure or a decline, a confirmation that takes effect late starts a second challenge, which this
+        // buyer ignores.
+        let is_final = !self.provider.plan.fault_script.contains("error_late") || self.is_authorized(url);
         if is_final && status.is_some_and(|status| status.is_success() || status.is_redirection()) {
             self.client.env.history.record_authentication(reservation, attempt);
         }
         status.is_some()
+    }
+
+    /// Returns whether the provider has authorized the payment whose challenge is at `url`.
+    fn is_authorized(&self, url: &str) -> bool {
+        let ledger = self.provider.ledger();
+        let intents = ledger.accounts.iter().flat_map(|account| &account.intents);
+        let mut charges =
+            intents.filter(|intent| url.contains(&intent.id)).flat_map(|intent| &intent.charges);
+        charges.any(|charge| charge.status == ChargeStatus::Succeeded)
     }
 }
