@@ -53,6 +53,8 @@ pub(super) fn run(sim: &mut Simulation, rng: &SimRng) {
     }
 
     wait_for_recovery(sim);
+    wait_until_no_doubt(sim);
+
     rng.shuffle(&mut nodes);
     let (name, inject) = rng.choose(&FAULTS);
     sim.timeline.log(format_args!("injecting {name}, nodes {:?}", &nodes[..2]));
@@ -60,6 +62,16 @@ pub(super) fn run(sim: &mut Simulation, rng: &SimRng) {
 
     let handle = sim.fault_stats.record_injected(name);
     inject(sim, rng, [nodes[0], nodes[1]], handle);
+}
+
+/// A replica in doubt cannot vote until it has heard from the others, although its node already serves. With a
+/// second node sick, its shard would have no healthy quorum, and must stop (ADR 38).
+fn wait_until_no_doubt(sim: &mut Simulation) {
+    run_until(sim, PROGRESS_TIMEOUT_MS, "recovery (I10): a replica stayed in doubt", |sim| {
+        sim.slots.iter().all(|slot| {
+            matches!(slot.machine.state(), Some(NodeState::Up(node)) if node.replicas.in_doubt_count() == 0)
+        })
+    });
 }
 
 fn hang_syncs(sim: &mut Simulation, _: &SimRng, [sick, _]: [u64; 2], handle: FaultHandle) {
