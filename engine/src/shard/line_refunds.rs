@@ -1,13 +1,14 @@
 //! Refunds of single units of an order.
 //!
 //! Units leave the packing list when their refund starts, and come back if it fails. They go back on sale only once it
-//! has succeeded. A return and a refund in one line are taken to concern the same units, so none is restocked twice.
-//! The exception is a refund without restock after the return: it is for another unit, such as a broken one.
-//! No such guess is needed for a refund that says how many units go back on sale.
+//! has succeeded. A return and a refund with restock in one line are taken to concern the same units, so none is
+//! restocked twice. A refund without restock is taken to be for another unit, such as a broken one. No guess is needed
+//! for a refund that says how many units go back on sale, or for a return that says that all do.
 
 use super::Shard;
 use super::context::ApplyContext;
 use crate::containers::StorageSlot;
+use crate::state::optional_fields::LineRefundsExtension;
 use crate::types::command::{Refund, RefundLines, RestockOptions};
 use crate::types::money::nearest_share;
 use crate::types::view::{OrderStatus, OrderView, RefundStatus, RefundView};
@@ -70,10 +71,35 @@ pub(super) fn amount_of(
     Ok(Some((amount - amount % step).min(left)))
 }
 
-/// Returns the units of a line whose refunds stand for no return, in the view of a refund with these options.
-fn written_off_units(order: &OrderView, index: usize, options: &RestockOptions) -> u32 {
-    let units = order.extension.written_off_units.get(index).filter(|_| !options.ignores_write_offs);
-    units.copied().unwrap_or(0)
+/// Returns the units of a line whose `refunds` stand for no return, in the view of a refund with these options. None of
+/// the refunds may have failed.
+fn written_off_units(
+    order: &OrderView,
+    (index, product): (usize, &ProductId),
+    refunds: &[&RefundView],
+    options: &RestockOptions,
+    rules: u16,
+) -> u32 {
+    let restocked = |refund: &RefundView| {
+        let named = if refund.restock { units_in(&refund.lines, product) } else { 0 };
+        refund.extension.exact_units_of(&refund.lines, product).unwrap_or(named)
+    };
+    let unrestocked =
+        |refund: &&RefundView| units_in(&refund.lines, product).saturating_sub(restocked(refund));
+
+    if options.ignores_write_offs {
+        return 0;
+    }
+    if Feature::MatchedReturns.is_in(rules) {
+        return refunds.iter().map(unrestocked).sum();
+    }
+
+    // Earlier rules write off only a refund that restocks nothing, and only if it follows the return.
+    let recorded = order.extension.written_off_units.get(index).copied().unwrap_or(0);
+    let will_be_recorded = |refund: &&&RefundView| {
+        Feature::RestockOnce.is_in(rules) && refund.status == RefundStatus::Pending && restocked(refund) == 0
+    };
+    recorded + refunds.iter().filter(will_be_recorded).map(unrestocked).sum::<u32>()
 }
 
 /// Returns the returned units of a line that none of its `refunded` units stands for.
@@ -152,6 +178,7 @@ pub fn preview(
         refund.lines.as_deref().map(|lines| amount_of(order, lines, refundable_amount)).transpose()?;
 
     let named = refund.lines.as_deref().map_or_else(|| remaining_units(order), |lines| lines.units.clone());
+    let unfailed = Vec::from_iter(refunds.iter().filter(|refund| refund.status != RefundStatus::Failed));
     let mut lines = Vec::new();
     for (index, line) in order.lines().into_iter().enumerate() {
         let units = units_in(&named, &line.product);
@@ -163,10 +190,8 @@ pub fn preview(
         let restocked_units = match refund.extension.exact_units_of(&named, &line.product) {
             Some(exact) => exact,
             None if refund.restock => {
-                let mut written_off = written_off_units(order, index, &refund.extension);
-                if Feature::RestockOnce.is_in(rules) && !refund.extension.ignores_write_offs {
-                    written_off += pending_write_offs(refunds, &line.product);
-                }
+                let written_off =
+                    written_off_units(order, (index, &line.product), &unfailed, &refund.extension, rules);
                 let returned = line.returned_units + promised;
                 units.saturating_sub(unrefunded_returns(
                     returned,
@@ -186,16 +211,6 @@ pub fn preview(
     Ok(RefundPreview { amount: share.flatten().unwrap_or(refundable_amount), refundable_amount, lines })
 }
 
-/// Returns the units of a product in pending refunds that restock none of it.
-fn pending_write_offs(refunds: &[RefundView], product: &ProductId) -> u32 {
-    pending(refunds)
-        .filter(|refund| {
-            !refund.restock || refund.extension.exact_units_of(&refund.lines, product) == Some(0)
-        })
-        .map(|refund| units_in(&refund.lines, product))
-        .sum()
-}
-
 impl Shard {
     /// Call it once the refund's lines are known to be valid.
     pub(super) fn check_exact_restock(
@@ -207,9 +222,7 @@ impl Shard {
             let order = self.order_view(order_slot);
             let lines = order.lines();
             let Some(index) = lines.iter().position(|line| line.product == *product) else { return 0 };
-            let refunds = Vec::from_iter(
-                self.refunds.iter_for_order(order_slot, None).map(|slot| self.refund_view(slot)),
-            );
+            let refunds = self.refund_views(order_slot);
 
             // The units of a refund that the bank has sent back are on sale already. Without this bound, repeating
             // that refund would also sell units that the buyer keeps.
@@ -219,6 +232,23 @@ impl Shard {
             let sold = refunded_and_sold.min(lines[index].sold_units());
             named.min(sold.saturating_sub(promised_units(&refunds, product)))
         })
+    }
+
+    /// Returns the units of a line that refunds have restocked or will restock, and that no return has named.
+    ///
+    /// A pending refund without an exact number is left out, because it allows for returns when it succeeds.
+    pub(super) fn awaited_returns(&self, order_slot: StorageSlot, index: usize) -> u32 {
+        let order = self.orders.at(order_slot);
+        let Some(refunds) = order.line_refunds() else { return 0 };
+        let (product, _) = self.sold_lines(order)[index];
+
+        let promised = promised_units(&self.refund_views(order_slot), &self.products.at(product).id);
+        let matched = refunds.extension.matched_units.get(index).copied().unwrap_or(0);
+        (refunds.restocked_units[index] + promised).saturating_sub(matched)
+    }
+
+    fn refund_views(&self, order: StorageSlot) -> Vec<RefundView> {
+        self.refunds.iter_for_order(order, None).map(|slot| self.refund_view(slot)).collect()
     }
 
     /// Sums, for each line of an order, the units in the refunds that `counts` selects.
@@ -278,14 +308,21 @@ impl ApplyContext<'_> {
         let buyer = order.buyer;
         let products = self.shard.sold_lines(order);
         let view = self.shard.order_view(refund.order);
+        let refunds = self.shard.refund_views(refund.order);
+        let succeeded = Vec::from_iter(refunds.iter().filter(|it| it.status == RefundStatus::Succeeded));
+        let rules = self.shard.state_machine_version();
         for (index, (line, (product, _))) in view.lines().into_iter().zip(products).enumerate() {
             let named = units_in(&refund.lines, &line.product);
             let exact = refund.restock_options.exact_units_of(&refund.lines, &line.product);
-            let written_off = written_off_units(&view, index, &refund.restock_options);
+            let written_off =
+                written_off_units(&view, (index, &line.product), &succeeded, &refund.restock_options, rules);
             let returned =
                 unrefunded_returns(line.returned_units, refunded[index].saturating_sub(named), written_off);
             if !refund.wants_restock || exact == Some(0) {
-                self.write_off(refund.order, index, named.min(returned));
+                if !Feature::MatchedReturns.is_in(rules) {
+                    let units = named.min(returned);
+                    self.count_line_units(refund.order, index, units, |it| &mut it.written_off_units);
+                }
                 continue;
             }
 
@@ -306,16 +343,23 @@ impl ApplyContext<'_> {
         }
     }
 
-    fn write_off(&mut self, order: StorageSlot, index: usize, units: u32) {
+    /// Adds `units` to the number of the line at `index` in one of the order's lists.
+    pub(super) fn count_line_units(
+        &mut self,
+        order: StorageSlot,
+        index: usize,
+        units: u32,
+        list: fn(&mut LineRefundsExtension) -> &mut Vec<u32>,
+    ) {
         if units == 0 {
             return;
         }
 
         self.shard.change_order(order, |order| {
             order.optional.change_history(|history| {
-                let written_off = &mut history.line_refunds.0.extension.written_off_units;
-                written_off.resize(written_off.len().max(index + 1), 0);
-                written_off[index] = written_off[index].saturating_add(units);
+                let counts = list(&mut history.line_refunds.0.extension);
+                counts.resize(counts.len().max(index + 1), 0);
+                counts[index] = counts[index].saturating_add(units);
             });
         });
     }

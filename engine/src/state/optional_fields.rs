@@ -119,6 +119,8 @@ crate::extension! {
     pub(crate) struct LineRefundsExtension {
         /// As in [`OrderViewExtension`](crate::types::view::OrderViewExtension).
         1 => pub(crate) written_off_units: Vec<u32>,
+        /// The returned units that were taken to be those that a refund restocks. Trailing zeros are left out.
+        2 => pub(crate) matched_units: Vec<u32>,
     }
 }
 

@@ -302,6 +302,19 @@ pub struct ChangeStock {
     pub if_revision: Option<u64>,
 }
 
+impl ChangeStock {
+    /// Returns how many units exist according to a count, with the `sold` ones. Returns `None` for a difference.
+    pub fn counted_total(&self, sold: u64) -> Option<u64> {
+        match self.change {
+            StockChange::Delta(_) => None,
+            StockChange::Total(total) => Some(total),
+            StockChange::OnHand(units) => {
+                Some(units.saturating_add(sold.min(self.expected_sold.unwrap_or(sold))))
+            }
+        }
+    }
+}
+
 crate::extension! {
     /// A product with lanes ignores these.
     #[derive(Copy)]
@@ -561,7 +574,16 @@ pub struct ReturnUnits {
     pub order: OrderId,
     /// The line to return from. An order with several lines requires it.
     pub product: OmittedIfDefault<Option<ProductId>>,
+    pub extension: ReturnOptions,
     pub quantity: u32,
+}
+
+crate::extension! {
+    #[derive(Copy)]
+    pub struct ReturnOptions {
+        /// The units are not those that a refund has restocked.
+        1 => pub restocks_all: bool,
+    }
 }
 
 /// An event from the provider about a refund, dispute, review or fraud warning of an order's payment.

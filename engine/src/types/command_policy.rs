@@ -127,6 +127,9 @@ impl Command {
                 .version()
                 .max(sync.shared_state.details.required_state_machine_version())
                 .max(Feature::SaleCancellation.version_if(*sync.shared_state.cancellation_round > 0)),
+            Command::ReturnUnits(unit_return) if unit_return.extension.restocks_all => {
+                Feature::MatchedReturns.version()
+            }
             Command::ReturnUnits(unit_return) if unit_return.product.is_some() => Feature::Carts.version(),
             Command::Recorded(recorded) => {
                 recorded.command.required_state_machine_version().max(Feature::ActivityLog.version())

@@ -191,6 +191,10 @@ features! {
         /// A queue's shuffle slows down while other products of its shard are selling.
         PacedShuffles,
     }
+    8 => {
+        /// A return and a refund with restock are taken to be the same unit, in whichever order they come.
+        MatchedReturns,
+    }
 }
 
 impl Feature {

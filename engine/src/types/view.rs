@@ -384,9 +384,19 @@ pub struct ReturnView {
     pub id: ReturnId,
     /// Set unless the units are of the order's first line.
     pub other_product: OmittedIfDefault<Option<ProductId>>,
+    /// The units that this return has put on sale.
     pub quantity: u32,
+    pub extension: ReturnViewExtension,
     pub created_at: UnixMillis,
     pub order: OrderView,
+}
+
+crate::extension! {
+    #[derive(Copy)]
+    pub struct ReturnViewExtension {
+        /// The further returned units, which are taken to be those that a refund restocks.
+        1 => pub matched_units: u32,
+    }
 }
 
 impl ReturnView {
@@ -453,7 +463,7 @@ pub struct Adjustment {
 crate::extension! {
     pub struct OrderViewExtension {
         /// For each line, the units that were refunded without restock while a return had no refund. They are taken to
-        /// be other units than the returned ones. Trailing zeros are left out.
+        /// be other units than the returned ones. Trailing zeros are left out. Only rules 5 to 7 use it.
         1 => pub written_off_units: Vec<u32>,
         2 => pub marks: OrderMarks,
     }

@@ -123,7 +123,13 @@ fn cart_proposals() -> Vec<Proposal> {
             paid: usd(360),
             options: Default::default(),
         }),
-        Command::ReturnUnits(ReturnUnits { id: return_id(1), order, product, quantity: 1 }),
+        Command::ReturnUnits(ReturnUnits {
+            id: return_id(1),
+            order,
+            product,
+            quantity: 1,
+            extension: Default::default(),
+        }),
     ];
     crate::model::carts::set_up_commands(engine::PaymentMode::External)
         .into_iter()
@@ -250,6 +256,7 @@ fn restoring_an_arbitrary_order_never_panics() {
                 order: view.id,
                 quantity: 1,
                 product: Default::default(),
+                extension: Default::default(),
             }),
             Command::EraseBuyer(view.buyer),
             Command::Refund(Refund {

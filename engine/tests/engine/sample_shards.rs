@@ -147,6 +147,7 @@ pub(crate) fn checkout_commands() -> Vec<Command> {
             order,
             quantity: 1,
             product: Default::default(),
+            extension: Default::default(),
         }),
         report_provider_result(21, ProviderResult::ActionRequired(parse_valid("{}"))),
         Command::AbandonPayment(AbandonPayment { reservation: reservation_id(21), buyer: None }),
@@ -267,6 +268,7 @@ fn sales_to_archive() -> Vec<Command> {
             order,
             quantity: 1,
             product: Default::default(),
+            extension: Default::default(),
         }),
     ]);
     commands.extend(["card", "shoe.43", "slot"].map(|product| Command::ArchiveProduct(parse_valid(product))));

@@ -309,8 +309,13 @@ pub struct ReturnJson {
     #[schema(schema_with = schemas::uuid)]
     pub order_id: String,
     pub product_id: String,
-    /// The units in this return.
+    /// The units that this return put back on sale.
     pub quantity: u32,
+    /// The further returned units, which are taken to be those that a refund restocks. If they are others, return
+    /// them again with `restock_all`.
+    #[serde(default)]
+    #[schema(required)]
+    pub already_restocked_quantity: u32,
     /// The `returned_quantity` of the order's line after this return.
     pub returned_quantity: u32,
     #[schema(schema_with = schemas::time)]
@@ -325,6 +330,7 @@ impl From<&ReturnView> for ReturnJson {
             order_id: unit_return.order.id.to_string(),
             product_id: unit_return.product().to_string(),
             quantity: unit_return.quantity,
+            already_restocked_quantity: unit_return.extension.matched_units,
             returned_quantity: line.map_or(0, |line| line.returned_units),
             created_at: time_text(unit_return.created_at),
         }

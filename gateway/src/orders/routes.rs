@@ -6,7 +6,7 @@ use api_model::request::{RefundBody, ReturnBody, Valid};
 use api_model::{ListPageJson, OrderJson, RefundJson, ReturnJson, schemas};
 use axum::http::StatusCode;
 use axum::response::Response;
-use engine::command::{Refund, ReturnUnits};
+use engine::command::{Refund, ReturnOptions, ReturnUnits};
 use engine::view::{CaptureStatus, OrderStatus, OrderView};
 use engine::{Command, OmittedIfDefault, OrderId, Query, RefundId, ShardResponse};
 
@@ -205,7 +205,8 @@ async fn read_refund(context: &HandlerContext, id: RefundId, deadline: Instant) 
 }
 
 async fn create_return(PathId(order): PathId<OrderId>, mut request: ApiRequest) -> Result<Response, Problem> {
-    let Valid::<ReturnBody> { quantity, product_id: product } = request.parse_body::<ReturnBody>().await?;
+    let Valid::<ReturnBody> { quantity, product_id: product, restock_all } =
+        request.parse_body::<ReturnBody>().await?;
     let key = IdempotencyKey::from_required_header(&request.headers)?;
     let (context, operator) = request.authorize_operator()?;
     let shard = context.check_shard_exists(order.shard())?;
@@ -218,6 +219,7 @@ async fn create_return(PathId(order): PathId<OrderId>, mut request: ApiRequest) 
         id: ids::new_return_id(shard),
         order,
         product: OmittedIfDefault(product),
+        extension: ReturnOptions { restocks_all: restock_all },
         quantity,
     });
     let output = context.submit_for_order(shard, command, Some(scoped_key), request.deadline).await?;

@@ -23,7 +23,7 @@ async fn return_restocks_once_and_lets_the_buyer_reserve_again() {
     let returned = fixture.return_units(&order, "k-2", 1).await.assert_status(201);
     let expected = json!({
         "id": returned["id"], "order_id": order, "product_id": "phone", "quantity": 1, "returned_quantity": 2,
-        "created_at": returned["created_at"],
+        "already_restocked_quantity": 0, "created_at": returned["created_at"],
     });
     assert_eq!(returned, expected);
     let retry = fixture.return_units(&order, "k-2", 1).await;

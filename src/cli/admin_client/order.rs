@@ -130,6 +130,9 @@ pub enum Command {
         /// The returned product, if the order has several.
         #[arg(long, value_name = "ID")]
         product: Option<String>,
+        /// No refund has restocked these units. Otherwise, those that one has restocked are taken to be among them.
+        #[arg(long)]
+        restock_all: bool,
         #[command(flatten)]
         connection: ConnectionArgs,
     },
@@ -204,9 +207,23 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 body.lines = Some(refund_lines(&lines, &restocked_lines, &order)?);
             }
 
+            // The refund reports any error of its preview.
+            let preview = ApiRequest::post(order_path(&id, "/refunds/preview"), body.clone());
+            let preview = if restock { connection.api_client()?.call(preview).await.ok() } else { None };
             connection
                 .call_and_print(ApiRequest::post(order_path(&id, "/refunds"), body), format_refund)
                 .await?;
+
+            for line in preview.iter().filter_map(|reply| reply.body["lines"].as_array()).flatten() {
+                let units_of = |field: &str| line[field].as_u64().unwrap_or(0);
+                let units = units_of("restockable_quantity").saturating_sub(units_of("restocked_quantity"));
+                warn_about_matched_units(
+                    &id,
+                    line["product_id"].as_str().unwrap_or_default(),
+                    units,
+                    "a return",
+                );
+            }
             // The refund is made, so an error here must not cause a second one.
             if !connection.json && (restock || !lines.is_empty()) {
                 _ = print_units(&id, &connection).await;
@@ -228,9 +245,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 other => other,
             })
         }
-        Command::Return { id, quantity, product, connection } => {
+        Command::Return { id, quantity, product, restock_all, connection } => {
             let id = resolve_number(id, &connection).await?;
-            let body = ReturnBody { quantity, product_id: product };
+            let body = ReturnBody { quantity, product_id: product, restock_all: restock_all.then_some(true) };
             let request = ApiRequest::post(order_path(&id, "/returns"), body);
             connection.call_and_print(request, format_return).await.map_err(|error| match error {
                 Error::Refused { detail, .. } if detail.starts_with("`product_id`") => Error::Usage(format!(
@@ -424,8 +441,20 @@ fn format_refund(refund: RefundJson) -> String {
     format!("refund {id} of {} for order {order_id}: {status}", format_with_currency(amount, &currency))
 }
 
-fn format_return(ReturnJson { id, order_id, quantity, returned_quantity, .. }: ReturnJson) -> String {
+fn format_return(unit_return: ReturnJson) -> String {
+    let ReturnJson { id, order_id, product_id, quantity, returned_quantity, .. } = unit_return;
+    let units = unit_return.already_restocked_quantity.into();
+    warn_about_matched_units(&order_id, &product_id, units, "a refund");
     format!("return {id} for order {order_id}: {quantity} back on sale, {returned_quantity} in total")
+}
+
+fn warn_about_matched_units(order: &str, product: &str, units: u64, earlier_step: &str) {
+    if units > 0 {
+        output::print_note(format_args!(
+            "warning: {units} of {product} not restocked, because {earlier_step} has restocked as many; if these are \
+             other units, run `flashsale order return {order} --product {product} --quantity {units} --restock-all`"
+        ));
+    }
 }
 
 async fn show(id: &str, connection_args: &ConnectionArgs) -> Result<(), Error> {

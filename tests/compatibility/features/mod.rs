@@ -6,6 +6,7 @@ mod rules_4;
 mod rules_5;
 mod rules_6;
 mod rules_7;
+mod rules_8;
 
 use std::fs;
 use std::panic::AssertUnwindSafe;
@@ -121,6 +122,7 @@ async fn run(feature: Feature, case: &Case<'_>) {
         Feature::WholeSales => rules_7::whole_sales(case).await,
         Feature::CartEdits => rules_7::cart_edits(case).await,
         Feature::PacedShuffles => rules_7::paced_shuffles(case).await,
+        Feature::MatchedReturns => rules_8::matched_returns(case).await,
     }
 }
 

@@ -46,6 +46,7 @@ async fn events_of_every_type_update_their_rows() {
         order,
         quantity: 1,
         product: Default::default(),
+        extension: Default::default(),
     }));
     let (id, product) = (AdjustmentId(order.0), parse("shoe"));
     shard.apply(Command::AdjustStock(AdjustStock { id, product, delta: -999_990, reason: parse("count") }));
@@ -147,7 +148,13 @@ async fn lines_cover_carts_and_the_rows_of_schema_1() {
         (shard.reserve_cart("shoe", "shoe.lace", "bob"), shard.reserve_cart("shoe", "shoe.lace", "cy"));
     let order = shard.confirm(paid);
     let product = OmittedIfDefault(Some(parse("shoe.lace")));
-    shard.apply(Command::ReturnUnits(ReturnUnits { id: ReturnId(order.0), order, product, quantity: 1 }));
+    shard.apply(Command::ReturnUnits(ReturnUnits {
+        id: ReturnId(order.0),
+        order,
+        product,
+        quantity: 1,
+        extension: Default::default(),
+    }));
     shard.deliver(&sink).await.expect("written");
     let lines_sql =
         "SELECT line, product_id, sku, quantity, returned_quantity, unit_amount FROM flashsale.order_lines

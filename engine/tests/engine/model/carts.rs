@@ -310,7 +310,13 @@ fn run_step(subject: &mut Subject, model: &mut Model, number: u64, step: Step) {
             let (order, index) = (order_id(record.number), line % record.lines.len());
             let (product, units) = &mut record.lines[index];
             let product = OmittedIfDefault(Some(product_id(*product)));
-            let command = ReturnUnits { id: return_id(number), order, product, quantity: 1 };
+            let command = ReturnUnits {
+                id: return_id(number),
+                order,
+                product,
+                quantity: 1,
+                extension: Default::default(),
+            };
             assert_eq!(subject.send(Command::ReturnUnits(command)).is_ok(), *units > 0);
             *units = units.saturating_sub(1);
         }

@@ -1,7 +1,10 @@
 //! Compares with a simple model how many units of an order go back on sale, and checks that each preview says so.
 
-use engine::command::{Confirm, Refund, RefundLines, Reserve, RestockOptions, ReturnUnits};
-use engine::{Command, InvalidField, MAX_STATE_MACHINE_VERSION, OmittedIfDefault, Refusal, line_refunds};
+use engine::command::{Confirm, Refund, RefundLines, Reserve, RestockOptions, ReturnOptions, ReturnUnits};
+use engine::{
+    Command, InvalidField, MAX_STATE_MACHINE_VERSION, OmittedIfDefault, Query, Refusal, ShardResponse,
+    line_refunds,
+};
 use proptest::prelude::*;
 use proptest::sample::select;
 
@@ -21,7 +24,7 @@ enum Restock {
 
 #[derive(Clone, Debug)]
 enum Step {
-    Return,
+    Return { restocks_all: bool },
     Refund(u32, Restock),
 }
 
@@ -29,31 +32,40 @@ enum Step {
 struct Model {
     on_sale: u32,
     refunded: u32,
-    /// The refunded units that are taken to be others than the returned ones.
-    written_off: u32,
+    /// The units in refunds that have asked for a restock.
+    refunded_with_restock: u32,
+    /// The units that a refund has put on sale, and that have not come back.
+    awaiting_return: u32,
 }
 
 impl Model {
     /// Returns the units that go back on sale.
     fn refund(&mut self, units: u32, restock: Restock) -> Result<u32, Refusal> {
-        let unrefunded_returns = (self.on_sale + self.written_off).saturating_sub(self.refunded);
+        let awaiting_refund = self.on_sale.saturating_sub(self.refunded_with_restock);
         let restockable = units.min(QUANTITY - self.on_sale);
-        let restocked = match restock {
-            Restock::No | Restock::Exactly(0) => {
-                self.written_off += units.min(unrefunded_returns);
-                0
-            }
-            Restock::Yes => units.saturating_sub(unrefunded_returns),
-            Restock::Pinned => units.min((self.refunded + units).saturating_sub(self.on_sale)),
-            Restock::Exactly(exact) if exact <= restockable => exact,
+        let (asked, restocked) = match restock {
+            Restock::No => (0, 0),
+            Restock::Yes => (units, units.saturating_sub(awaiting_refund)),
+            Restock::Pinned => (units, units.min((self.refunded + units).saturating_sub(self.on_sale))),
+            Restock::Exactly(exact) if exact <= restockable => (exact, exact),
             Restock::Exactly(_) => {
                 return Err(Refusal::Invalid(InvalidField::RestockQuantity { index: 0, restockable }));
             }
         };
 
         self.refunded += units;
+        self.refunded_with_restock += asked;
+        self.awaiting_return += restocked;
         self.on_sale += restocked;
         Ok(restocked)
+    }
+
+    fn return_unit(&mut self, restocks_all: bool) {
+        if restocks_all || self.awaiting_return == 0 {
+            self.on_sale += 1;
+        } else {
+            self.awaiting_return -= 1;
+        }
     }
 }
 
@@ -64,7 +76,7 @@ fn restocked_units_match_model_and_preview() {
         (0..3_u32).prop_map(Restock::Exactly)
     ];
     let step = prop_oneof![
-        1 => Just(Step::Return),
+        2 => prop::bool::weighted(0.3).prop_map(|restocks_all| Step::Return { restocks_all }),
         2 => (1..3_u32, restock).prop_map(|(units, restock)| Step::Refund(units, restock)),
     ];
     check(step, |steps| steps.chunks(8).for_each(run));
@@ -76,24 +88,29 @@ fn run(steps: &[(Step, bool)]) {
     for (number, (step, reloads)) in (1..).zip(steps) {
         let order = subject.order(1).expect("the order");
         match *step {
-            Step::Return if model.on_sale < QUANTITY => {
+            Step::Return { restocks_all } if model.on_sale < QUANTITY => {
                 let command = ReturnUnits {
                     id: return_id(number),
                     order: order.id,
                     product: Default::default(),
                     quantity: 1,
+                    extension: ReturnOptions { restocks_all },
                 };
                 subject.send(Command::ReturnUnits(command)).expect("accepted");
-                model.on_sale += 1;
+                model.return_unit(restocks_all);
             }
             Step::Refund(units, restock) if model.refunded + units <= QUANTITY => {
                 let expected = model.refund(units, restock);
                 let command = refund(number, units, restock);
-                let preview = line_refunds::preview(&order, &[], &command, MAX_STATE_MACHINE_VERSION);
+                let query = Query::Refunds { order: order.id, after: None, limit: u8::MAX };
+                let Ok(ShardResponse::Refunds(refunds)) = subject.shard.query(&query) else {
+                    panic!("no refunds")
+                };
+                let preview = line_refunds::preview(&order, &refunds, &command, MAX_STATE_MACHINE_VERSION);
                 assert_eq!(preview.map(|it| it.lines[0].restocked_units), expected);
                 assert_eq!(subject.send(Command::Refund(command)).err(), expected.err());
             }
-            Step::Return | Step::Refund(..) => {}
+            Step::Return { .. } | Step::Refund(..) => {}
         }
 
         subject.end_step(*reloads);

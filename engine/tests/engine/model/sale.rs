@@ -162,6 +162,7 @@ fn run_sale(steps: Vec<(SaleStep, bool)>) {
                     order: order_id(order),
                     quantity: 1,
                     product: Default::default(),
+                    extension: Default::default(),
                 };
                 let kept_units = &mut orders.get_mut(&order).expect("a known order").kept_units;
                 assert_eq!(subject.send(Command::ReturnUnits(units)).is_ok(), *kept_units > 0);

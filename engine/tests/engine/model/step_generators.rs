@@ -220,7 +220,7 @@ fn admin_action() -> impl Strategy<Value = Action> {
         1 => product_number().prop_map(Action::Archive),
         9 => (product_number(), delta).prop_map(|(product, delta)| Action::AdjustStock(product, delta)),
         1 => Just(Action::InitShard),
-        1 => (0..9_u16).prop_map(Action::UpgradeStateMachine),
+        1 => (0..=engine::MAX_STATE_MACHINE_VERSION + 1).prop_map(Action::UpgradeStateMachine),
     ]
 }
 

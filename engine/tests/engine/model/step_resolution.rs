@@ -174,6 +174,7 @@ impl ActionResolver {
                 order: pick_order(*pick, model, |order| order.kept_units() > 0),
                 quantity: *quantity,
                 product: Default::default(),
+                extension: Default::default(),
             }),
             Action::SyncOrderPayment(pick) => {
                 Command::SyncOrder(pick_order(*pick, model, payment_syncs::is_provider_paid))

@@ -317,6 +317,7 @@ impl Run {
                     order: order.id,
                     product,
                     quantity: 1,
+                    extension: Default::default(),
                 })
             }
             Step::Cart(CartStep::Refund(choice)) => refund(choice, None)?,

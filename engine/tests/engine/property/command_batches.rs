@@ -89,7 +89,7 @@ fn command_strategy() -> impl Strategy<Value = Command> {
         2 => (small_reservation_id_strategy(), optional_buyer_strategy())
             .prop_map(|(reservation, buyer)| Command::AbandonPayment(AbandonPayment { reservation, buyer })),
         8 => (0..20_u64, order_id_strategy(), 0..3_u32)
-            .prop_map(|(id, order, quantity)| Command::ReturnUnits(ReturnUnits { id: return_id(id), order, quantity, product: Default::default(),})),
+            .prop_map(|(id, order, quantity)| Command::ReturnUnits(ReturnUnits { id: return_id(id), order, quantity, product: Default::default(), extension: Default::default(),})),
         2 => order_id_strategy().prop_map(Command::SyncOrder),
         2 => (small_reservation_id_strategy(), 0..4_u8).prop_map(|(reservation, event)| {
             let (event, intent) = (parse_valid(&format!("evt-{event}")), parse_valid("pi-0"));

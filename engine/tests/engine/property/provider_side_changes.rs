@@ -132,6 +132,7 @@ impl OrderSimulation {
                     order: order_id(1),
                     quantity: 1,
                     product: Default::default(),
+                    extension: Default::default(),
                 };
                 self.returned_units += u32::from(self.send(Command::ReturnUnits(units)));
             }

@@ -145,6 +145,7 @@ impl SagaSimulation {
                 order: order_id(number),
                 quantity: 1,
                 product: Default::default(),
+                extension: Default::default(),
             })),
             Action::ExecuteTask(index, result_choice, is_delivered) => {
                 let pending_tasks = self.pending_tasks();

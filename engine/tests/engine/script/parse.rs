@@ -379,12 +379,18 @@ fn parse_payment_option(word: &str, words: &mut Tokenizer<'_>, options: &mut Pay
 
 fn parse_return_units(words: &mut Tokenizer<'_>) -> ReturnUnits {
     let id = id_names::parse_return_id("t1").expect("a name");
-    let mut command =
-        ReturnUnits { id, order: words.parse_order_id(), quantity: 1, product: Default::default() };
+    let mut command = ReturnUnits {
+        id,
+        order: words.parse_order_id(),
+        quantity: 1,
+        product: Default::default(),
+        extension: Default::default(),
+    };
     while let Some(word) = words.next_word() {
         match word {
             "quantity" => command.quantity = words.parse("units"),
             "of" => command.product.0 = Some(words.parse("a product")),
+            "restock-all" => command.extension.restocks_all = true,
             "as" => command.id = words.parse_with("a name like t1", id_names::parse_return_id),
             _ => words.parse_option(word),
         }

@@ -383,10 +383,14 @@ fn format_dispute(dispute: &Dispute) -> String {
 
 fn format_unit_return(view: &ReturnView) -> String {
     format!(
-        "{}: return of {}{} from {}",
+        "{}: return of {}{}{} from {}",
         id_names::return_name(view.id),
         view.quantity,
         format_optional(" x ", view.other_product.as_ref()),
+        format_optional(
+            ", beside the restocked ",
+            Some(view.extension.matched_units).filter(|&units| units > 0)
+        ),
         format_order(&view.order)
     )
 }

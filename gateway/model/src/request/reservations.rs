@@ -187,6 +187,8 @@ bodies! {
     pub struct ReturnBody as "ReturnRequest" {
         quantity: Quantity,
         product_id: Option<ProductId> => "the product of one of the order's `lines`, or null if it has only one",
+        /// Otherwise, units that a refund has restocked are taken to be among the returned ones.
+        restock_all: Flag => "true if no refund has restocked these units, or false",
     }
 }
 

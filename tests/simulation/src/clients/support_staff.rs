@@ -1,7 +1,7 @@
 //! Simulates a merchant's support staff. They refund orders, accept returned units, and ask for an order's
 //! payment to be read again from the payment provider.
 
-use engine::command::{Refund, RefundLines, RestockOptions, ReturnUnits};
+use engine::command::{Refund, RefundLines, RestockOptions, ReturnOptions, ReturnUnits};
 use engine::saga::PaymentTaskStep;
 use engine::{Command, CommandResult, OmittedIfDefault, OrderId, Query, RefundId, ReturnId, ShardResponse};
 use node::replica::shard::request::ShardOp;
@@ -110,9 +110,10 @@ async fn return_units(client: &SimClient, order: OrderId, change_number: u64) {
     // Only the order's id is known here, so the line is a guess.
     let sale = client.env.cart_sale.as_ref().filter(|_| client.rng.percent_chance(60));
     let product = OmittedIfDefault(sale.map(|sale| client.rng.choose(&sale.products).id.clone()));
+    let extension = ReturnOptions { restocks_all: change_number.is_multiple_of(7) };
     submit(client, order, "returns", change_number, || {
         let id = ReturnId::new(order.shard(), client.unix_millis(), client.rng.next_u64());
-        Command::ReturnUnits(ReturnUnits { id, order, quantity, product: product.clone() })
+        Command::ReturnUnits(ReturnUnits { id, order, quantity, product: product.clone(), extension })
     })
     .await;
 }

@@ -90,7 +90,8 @@ impl ModelShard {
             Command::InitShard(_) | Command::ResumeShard => {}
             Command::UpgradeStateMachine(upgrade) => {
                 refusals.add_if(
-                    !(self.active_state_machine_version()..=7).contains(&upgrade.version),
+                    !(self.active_state_machine_version()..=engine::MAX_STATE_MACHINE_VERSION)
+                        .contains(&upgrade.version),
                     Refusal::Invalid(engine::InvalidField::StateMachineVersion),
                 );
             }

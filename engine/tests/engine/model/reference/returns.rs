@@ -27,6 +27,7 @@ impl ModelShard {
             quantity,
             created_at: self.now,
             order: self.order_view(order),
+            extension: Default::default(),
         }))
     }
 }
