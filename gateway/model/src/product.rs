@@ -246,7 +246,7 @@ pub struct AdjustmentJson {
     pub stock: StockJson,
     #[schema(schema_with = schemas::time)]
     pub created_at: String,
-    /// In the response to an adjustment, the options that had no effect. Omitted if there are none.
+    /// In the response to an adjustment, what it could not do. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub warnings: Vec<String>,
 }

@@ -157,7 +157,7 @@ impl HandlerContext {
     pub(crate) fn submit_dated(
         &self,
         shard: ShardId,
-        (command, scoped_key): (Command, ScopedIdempotencyKey),
+        (command, scoped_key): (Command, KeyForCommand),
         date_us: u64,
         deadline: Instant,
     ) -> impl Future<Output = Result<CommandOutput, Problem>> {
@@ -165,7 +165,7 @@ impl HandlerContext {
             date_us,
             ..self.build_submission(shard, command, Some(scoped_key), deadline)
         };
-        self.await_command_output(shard, deadline, self.backend.shard_client.submit(submission), None)
+        self.await_command_output(shard, deadline, self.backend.shard_client.submit_as(submission), None)
     }
 
     /// Like [`HandlerContext::submit`], for a request from which releases make different commands, its `forms`. A new

@@ -9,8 +9,8 @@ use engine::lane::LaneUsage;
 use engine::lanes::{home_lane, lane_shard, merge_lane_views};
 use engine::view::ProductView;
 use engine::{
-    BuyerId, Command, GroupId, ProductFilter, ProductId, Query, Refusal, ScopedIdempotencyKey, ShardId,
-    ShardResponse,
+    BuyerId, Command, GroupId, KeyForCommand, ProductFilter, ProductId, Query, Refusal, ScopedIdempotencyKey,
+    ShardId, ShardResponse, Stock,
 };
 use futures_util::future::try_join_all;
 
@@ -189,7 +189,7 @@ impl HandlerContext {
         &self,
         id: &ProductId,
         change: StockChange,
-        (command, scoped_key): (Command, ScopedIdempotencyKey),
+        (command, scoped_key): (Command, KeyForCommand),
         deadline: Instant,
     ) -> Result<CommandOutput, Problem> {
         let shard_client = &*self.backend.shard_client;
@@ -198,20 +198,21 @@ impl HandlerContext {
             Some(product) => product.terms.lane_count,
             None => self.read_lane(id, 0, deadline).await?.map_or(1, |first| first.terms.lane_count),
         };
+        let mut date_us = crate::http::server::request_date_us();
         if lane_count == 1 {
-            return self.submit(shard, command, Some(scoped_key), deadline).await;
+            return self.submit_dated(shard, (command, scoped_key), date_us, deadline).await;
         }
 
         let arrived_at = self.arrival_time(deadline);
         let mut claimed_arrival = arrived_at;
-        let mut date_us = crate::http::server::request_date_us();
         loop {
             let other_lanes = self.report_lane_usage(id, lane_count, deadline).await?;
             let first_lane = self.read_lane(id, 0, deadline).await?;
             let stock = merge_lane_views(other_lanes.iter().chain(first_lane.as_deref()))
                 .ok_or_else(Problem::internal)?
                 .stock;
-            let units_to_remove = match change {
+            let mut command = command.clone();
+            let units_to_remove = match fit_to_lanes(&mut command, &stock).unwrap_or(change) {
                 StockChange::Delta(delta) => delta.min(0).unsigned_abs(),
                 StockChange::Total(total) => stock.total.saturating_sub(total),
                 StockChange::OnHand(units) => (stock.available + stock.held).saturating_sub(units),
@@ -230,7 +231,7 @@ impl HandlerContext {
                 gathered.and_then(Result::ok).ok_or(SubmitError::Unavailable)?;
             }
 
-            match self.submit_dated(shard, (command.clone(), scoped_key.clone()), date_us, deadline).await {
+            match self.submit_dated(shard, (command, scoped_key.clone()), date_us, deadline).await {
                 Err(problem) if has_enough_units && problem.code() == ErrorCode::StockCommitted => {}
                 // After this node's process was suspended, the node treats requests as if they had arrived
                 // when the suspension began. A retry can then seem older than the previous try's refusal, so
@@ -244,6 +245,21 @@ impl HandlerContext {
             date_us = platform::micros_since_boot();
         }
     }
+}
+
+/// Applies the options of a count to the `stock` of all lanes, because lane 0 ignores them. Lanes cannot record a
+/// shortfall, so such a count removes only the free units. Returns the command's new change, if it has one.
+fn fit_to_lanes(command: &mut Command, stock: &Stock) -> Option<StockChange> {
+    let Command::ChangeStock(count) = command else { return None };
+    let total = count.counted_total(stock.sold)?;
+    let options = std::mem::take(&mut count.extension);
+
+    let total_min = if options.allows_shortfall { stock.held + stock.sold } else { 0 };
+    count.change = StockChange::Total(total.max(total_min));
+    if options.deducts_sales {
+        count.expected_sold = None;
+    }
+    Some(count.change)
 }
 
 fn reduction_contended_problem() -> Problem {

@@ -1,16 +1,19 @@
 //! Routes that read, stream and adjust a product's stock.
 
+use std::time::Instant;
+
 use api_model::request::{Body, StockAdjustmentBody, Valid};
 use api_model::{AdjustmentJson, StockJson};
 use axum::http::StatusCode;
 use axum::response::Response;
 use engine::command::{AdjustStock, ChangeStock, RecountOptions, StockChange};
-use engine::{Command, ProductId, ShardResponse};
+use engine::{Command, Feature, KeyForCommand, ProductId, ShardResponse, Stock};
 
 use super::edits::required_revision;
 use super::reads;
 use crate::backend_api::ids;
 use crate::handler::api_request::ApiRequest;
+use crate::handler::context::HandlerContext;
 use crate::handler::etag_precondition::Precondition;
 use crate::handler::openapi::{
     AuthRequirement, EVENT_STREAM_MEDIA_TYPE, REPLAYED_HEADER_DOC, get, parameters, post,
@@ -65,75 +68,122 @@ async fn adjust_stock(
 ) -> Result<Response, Problem> {
     let body = request.parse_body::<StockAdjustmentBody>().await?;
     let change = to_stock_change(&body)?;
-    let Valid::<StockAdjustmentBody> { expected_sold, reason, .. } = body;
-    let options = RecountOptions {
-        allows_shortfall: body.allow_shortfall,
-        deducts_sales: body.deduct_sales,
-        protects_payments: body.protect_payments,
-    };
-
     let idempotency_key = IdempotencyKey::from_required_header(&request.headers)?;
     let precondition = Precondition::from_headers(&request.headers)?;
     let (context, operator) = request.authorize_operator()?;
-    let scoped_key = idempotency_key.into_scoped(
+    let key = idempotency_key.into_scoped(
         operator.role.idempotency_namespace(),
         format!("POST /v1/products/{product}/stock-adjustments"),
     );
 
-    let has_options = options != RecountOptions::default();
-    if has_options
-        && context.backend.shard_client.cached_product(&product).is_some_and(|it| it.terms.lane_count > 1)
-    {
-        let detail = "a product with lanes takes none of `allow_shortfall`, `deduct_sales` and `protect_payments`; pause it, and adjust it without them";
+    let as_sent = ChangeStock {
+        id: ids::new_adjustment_id(context.shard_of(&product)),
+        product: product.clone(),
+        change,
+        reason: body.reason.clone(),
+        extension: RecountOptions {
+            allows_shortfall: body.allow_shortfall == Some(true),
+            deducts_sales: body.deduct_sales == Some(true),
+            protects_payments: body.protect_payments == Some(true),
+        },
+        expected_sold: body.expected_sold,
+        if_revision: required_revision(&context, &product, request.deadline, &precondition).await?,
+    };
+    let has_lanes = context.backend.shard_client.lane_count(&product) > 1;
+    if has_lanes && body.delta.is_some() && as_sent.extension != RecountOptions::default() {
+        let detail = "for a product with lanes, `delta` takes neither `allow_shortfall` nor `protect_payments`; send a count instead";
         return Err(Problem::new(ErrorCode::Conflict, detail));
     }
 
-    let if_revision = required_revision(&context, &product, request.deadline, &precondition).await?;
-    let id = ids::new_adjustment_id(context.shard_of(&product));
-    let command = match (change, expected_sold, if_revision) {
-        // Prefer the older `AdjustStock` command, because nodes that are not upgraded yet support it. Such a
-        // node may also have handled the first try of this request, and a retry matches the stored
-        // idempotency record only if it uses the same command.
-        (StockChange::Delta(delta), None, None) if !has_options => {
-            Command::AdjustStock(AdjustStock { id, product: product.clone(), delta, reason })
-        }
-        _ => Command::ChangeStock(Box::new(ChangeStock {
-            id,
-            product: product.clone(),
-            change,
-            reason,
-            extension: options,
-            expected_sold,
-            if_revision,
-        })),
-    };
-
-    let output =
-        context.submit_stock_adjustment(&product, change, (command, scoped_key), request.deadline).await?;
-    let ShardResponse::Adjustment(adjustment) = output.response else {
+    let options = options_with_defaults(&context, &body, &as_sent, request.deadline).await?;
+    let adjustment = ChangeStock { extension: options, ..as_sent.clone() };
+    // The key covers only what the client has sent, because the defaults can differ for a retry.
+    let key = KeyForCommand { key, command: Box::new(to_command(as_sent)) };
+    let submission = (to_command(adjustment.clone()), key);
+    let output = context.submit_stock_adjustment(&product, change, submission, request.deadline).await?;
+    let ShardResponse::Adjustment(result) = output.response else {
         return Err(Problem::unexpected_response(&output.response));
     };
 
-    let mut json = AdjustmentJson::from(&*adjustment);
-    let sold = json.stock.sold;
-    if let Some(expected) = expected_sold.filter(|&expected| options.deducts_sales && expected > sold) {
-        json.warnings.push(format!(
+    let json = AdjustmentJson { warnings: warnings(&adjustment, &result.stock), ..(&*result).into() };
+    Ok(responses::with_replayed_header(json_response(StatusCode::CREATED, &json), output.replayed))
+}
+
+/// A refused count would leave the old stock on sale. A refused `delta` instead tells its sender that the units are
+/// taken, which a shop that moves them to another channel must learn.
+async fn options_with_defaults(
+    context: &HandlerContext,
+    body: &Valid<StockAdjustmentBody>,
+    as_sent: &ChangeStock,
+    deadline: Instant,
+) -> Result<RecountOptions, Problem> {
+    let shard = context.shard_of(&as_sent.product);
+    if context.has(Feature::CatalogEdits, shard) && !context.has(Feature::ProtectedPayments, shard) {
+        return Ok(as_sent.extension);
+    }
+
+    let deducts_sales = match body.deduct_sales {
+        None if body.on_hand.is_some() => {
+            // A count that leaves out more units than are sold may have a wrong number, so it must add none.
+            let stock = context.read_product(&as_sent.product, deadline).await?.stock;
+            let adds_units = as_sent.counted_total(stock.sold) > Some(stock.counted_total());
+            !(adds_units && body.expected_sold > Some(stock.sold))
+        }
+        chosen => chosen == Some(true),
+    };
+    let allows_shortfall = body.allow_shortfall.unwrap_or(body.delta.is_none());
+    let protects_payments = body.protect_payments.unwrap_or(allows_shortfall);
+    Ok(RecountOptions { allows_shortfall, deducts_sales, protects_payments })
+}
+
+/// Stored idempotency keys cover `AdjustStock` wherever it can express the request.
+fn to_command(adjustment: ChangeStock) -> Command {
+    let has_conditions = adjustment.expected_sold.is_some() || adjustment.if_revision.is_some();
+    match adjustment.change {
+        StockChange::Delta(delta) if !has_conditions && adjustment.extension == RecountOptions::default() => {
+            let ChangeStock { id, product, reason, .. } = adjustment;
+            Command::AdjustStock(AdjustStock { id, product, delta, reason })
+        }
+        _ => Command::ChangeStock(Box::new(adjustment)),
+    }
+}
+
+/// `stock` is the adjustment's result, which a retry gets too.
+fn warnings(adjustment: &ChangeStock, stock: &Stock) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let sold = stock.sold;
+    if let Some(expected) = adjustment.expected_sold.filter(|&expected| expected > sold) {
+        warnings.push(format!(
             "no sale was deducted, because `expected_sold` ({expected}) is above the units sold ({sold}); send the \
              sold units that the count leaves out"
         ));
     }
-    Ok(responses::with_replayed_header(json_response(StatusCode::CREATED, &json), output.replayed))
+
+    let missing =
+        adjustment.counted_total(sold).map_or(0, |total| stock.counted_total().saturating_sub(total));
+    if missing > 0 {
+        warnings.push(format!(
+            "the free units are off sale, but {missing} of those that are held or sold do not exist, and a product with \
+             lanes sells them again when they come back; run `flashsale product pause {} --cancel-holds`, and send \
+             the count again",
+            adjustment.product
+        ));
+    }
+    warnings
 }
 
 fn to_stock_change(body: &Valid<StockAdjustmentBody>) -> Result<StockChange, Problem> {
-    StockAdjustmentBody::check_field("deduct_sales", !body.deduct_sales || body.on_hand.is_some())?;
+    StockAdjustmentBody::check_field(
+        "deduct_sales",
+        body.deduct_sales != Some(true) || body.on_hand.is_some(),
+    )?;
 
     match (body.delta, body.total, body.on_hand) {
         (Some(delta), None, None) => Ok(StockChange::Delta(delta)),
         (None, Some(total), None) => Ok(StockChange::Total(total)),
         (None, None, Some(_)) if body.expected_sold.is_none() => Err(Problem::invalid_request(
-            "`on_hand` requires `expected_sold`, the `sold` value at the time of the count; without it, units sold \
-             since the count would go on sale again",
+            "`on_hand` requires `expected_sold`, the sold units that the count leaves out; without it, sold units could \
+             go on sale again",
         )),
         (None, None, Some(units)) => Ok(StockChange::OnHand(units)),
         _ => Err(Problem::invalid_request("provide exactly one of `delta`, `total` and `on_hand`")),

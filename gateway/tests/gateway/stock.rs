@@ -1,6 +1,6 @@
 //! Tests the endpoints that read and adjust a product's stock.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::client::TestResponse;
 use crate::fixture::{ADMIN_TOKEN, GatewayFixture, SERVICE_TOKEN, gateway_without_buyer_auth};
@@ -53,18 +53,62 @@ async fn held_and_sold_units_cannot_be_removed() {
     adjust_stock(&gateway, "k", -8).await.assert_status(201);
 }
 
-#[tokio::test]
-async fn payments_are_protected_on_request() {
-    let gateway = gateway_without_buyer_auth().with_phone_product().await;
-    gateway.reserve("phone", "b-1").await;
+async fn send_count(gateway: &GatewayFixture, key: &str, mut body: Value) -> TestResponse {
+    body["reason"] = "count".into();
+    let request = gateway.post("/v1/products/phone/stock-adjustments").bearer_token(ADMIN_TOKEN);
+    request.idempotency_key(key).json(&body).await
+}
 
-    for (key, protects) in [("plain", false), ("protected", true)] {
-        let body =
-            json!({ "total": 0, "allow_shortfall": true, "protect_payments": protects, "reason": "count" });
-        let request = gateway.post("/v1/products/phone/stock-adjustments").bearer_token(ADMIN_TOKEN);
-        let adjustment = request.idempotency_key(key).json(&body).await.assert_status(201);
-        assert_eq!(adjustment["stock"]["payments_protected"], protects);
+#[tokio::test]
+async fn count_deducts_later_sales() {
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
+    gateway.buy("phone", "b-1").await;
+
+    let strict = json!({ "on_hand": 3, "expected_sold": 0, "deduct_sales": false });
+    send_count(&gateway, "strict", strict).await.assert_problem(412, "precondition_failed");
+    send_count(&gateway, "k", json!({ "on_hand": 3, "expected_sold": 0 })).await.assert_status(201);
+
+    assert_eq!(gateway.stock_counts("phone").await, [3, 2, 0, 1]);
+}
+
+#[tokio::test]
+async fn missing_units_are_a_shortfall_with_protected_payments() {
+    for (body, expected) in [
+        (json!({ "on_hand": 3, "expected_sold": 0 }), json!([0, 1, true])),
+        (json!({ "total": 3 }), json!([0, 1, true])),
+        (json!({ "delta": -7, "allow_shortfall": true }), json!([0, 1, true])),
+        (json!({ "total": 3, "protect_payments": false }), json!([0, 1, false])),
+        (json!({ "total": 3, "allow_shortfall": false }), json!([null, null, null])),
+    ] {
+        let gateway = gateway_without_buyer_auth().with_phone_product().await;
+        for buyer in ["a", "b", "c", "d"] {
+            gateway.reserve("phone", buyer).await;
+        }
+
+        let status = if expected[0].is_null() { 409 } else { 201 };
+        let stock = &send_count(&gateway, "k", body.clone()).await.assert_status(status)["stock"];
+        assert_eq!(
+            json!([stock["available"], stock["shortfall"], stock["payments_protected"]]),
+            expected,
+            "{body}"
+        );
     }
+}
+
+#[tokio::test]
+async fn count_that_leaves_out_more_than_is_sold_adds_no_unit() {
+    let gateway = gateway_without_buyer_auth().with_phone_product().await;
+    gateway.buy("phone", "b-1").await;
+
+    let higher = json!({ "on_hand": 10, "expected_sold": 40 });
+    send_count(&gateway, "higher", higher).await.assert_problem(412, "precondition_failed");
+    let lower = json!({ "on_hand": 4, "expected_sold": 40 });
+    let first = send_count(&gateway, "lower", lower.clone()).await.assert_status(201);
+    assert_eq!(gateway.stock_counts("phone").await, [5, 4, 0, 1]);
+
+    // The same count would now add a unit, so it has other defaults.
+    adjust_stock(&gateway, "loss", -1).await.assert_status(201);
+    assert_eq!(send_count(&gateway, "lower", lower).await.assert_status(201), first);
 }
 
 #[tokio::test]

@@ -53,6 +53,29 @@ async fn reads_edits_and_adjustments_show_stock_summed_over_lanes() {
 }
 
 #[tokio::test]
+async fn count_below_the_held_units_takes_the_free_ones_off_sale() {
+    let fixture = gateway_with_lanes().await;
+    fixture.buy("shoe", "dora").await;
+    fixture.reserve("shoe", "frank").await;
+    let count = async |key, on_hand: u64| {
+        let body = json!({ "on_hand": on_hand, "expected_sold": 0, "reason": "count" });
+        let request = fixture.post("/v1/products/shoe/stock-adjustments").bearer_token(ADMIN_TOKEN);
+        request.idempotency_key(key).json(&body).await.assert_status(201)
+    };
+
+    let enough = count("enough", 5).await;
+    assert_eq!((stock_counts(&enough["stock"]), &enough["warnings"]), ([5, 3, 1, 1], &Value::Null));
+
+    let short = count("short", 1).await;
+    assert_eq!(stock_counts(&short["stock"]), [2, 0, 1, 1]);
+    assert!(
+        short["warnings"].to_string().contains("1 of those that are held or sold do not exist"),
+        "{short}"
+    );
+    assert_eq!(count("short", 1).await, short);
+}
+
+#[tokio::test]
 async fn delayed_stock_reduction_has_no_effect_after_its_retry_was_refused() {
     let (fixture, gate) = (gateway_with_lanes().await, RequestGate::new());
     let adjust = |key: &str, delta: i64| {

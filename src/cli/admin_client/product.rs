@@ -63,7 +63,9 @@ pub enum Command {
         #[command(flatten)]
         connection: ConnectionArgs,
     },
-    /// Changes a product's stock by a number of units, or sets it. Held and sold units cannot be removed.
+    /// Changes a product's stock by a number of units, or sets it to a count.
+    ///
+    /// If fewer units are counted than are held and sold, the rest is a shortfall. See docs/integrate/erp.md.
     #[command(group = ArgGroup::new("units").required(true))]
     Adjust {
         /// The product's id.
@@ -77,18 +79,19 @@ pub enum Command {
         /// The new number of available + held units.
         #[arg(long, value_name = "UNITS", group = "units", requires = "expected_sold")]
         on_hand: Option<u64>,
-        /// Fail unless exactly this many units are sold.
+        /// The sold units that --on-hand leaves out; all others are deducted from it. With --total or --delta, fail
+        /// unless exactly this many are sold.
         #[arg(long, value_name = "UNITS")]
         expected_sold: Option<u64>,
-        /// With --on-hand: deduct the sales since --expected-sold, instead of failing.
-        #[arg(long, requires = "on_hand")]
-        deduct_sales: bool,
-        /// Accept fewer units than are held and sold. Units that come back then pay off the shortfall.
-        #[arg(long)]
-        allow_shortfall: bool,
-        /// Until the shortfall is paid off, start a payment only while a real unit is left for it.
-        #[arg(long)]
-        protect_payments: bool,
+        /// If false, fail instead of deducting sales [default: true].
+        #[arg(long, requires = "on_hand", value_name = "BOOL", require_equals = true, num_args = 0..=1, default_missing_value = "true")]
+        deduct_sales: Option<bool>,
+        /// Accept fewer units than are held and sold [default: true, except with --delta].
+        #[arg(long, value_name = "BOOL", require_equals = true, num_args = 0..=1, default_missing_value = "true")]
+        allow_shortfall: Option<bool>,
+        /// During a shortfall, start a payment only while a real unit is left for it [default: true].
+        #[arg(long, value_name = "BOOL", require_equals = true, num_args = 0..=1, default_missing_value = "true")]
+        protect_payments: Option<bool>,
         /// The reason, recorded with the adjustment.
         #[arg(long, value_name = "TEXT")]
         reason: String,
@@ -247,9 +250,9 @@ pub(super) async fn run(command: Command) -> Result<(), Error> {
                 total,
                 on_hand,
                 expected_sold,
-                deduct_sales: deduct_sales.then_some(true),
-                allow_shortfall: allow_shortfall.then_some(true),
-                protect_payments: protect_payments.then_some(true),
+                deduct_sales,
+                allow_shortfall,
+                protect_payments,
                 reason,
             };
             let request = ApiRequest::post(path(&id, "/stock-adjustments"), body);

@@ -98,7 +98,7 @@ pub(super) async fn pinned_results(case: &Case<'_>) {
 
 pub(super) async fn protected_payments(case: &Case<'_>) {
     let hold = case.hold("ann", json!({})).await;
-    let mut count = json!({"on_hand": 0, "expected_sold": 0, "allow_shortfall": true, "reason": "count"});
+    let mut count = json!({"on_hand": 0, "expected_sold": 0, "protect_payments": false, "allow_shortfall": true, "reason": "count"});
     case.ok("POST products/~.a/stock-adjustments", count.clone()).await;
     case.expect(&case.ok("GET groups/~/report", EMPTY).await["products"][0]["shortfall"], json!([0, 1]));
 

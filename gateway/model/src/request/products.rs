@@ -81,10 +81,13 @@ bodies! {
         delta: Option<Delta>,
         total: Option<Units> => "{} (available + held + sold)",
         on_hand: Option<Units> => "{} (available + held)",
-        expected_sold: Option<NonNegative> => "{} (the `sold` value that the new quantity is based on)",
-        allow_shortfall: Flag => "true to accept fewer units than are held and sold, or false",
-        deduct_sales: Flag => "true to deduct the sales since `expected_sold` from `on_hand`, which it needs, or false",
-        protect_payments: Flag => "true to start a payment only while a real unit is left for it, or false",
+        expected_sold: Option<NonNegative> => "{} (the sold units that `on_hand` leaves out, or else the required `sold`)",
+        /// The default is true, except with `delta`.
+        allow_shortfall: Option<bool> => "true to accept fewer units than are held and sold, or false",
+        /// The default is true with `on_hand`. If it is false, `sold` must equal `expected_sold`.
+        deduct_sales: Option<bool> => "true to deduct the sales since `expected_sold` from `on_hand`, which it needs, or false",
+        /// The default is true if a shortfall is allowed.
+        protect_payments: Option<bool> => "true to start a payment only while a real unit is left for it, or false",
         reason: AdjustmentReason,
     }
 

@@ -451,7 +451,10 @@ fn payment_attempt_limit_problem() -> Problem {
 fn stock_committed_problem(held: u64, sold: u64) -> Problem {
     Problem::new(
         ErrorCode::StockCommitted,
-        format!("the stock cannot be reduced below the units already held ({held}) and sold ({sold})"),
+        format!(
+            "the stock cannot be reduced below the units already held ({held}) and sold ({sold}); if the units do not \
+             exist, send a count or set `allow_shortfall`"
+        ),
     )
     .with_extension(ProblemExtension::StockCommitted { held, sold })
 }

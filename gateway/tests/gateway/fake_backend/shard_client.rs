@@ -31,27 +31,26 @@ impl ShardClient for FakeBackend {
     fn submit(&self, submission: CommandSubmission) -> BoxFuture<'_, Result<CommandResult, SubmitError>> {
         assert!(submission.command.order().is_none(), "`submit` does not find archived orders");
         self.state().last_date_us = submission.date_us;
-        if !matches!(submission.command.unrecorded(), Command::AdjustStock(_) | Command::ChangeStock(_)) {
-            return self.submit_for_order(submission);
-        }
-        Box::pin(async move {
-            let key = submission.scoped_key.as_ref().expect("an adjustment has a key").key.clone();
-            if self.state().refused_at.get(&key).is_some_and(|&refused_at| submission.date_us < refused_at) {
-                return Err(SubmitError::Unavailable);
-            }
-            let result = self.submit_for_order(submission).await?;
-            if matches!(result, CommandResult::Refused(_)) {
-                self.state().refused_at.insert(key, platform::micros_since_boot());
-            }
-            Ok(result)
-        })
+        self.submit_for_order(submission)
     }
 
     async fn submit_as(
         &self,
         submission: CommandSubmission<KeyForCommand>,
     ) -> Result<CommandResult, SubmitError> {
-        self.execute(submission.shard, submission.command, submission.scoped_key).await
+        if !matches!(submission.command.unrecorded(), Command::AdjustStock(_) | Command::ChangeStock(_)) {
+            return self.execute(submission.shard, submission.command, submission.scoped_key).await;
+        }
+
+        let key = submission.scoped_key.as_ref().expect("an adjustment has a key").key.key.clone();
+        if self.state().refused_at.get(&key).is_some_and(|&refused_at| submission.date_us < refused_at) {
+            return Err(SubmitError::Unavailable);
+        }
+        let result = self.execute(submission.shard, submission.command, submission.scoped_key).await?;
+        if matches!(result, CommandResult::Refused(_)) {
+            self.state().refused_at.insert(key, platform::micros_since_boot());
+        }
+        Ok(result)
     }
 
     fn submit_attempt(
