@@ -86,6 +86,11 @@ const SHARED_ALIASES: HeaderAliases = &[
     ("on_hand_new", "onhandnew"),
     ("in_stock", "instock isinstock stockstatus availability enstock vorratig eninventario existencias"),
     ("location", "location locationname sourcecode"),
+    (
+        "bin",
+        "bin binlocation binnumber binno bincode binname binid storagebin shelflocation lagerplatz lagerfach \
+         emplacement ubicacion",
+    ),
     ("description", "bodyhtml description productdescription beschreibung descripcion"),
     (
         "image_url",
@@ -93,7 +98,7 @@ const SHARED_ALIASES: HeaderAliases = &[
     ),
     (
         "published",
-        "published publishedononlinestore enabled active productonline allowpurchases publie veroffentlicht publicado",
+        "published publishedononlinestore enabled active productonline allowpurchases sellable publie veroffentlicht publicado",
     ),
     ("visibility", "visible isvisible productvisible visibility squareonlineitemvisibility"),
     ("status", "status"),
@@ -152,7 +157,7 @@ const MAGENTO_ALIASES: HeaderAliases = &[
 pub(crate) const SALE_FIELDS: [&str; 4] = ["sale_price", "sale_starts", "sale_ends", "on_sale"];
 
 /// The fields that decide which product a row counts, and how many units it has.
-pub(crate) const COUNT_FIELDS: [&str; 21] = [
+pub(crate) const COUNT_FIELDS: [&str; 22] = [
     "sku",
     "id",
     "post_id",
@@ -166,6 +171,7 @@ pub(crate) const COUNT_FIELDS: [&str; 21] = [
     "option2",
     "option3",
     "location",
+    "bin",
     "stock",
     "on_hand",
     "on_hand_new",
@@ -181,7 +187,7 @@ pub(crate) const ATTRIBUTE_NAMES: &str = "attributename nomdelattribut attributn
 pub(crate) const ATTRIBUTE_VALUES: &str =
     "attributevalues valeursdelattribut attributwerte valoresdelatributo";
 
-pub(crate) const PRICE_CHANGES: &str = "discount discountvalue discountamount discountpercent discountpercentage \
+const PRICE_CHANGES: &str = "discount discountvalue discountamount discountpercent discountpercentage \
     reductionprice reductionpercent salepriceeffectivedate surcharge impactonprice rabatt remise descuento";
 /// Headers that have no field, although their values change what a shop sells, and what they do.
 pub(crate) const UNSUPPORTED_HEADERS: HeaderAliases = &[
@@ -192,8 +198,10 @@ pub(crate) const UNSUPPORTED_HEADERS: HeaderAliases = &[
          optionvalue4 option4value",
     ),
 ];
-/// Parts of the headers of columns that can limit a sale price to a period.
-pub(crate) const SALE_WORDS: [&str; 6] = ["sale", "special", "promo", "discount", "offer", "angebot"];
+/// The headers, without their numbers, of columns that describe a variant.
+pub(crate) const OPTION_HEADERS: &str = "size color colour material style length variant variantname varianttitle \
+    variation variationname option options optionvalue attributevalue attributevalues productoptiondescription \
+    variantoptiononevalue variantoptiontwovalue variantoptionthreevalue große grosse farbe taille couleur talla";
 /// Headers that say what a row is, and the values that make it something other than a whole product.
 pub(crate) const ROW_TYPES: &str = "type itemtype item fieldtype producttype";
 pub(crate) const VARIANT_ROW_TYPES: &str = "sku variant variation variable configurable";
@@ -201,10 +209,9 @@ pub(crate) const VARIANT_ROW_TYPES: &str = "sku variant variation variable confi
 pub(crate) const STOCK_UNITS: &str = "unit units pcs pc piece pieces item items ea each pair pairs stk stuck qty \
     quantity number count int integer total available current noteditable required optional";
 
-/// The basic headers, which every release reads. These lists must not grow; see [`crate::columns::plain_sheet`].
+/// The basic headers, which a merchant's own column or a title row is unlikely to have by chance.
 const BASIC_KEY_HEADERS: &str = "variantsku sku productsku itemnumber articlenumber id";
-/// In order of preference.
-pub(crate) const BASIC_STOCK_HEADERS: &str =
+const BASIC_STOCK_HEADERS: &str =
     "stock variantinventoryqty inventoryquantity stockonhand quantity qty inventory onhand";
 const OTHER_BASIC_HEADERS: &str = "name title productname variantprice regularprice price unitprice bodyhtml description \
     imageurl imagesrc productimageurl images image assets published publishedononlinestore enabled active status paused \

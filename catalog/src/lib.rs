@@ -12,8 +12,7 @@
 //! A file flows through `sheet`, `columns`, `rows` and `plan`, and no stage imports a later one. Below them are what all
 //! share: `values`, `options`, `column_layout` and `report`.
 //!
-//! **The guesses are frozen.** A file keeps its result from release to release, so a new guess is a warning that
-//! names a flag. See `catalog/guesses/README.md`.
+//! A doubt about what is sold stops the import, with a message that names the option which settles it.
 
 mod column_layout;
 mod columns;
@@ -29,12 +28,10 @@ mod tests;
 mod values;
 
 pub use column_layout::ColumnLayout;
-use columns::column_map::Reading;
 use jiff::Timestamp;
 pub use lists::{buyers, codes};
 pub use options::{FILE_BYTES_MAX, ParseOptions, SizeLimits, StockMeaning, parse_mapping};
 pub use plan::count::plan_count;
-use plan::earlier_reading;
 pub use plan::import_plan::{ImportAction, ImportPlan, PlannedProduct};
 use plan::planner::plan_sheet;
 pub use plan::planner::{ChargeLimits, ClusterState};
@@ -42,7 +39,6 @@ pub use plan::product;
 pub use report::{Column, CountCoverage, Error, ImportReport, RowError};
 use rows::product_rows::ParsedSheet;
 pub use sheet::delimited::check_list_rows;
-use values::cell::Sheet;
 use values::field::parse_payment_mode;
 pub use values::message::Message;
 pub use values::product_id::derive_product_id;
@@ -50,11 +46,7 @@ pub use values::{email, money, text, time};
 
 /// A parsed catalog file.
 #[derive(Debug)]
-pub struct Catalog {
-    current: ParsedSheet,
-    /// The file's [earlier reading](earlier_reading), if it can differ and has no invalid row, with its cells.
-    earlier: Option<Box<(ParsedSheet, Sheet)>>,
-}
+pub struct Catalog(ParsedSheet);
 
 impl Catalog {
     /// Parses CSV, XLSX or JSON Lines. Invalid rows do not fail the parse; [`Catalog::plan`] reports them.
@@ -75,23 +67,11 @@ impl Catalog {
 
         let mut report = ImportReport::default();
         let sheet = sheet::read_sheet(bytes, &options, &mut report)?;
-        let current = ParsedSheet::read(&sheet, options, Reading::Current, report, now)?;
-        if !current.has_earlier_reading {
-            return Ok(Catalog { current, earlier: None });
-        }
-
-        let report = ImportReport { encoding: current.report.encoding, ..ImportReport::default() };
-        let earlier = ParsedSheet::read(&sheet, current.options.clone(), Reading::Earlier, report, now);
-        let valid = earlier.ok().filter(|it| it.report.invalid.is_empty());
-        Ok(Catalog { current, earlier: valid.map(|it| Box::new((it, sheet))) })
+        ParsedSheet::read(&sheet, options, report, now).map(Catalog)
     }
 
-    /// Computes the API requests that make the products in `cluster` match this catalog.
-    pub fn plan(self, cluster: ClusterState<'_>) -> ImportPlan {
-        let plan = plan_sheet(self.current, cluster);
-        match self.earlier {
-            Some(earlier) => earlier_reading::reconcile(plan, *earlier, cluster),
-            None => plan,
-        }
+    /// Computes the API requests that make the products in `cluster` match this catalog. Fails if the file may be a count.
+    pub fn plan(self, cluster: ClusterState<'_>) -> Result<ImportPlan, Error> {
+        plan_sheet(self.0, cluster)
     }
 }

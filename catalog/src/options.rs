@@ -57,12 +57,12 @@ pub struct ParseOptions {
     pub opens_at_warning: Option<String>,
     /// The time zone for times without a UTC offset.
     pub timezone: Option<TimeZone>,
-    /// The meaning of the stock column for existing products. `None` leaves their stock unchanged.
+    /// The meaning of the stock column for existing products, whose stock it then sets.
     pub stock_meaning: Option<StockMeaning>,
+    /// Whether the file is a catalog whose stock column is only for new products.
+    pub keeps_stock: bool,
     /// Whether the file is a count. [`plan_count`](crate::plan_count) sets it.
     pub only_stock: bool,
-    /// Whether the units sold since an on-hand count are deducted from it, instead of making its row invalid.
-    pub deducts_sales: bool,
     /// `.` or `,`; needed only if a number is ambiguous.
     pub decimal_separator: Option<char>,
     /// The label of a legacy text encoding; detected if `None`.
@@ -79,14 +79,13 @@ pub struct ParseOptions {
     pub group: Option<String>,
     /// Whether a variant without a `group` cell gets its id from its SKU alone, instead of its article and its SKU.
     pub sku_ids: bool,
-    /// Whether the caller imports the valid rows although others are invalid.
-    pub skips_invalid: bool,
     pub limits: SizeLimits,
 }
 
 impl ParseOptions {
-    pub(crate) fn counts_on_hand(&self) -> bool {
-        self.stock_meaning == Some(StockMeaning::OnHand)
+    /// Returns whether the import sets the stock of existing products.
+    pub(crate) fn sets_stock(&self) -> bool {
+        self.only_stock || self.stock_meaning.is_some()
     }
 
     /// Checks the options that concern both catalogs and counts.
@@ -94,9 +93,8 @@ impl ParseOptions {
         if let Some(group) = &self.group {
             product_id::check_group(group)?;
         }
-        if self.deducts_sales && !self.counts_on_hand() {
-            let cause = "sales can be deducted only from a count of the units on hand";
-            return Err(message::ON_HAND_NEEDED.after(cause));
+        if self.keeps_stock && self.sets_stock() {
+            return Err(message::KEEP_STOCK.after("the stock cannot be both kept and set"));
         }
         Ok(())
     }

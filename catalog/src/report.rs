@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::column_layout::{ColumnLayout, SALE_FIELDS, plain_field};
+use crate::column_layout::{ColumnLayout, is_basic_header, plain_field};
 use crate::options::SizeLimits;
 use crate::values::cell::{Cell, Row};
 use crate::values::header::HEADER_CHARS_MAX;
@@ -109,11 +109,6 @@ pub struct ImportReport {
     /// The file's header for each product field.
     #[serde(skip)]
     pub(crate) headers: BTreeMap<&'static str, String>,
-    #[serde(skip)]
-    pub(crate) optional_columns: OptionalColumns,
-    /// The error for a new product without stock, if a column that is not read could have it.
-    #[serde(skip)]
-    pub(crate) stock_doubt: Option<Message>,
 }
 
 /// What a count and the cluster's products do not have in common.
@@ -132,8 +127,10 @@ impl ImportReport {
 
     pub(crate) fn reject(&mut self, row: usize, (field, message): FieldError) {
         let column = self.headers.get(field).map_or(field, String::as_str).to_owned();
-        // A merchant's own column can have the name of such a field by chance.
-        let is_optional = matches!(field, "on_sale" | "committed" | "unavailable" | "visibility" | "paused");
+        // A merchant's own column can have the name of a field by chance.
+        let is_optional = self.headers.contains_key(field)
+            && !is_basic_header(&column)
+            && !matches!(field, "sku" | "name" | "price" | "stock" | "group");
         let message = match message.code() {
             None if is_optional => message::IGNORE.about(&column, message.to_string()),
             _ => message,
@@ -149,27 +146,3 @@ impl ImportReport {
 
 /// The name of an invalid field, and the message for it.
 pub(crate) type FieldError = (&'static str, Message);
-
-/// The header of each field whose invalid cells are left out.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct OptionalColumns(pub(crate) BTreeMap<&'static str, String>);
-
-impl OptionalColumns {
-    pub(crate) fn contains(&self, field: &str) -> bool {
-        self.0.contains_key(field)
-    }
-
-    /// Turns the error of an optional column into a warning.
-    pub(crate) fn to_warning(&self, (field, error): FieldError) -> Result<Message, FieldError> {
-        let Some(header) = self.0.get(field) else { return Err((field, error)) };
-        let subject = if SALE_FIELDS.contains(&field) { "the sale price" } else { "a cell" };
-        let effect = format!("{subject} is not imported because of the column {header:?}");
-        // Without the cell's text, all rows share one warning.
-        Ok(match error.code() {
-            Some(_) => error.with_effect(&effect),
-            None => {
-                message::IGNORE.about(header, format!("{effect}, whose value is not valid for `{field}`"))
-            }
-        })
-    }
-}

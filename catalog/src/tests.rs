@@ -2,6 +2,7 @@
 //! importing it.
 
 mod counts;
+mod doubtful_columns;
 mod file_parsing;
 mod frozen_guesses;
 mod import_planning;
@@ -43,12 +44,12 @@ fn try_plan(file: &[u8], options: ParseOptions, products: &[ProductJson]) -> Res
         |currency: &str| (currency != "kpw").then_some(ChargeLimits { min: 50, max: 99_999_999, step: 1 });
     let has_carts = options.group.as_deref() == Some("with-carts");
     let catalog = Catalog::parse(file, options, "2030-06-15T12:00:00Z".parse().expect("a time"))?;
-    Ok(catalog.plan(ClusterState {
+    catalog.plan(ClusterState {
         products,
         shard_count: NonZeroU16::MIN,
         has_carts,
         charge_limits: Some(charge_limits),
-    }))
+    })
 }
 
 fn plan_import(file: impl AsRef<[u8]>) -> Value {

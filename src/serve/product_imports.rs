@@ -37,12 +37,13 @@ pub(super) fn plan(
     } else {
         let catalog = Catalog::parse(file_bytes, options, now()).map_err(to_refusal)?;
         let products = read_products(existing_products)?;
-        catalog.plan(ClusterState {
+        let cluster = ClusterState {
             products: &products,
             shard_count: target.shard_count,
             has_carts: target.has_carts,
             charge_limits: target.has_payment_provider.then_some(provider_charge_limits as fn(&str) -> _),
-        })
+        };
+        catalog.plan(cluster).map_err(to_refusal)?
     };
 
     let draw_warning = closed_draw_warning(&plan, &target.closed_draws);
@@ -91,7 +92,7 @@ fn parse_options(options: ImportOptions) -> Result<ParseOptions, String> {
         timezone,
         stock_meaning: parse_option("stock_is", options.stock_column_meaning, parse_stock_meaning)?,
         only_stock: options.only_stock,
-        deducts_sales: options.deduct_sales,
+        keeps_stock: options.keep_stock,
         decimal_separator: parse_option(
             "decimal_separator",
             options.decimal_separator,
@@ -104,7 +105,6 @@ fn parse_options(options: ImportOptions) -> Result<ParseOptions, String> {
         locations: options.locations,
         group: options.group,
         sku_ids: options.sku_ids,
-        skips_invalid: false,
         limits: IMPORT_LIMITS,
     })
 }

@@ -209,6 +209,31 @@ test("the operator says how many units go back on sale after a return", async ({
     await expect(unitsOf(page, "Jug")).toHaveText(["2", "2", "2", "0"]);
 });
 
+test("the return of a unit that its refund has restocked puts no other on sale", async ({
+    page,
+    cluster,
+}) => {
+    await cluster.product("cup", { stock: 2, max_per_buyer: 2 });
+    const order = await buy(cluster, "cup", "jo", { quantity: 2 });
+    await cluster.call("POST", `/v1/orders/${order.id}/refunds`, {
+        lines: [{ product_id: "cup", quantity: 1, restock_quantity: 1 }],
+    });
+    const available = async () => (await cluster.call("GET", "/v1/products/cup")).current_stock.available;
+    await expect.poll(available).toBe(1);
+    await signIn(page, cluster, `#/orders/${order.id}`);
+
+    await open(page, "Return");
+    await inspect(page, "order-return-after-refund");
+    await submit(page, "Return 1 unit");
+    await expect(page.getByText("Put 0 units on sale, because a refund has restocked 1.")).toBeVisible();
+    expect(await available()).toBe(1);
+
+    const dialog = await open(page, "Return");
+    await dialog.getByLabel("These are not the refunded units").check();
+    await submit(page, "Return 1 unit");
+    await expect.poll(available).toBe(2);
+});
+
 test("an order that the shop collected shows its stated tax and its refund", async ({ page, cluster }) => {
     await cluster.product("vase", { payment: "external" });
     const { id } = await cluster.call(

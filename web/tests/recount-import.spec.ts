@@ -25,7 +25,6 @@ test("an on-hand import deducts sales, and leaves a shortfall if holds grow afte
     await signIn(page, cluster, "#/products/import");
     await choose(page, "id,stock,expected_sold\njug,5,0\n");
     await page.getByLabel("Existing products").selectOption("on_hand");
-    await page.getByLabel("Deduct sales since the count").check();
     await page.getByRole("button", { name: "Preview" }).click();
     await expect(page.getByRole("table", { name: "Changes" })).toContainText("Takes 5 units off sale");
 
@@ -34,7 +33,7 @@ test("an on-hand import deducts sales, and leaves a shortfall if holds grow afte
     await expect(page.getByText("1 product ended with a shortfall: Trail runner.")).toBeVisible();
     await inspect(page, "import-shortfall");
     expect(await cluster.call("GET", "/v1/products/jug")).toMatchObject({
-        current_stock: { available: 0, held: 4, sold: 2, shortfall: 1 },
+        current_stock: { available: 0, held: 4, sold: 2, shortfall: 1, payments_protected: true },
     });
 });
 
@@ -70,7 +69,7 @@ test("a stock token imports a count, which changes nothing but stock", async ({ 
     });
 });
 
-test("an admin is warned before a count changes a price, and imports only its stock", async ({
+test("an admin is asked whether a file with another stock is a count or a catalog", async ({
     page,
     cluster,
 }) => {
@@ -78,8 +77,11 @@ test("an admin is warned before a count changes a price, and imports only its st
     await signIn(page, cluster, "#/products/import");
     await choose(page, "SKU,Price,Stock\nBELT,1,4\n");
     await page.getByRole("button", { name: "Preview" }).click();
-    await expect(page.getByRole("table", { name: "Warnings" })).toContainText('"Change only stock" option');
-    await expect(rowsOf(page, "Warnings").first()).toContainText("Trail runner");
+    await expect(page.getByText("If it is a count, turn on “Change only stock”.")).toBeInViewport();
+    await inspect(page, "import-count-or-catalog");
+
+    await page.getByLabel("Existing products").selectOption("keep");
+    await page.getByRole("button", { name: "Preview" }).click();
     await expect(rowsOf(page, "Changes")).toContainText("Price changes from 129.00 EUR to 1.00 EUR.");
 
     await page.getByRole("button", { name: "Back" }).click();
@@ -89,22 +91,40 @@ test("an admin is warned before a count changes a price, and imports only its st
     await expect(rowsOf(page, "Changes")).not.toContainText("Price");
 });
 
-test("a count that can sell a unit twice says so first, and names the product", async ({ page, cluster }) => {
-    await cluster.product("scarf", { name: "Wool scarf", payment: "none", stock: 5, sku: "SCARF" });
-    await cluster.call("POST", "/v1/products/scarf/reservations", { quantity: 1 }, { buyer: "ann" });
+test("a count after a sale asks about the sold units, and previews those for sale", async ({
+    page,
+    cluster,
+}) => {
+    await cluster.product("scarf", { payment: "external", stock: 5, sku: "SCARF" });
+    const { id, amount, currency } = await cluster.call(
+        "POST",
+        "/v1/products/scarf/reservations",
+        { quantity: 1 },
+        { buyer: "ann" },
+    );
+    await cluster.call(
+        "POST",
+        `/v1/reservations/${id}/confirm`,
+        { payment_reference: "scarf", amount, currency },
+        { buyer: "ann" },
+    );
     await signIn(page, cluster, "#/products/import");
     await page.setViewportSize({ width: 375, height: 500 });
-    await choose(page, "sku,stock\nSCARF,5\n");
+    await choose(page, "sku,stock\nSCARF,4\n");
     await page.getByLabel("Change only stock").check();
     await page.getByRole("button", { name: "Preview" }).click();
 
-    const warning = page.getByRole("alert");
-    await expect(warning).toContainText(/already sold may go on sale again.*Wool scarf/);
-    await expect(warning).toBeInViewport({ ratio: 1 });
-    const button = await page.getByRole("button", { name: "Import 1 product" }).boundingBox();
-    expect((await warning.boundingBox())!.y).toBeLessThan(button!.y);
-    await expect(rowsOf(page, "Changes")).toContainText("Puts 1 more unit on sale");
-    await inspect(page, "import-oversell");
+    await expect(page.getByText("Choose whether you counted them too")).toBeInViewport();
+    await inspect(page, "import-sold-units");
+    await page.getByLabel("Existing products").selectOption("total");
+    await page.getByRole("button", { name: "Preview" }).click();
+    await expect(rowsOf(page, "Changes")).toContainText("3 units will be for sale.");
+
+    await page.getByRole("button", { name: "Import 1 product" }).click();
+    await expect(page.getByText("Imported 1 product.")).toBeVisible();
+    expect(await cluster.call("GET", "/v1/products/scarf")).toMatchObject({
+        current_stock: { available: 3 },
+    });
 });
 
 test("a shortfall from the stock dialog protects payments", async ({ page, cluster }) => {

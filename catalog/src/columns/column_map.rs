@@ -3,20 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::options::ParseOptions;
-use crate::report::{FieldError, OptionalColumns};
-use crate::values::cell::{Cell, CellKind, Row, Sheet, check_cell, values, without_text_marker};
+use crate::report::FieldError;
+use crate::values::cell::{Cell, CellKind, Row, Sheet, without_text_marker};
 use crate::values::field::parse_bool;
-use crate::values::message::{self, Message};
+use crate::values::message;
 use crate::values::money;
 use crate::values::number::{self, DecimalSeparator};
-
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Reading {
-    #[default]
-    Current,
-    /// Locations, parents and positions are read only if an option names them.
-    Earlier,
-}
 
 /// The column of each field in a sheet.
 #[derive(Default)]
@@ -28,21 +20,11 @@ pub(crate) struct ColumnMap<'a> {
     pub(crate) attributes: BTreeMap<u16, [Option<usize>; 2]>,
     /// The locations to sell from, if each has its own columns.
     pub(crate) locations: Vec<Location<'a>>,
-    /// Why no column is read as the stock, although one could be.
-    pub(crate) stock_doubt: Option<Message>,
     pub(crate) parent_rows: ParentRows<'a>,
-    /// The columns, such as a surcharge, that change a price and are not read.
-    pub(crate) price_changes: BTreeSet<usize>,
     /// The columns that the user has mapped or ignored.
     pub(crate) named_columns: BTreeSet<usize>,
     /// The fields to which the user has mapped a column.
     pub(crate) mapped_fields: BTreeSet<&'static str>,
-    pub(crate) optional: OptionalColumns,
-    /// The warnings about whole columns.
-    pub(crate) warnings: Vec<Message>,
-    pub(crate) reading: Reading,
-    /// Whether a column is read that [`Reading::Earlier`] leaves out.
-    pub(crate) has_earlier_reading: bool,
 }
 
 /// The parent of each variant, by the variant's row number.
@@ -54,9 +36,6 @@ pub(crate) struct Candidate<'a> {
     /// The normalized header, whole and without a suffix such as `(EUR)`.
     pub(crate) names: [String; 2],
 }
-
-/// The column that is at fault, if one is, and the error.
-pub(crate) type Problem = (Option<usize>, Message);
 
 impl<'a> ColumnMap<'a> {
     pub(crate) fn cell(&self, row: &'a Row, field: &str) -> Option<&'a Cell> {
@@ -70,11 +49,7 @@ impl<'a> ColumnMap<'a> {
 
     /// Returns a field's text, [without a text marker](without_text_marker).
     pub(crate) fn text(&self, row: &'a Row, field: &str) -> Option<&'a str> {
-        let cell = self.cell(row, field)?;
-        if self.optional.contains(field) && check_cell(field, cell).is_err() {
-            return None;
-        }
-        let text = &*cell.text;
+        let text = &*self.cell(row, field)?.text;
         // In prose, a leading apostrophe may be part of the text: '90s Tee.
         let is_prose = matches!(field, "name" | "description" | "option1" | "option2" | "option3");
         let has_literal_apostrophe =
@@ -144,10 +119,5 @@ impl<'a> Location<'a> {
 
     fn sells(&self, row: &'a Row) -> bool {
         self.cell(row, "published").is_none_or(|cell| parse_bool(&cell.text) != Ok(false))
-    }
-
-    pub(crate) fn has_counts(&self, sheet: &Sheet) -> bool {
-        let is_count = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
-        self.headers.get("stock").is_some_and(|header| values(sheet, header).any(is_count))
     }
 }

@@ -4,11 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::column_layout as layout;
-use crate::columns::column_map::{Candidate, ColumnMap, Location, Problem, Reading};
+use crate::columns::column_map::{Candidate, ColumnMap, Location};
 use crate::options::ParseOptions;
-use crate::values::cell::{Cell, Sheet};
+use crate::values::cell::Cell;
 use crate::values::header::{is_among, names_header, normalize_header, split_suffix};
-use crate::values::{message, text};
+use crate::values::message::{self, Message};
+use crate::values::text;
 
 /// The start of a header, its field, and whether the rest must be a location. `Stock value` names none.
 const PREFIXES: [(&str, &str, bool); 14] = [
@@ -29,26 +30,18 @@ const PREFIXES: [(&str, &str, bool); 14] = [
     ("enabled ", "published", false),
 ];
 
-/// How many doubtful columns are searched for counts. Each search reads all rows.
-const SAMPLED_COLUMNS: usize = 20;
-
 impl<'a> ColumnMap<'a> {
     /// Chooses the locations to sell from, and removes the columns of all locations from `candidates`.
     pub(crate) fn assign_locations(
         &mut self,
-        sheet: &'a Sheet,
         options: &ParseOptions,
         candidates: &mut Vec<Candidate<'a>>,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), Message> {
         let has_location_rows = self.headers.contains_key("location")
             || candidates.iter().any(|it| layout::plain_field(&it.cell.text) == Some("location"));
         let found = find_locations(candidates.iter().map(|it| it.cell).chain(self.headers.values().copied()));
         if options.locations.is_empty() || has_location_rows {
-            if self.reading == Reading::Earlier {
-                return Ok(());
-            }
-            self.locations = Vec::from_iter(self.default_location(sheet, &found, candidates)?);
-            self.has_earlier_reading |= !self.locations.is_empty();
+            self.locations = Vec::from_iter(self.default_location(&found, candidates)?);
         } else {
             let mut seen = BTreeSet::new();
             for name in &options.locations {
@@ -62,7 +55,10 @@ impl<'a> ColumnMap<'a> {
             return Ok(());
         }
 
-        let locations = found.iter().filter(|it| it.is_certain).chain(&self.locations);
+        // Once the user has named `Stock Berlin` as a location, `Stock Bonn` is one too.
+        let is_chosen = |location: &Location<'_>| self.locations.iter().any(|it| it.name == location.name);
+        let has_named_one = found.iter().any(|it| !it.is_certain && is_chosen(it));
+        let locations = found.iter().filter(|it| it.is_certain || has_named_one).chain(&self.locations);
         let columns: BTreeSet<_> = locations.flat_map(|it| it.headers.values()).map(|it| it.column).collect();
         candidates.retain(|candidate| !columns.contains(&candidate.cell.column));
 
@@ -79,11 +75,10 @@ impl<'a> ColumnMap<'a> {
 
     /// Returns the location of a mapped column, or else the only one.
     fn default_location(
-        &mut self,
-        sheet: &Sheet,
+        &self,
         found: &[Location<'a>],
         candidates: &[Candidate<'a>],
-    ) -> Result<Option<Location<'a>>, Problem> {
+    ) -> Result<Option<Location<'a>>, Message> {
         let certain = || found.iter().filter(|it| it.is_certain);
         let of_mapped = |field| {
             let mapped = self.headers.get(field)?;
@@ -108,32 +103,11 @@ impl<'a> ColumnMap<'a> {
         if choices.is_empty() {
             choices.extend(certain().filter(|it| it.headers.contains_key("price")));
         }
-        self.stock_doubt = match choices[..] {
-            [only] => return Ok(Some(only.clone())),
-            [] => found.iter().take(SAMPLED_COLUMNS).find(|it| it.has_counts(sheet)).map(|location| {
-                let header = text::abbreviate(&location.headers["stock"].text);
-                let cause = format!("the column {header:?} is not imported, but may be the stock");
-                message::MAP_OR_IGNORE.about(&header, cause)
-            }),
-            _ => {
-                let names = text::list(choices.iter().map(|it| it.name));
-                let doubt =
-                    message::LOCATION.after(format!("the file has columns for each location: {names}"));
-                // `Price [Depot]` must not pass for the common price.
-                let (local, common): (Vec<_>, Vec<_>) = candidates
-                    .iter()
-                    .map(|it| it.cell)
-                    .filter(|cell| layout::plain_field(&cell.text) == Some("price"))
-                    .partition(|cell| choices.iter().any(|it| it.has_column(cell)));
-                if !local.is_empty() && common.is_empty() && !self.headers.contains_key("price") {
-                    return Err((None, doubt));
-                }
-                Some(doubt)
-            }
-        };
-
-        self.warnings.extend(self.stock_doubt.clone());
-        Ok(None)
+        if choices.len() > 1 {
+            let names = text::list(choices.iter().map(|it| it.name));
+            return Err(message::LOCATION.after(format!("the file has columns for each location: {names}")));
+        }
+        Ok(choices.pop().cloned())
     }
 }
 
@@ -169,7 +143,7 @@ fn named_location<'a>(
     name: &str,
     found: &[Location<'a>],
     candidates: &[Candidate<'a>],
-) -> Result<Location<'a>, Problem> {
+) -> Result<Location<'a>, Message> {
     if let Some(&Candidate { cell, .. }) = candidates.iter().find(|it| names_header(name, &it.cell.text)) {
         let name = split_header(&cell.text).map_or(&*cell.text, |(_, name, _)| name);
         return Ok(Location { name, is_certain: true, headers: [("stock", cell)].into() });
@@ -178,11 +152,8 @@ fn named_location<'a>(
         let name = text::abbreviate(name);
         let names = text::list(found.iter().filter(|it| it.is_certain).map(|it| it.name));
         if names.is_empty() {
-            return (None, format!("the file has no location column, and no column {name:?}").into());
+            return format!("the file has no location column, and no column {name:?}").into();
         }
-        (
-            None,
-            message::LOCATION.after(format!("the file has no location {name:?}; the locations are {names}")),
-        )
+        message::LOCATION.after(format!("the file has no location {name:?}; the locations are {names}"))
     })
 }

@@ -3,7 +3,6 @@
 //! The [`planner`] imports whole products, and a [`count`] changes only their stock.
 
 pub(crate) mod count;
-pub(crate) mod earlier_reading;
 mod group_checks;
 pub(crate) mod import_plan;
 mod page_layout;

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::num::NonZeroU16;
 
-use api_model::request::{PriceBody, ProductBody};
+use api_model::request::{PriceBody, ProductBody, StockAdjustmentBody};
 use api_model::{PriceJson, ProductJson, Word};
 use engine::{ProductStatus, ShardId, limits};
 use jiff::Timestamp;
@@ -12,9 +12,11 @@ use serde_json::{Value, json};
 
 use crate::options::ParseOptions;
 use crate::plan::import_plan::{ImportAction, ImportPlan, PlannedProduct};
+use crate::plan::product::FieldChange;
 use crate::plan::product_index::{ProductIndex, RowKey};
-use crate::plan::{group_checks, page_layout, product, recount};
-use crate::report::{FieldError, ImportReport, OptionalColumns};
+use crate::plan::recount::{self, Count};
+use crate::plan::{group_checks, page_layout, product};
+use crate::report::{Error, FieldError, ImportReport};
 use crate::rows::parsed_product::ParsedProduct;
 use crate::rows::product_rows::ParsedSheet;
 use crate::values::field::{check_range, format_api_time};
@@ -44,15 +46,16 @@ pub struct ChargeLimits {
     pub step: u64,
 }
 
-/// Computes the API requests that make the products in `cluster` match one reading of a sheet.
-pub(crate) fn plan_sheet(sheet: ParsedSheet, cluster: ClusterState<'_>) -> ImportPlan {
-    let ParsedSheet { mut parsed_products, mut report, options, now, .. } = sheet;
+/// Computes the API requests that make the products in `cluster` match a sheet.
+pub(crate) fn plan_sheet(sheet: ParsedSheet, cluster: ClusterState<'_>) -> Result<ImportPlan, Error> {
+    let ParsedSheet { mut parsed_products, mut report, options, now } = sheet;
     let mut planner = Planner::new(cluster, &options, now, &report);
     let matches: Vec<_> = parsed_products.iter().map(|parsed| planner.find_existing(parsed)).collect();
 
     let mut rows_per_id: HashMap<String, usize> = HashMap::new();
     for (parsed, match_result) in parsed_products.iter().zip(&matches) {
         if let Ok(existing) = match_result {
+            check_is_no_count(parsed, *existing, &options)?;
             *rows_per_id.entry(existing.map_or(&parsed.id, |product| &product.id).clone()).or_default() += 1;
         }
     }
@@ -71,7 +74,10 @@ pub(crate) fn plan_sheet(sheet: ParsedSheet, cluster: ClusterState<'_>) -> Impor
             if rows_per_id[&id] > 1 {
                 return Err(("id", format!("several rows describe the product {id}; remove the repeats or give them different options").into()));
             }
-            let action = planner.plan_row(&mut parsed, existing)?;
+            let action = match existing {
+                Some(product) => planner.plan_update(&mut parsed, product)?,
+                None => planner.plan_create(&mut parsed)?,
+            };
             Ok(PlannedProduct { row: parsed.row_number, id, sku: parsed.sku.take(), action })
         });
         match planned_product {
@@ -84,13 +90,7 @@ pub(crate) fn plan_sheet(sheet: ParsedSheet, cluster: ClusterState<'_>) -> Impor
                 planned_products.push(planned_product);
                 article_hints.push(parsed.article_hint);
             }
-            Err(error) => {
-                // A cell that was left out can be the reason for a missing value.
-                for warning in parsed.warnings.into_iter().filter(|it| it.code() == Some("mapping_needed")) {
-                    report.warn(parsed.row_number, warning);
-                }
-                report.reject(parsed.row_number, error);
-            }
+            Err(error) => report.reject(parsed.row_number, error),
         }
     }
     report.invalid.sort_by_key(|issue| issue.row);
@@ -98,7 +98,28 @@ pub(crate) fn plan_sheet(sheet: ParsedSheet, cluster: ClusterState<'_>) -> Impor
     let mut plan = ImportPlan { report, products: planned_products };
     group_checks::warn_about_split_articles(&mut plan, &article_hints, cluster.products);
     group_checks::warn_about_full_pages(&mut plan, cluster.products);
-    plan
+    Ok(plan)
+}
+
+/// Read as a catalog, a warehouse's count would keep the old stock on sale, replace the sale's prices with its own, and
+/// put its other articles on sale.
+fn check_is_no_count(
+    parsed: &ParsedProduct,
+    existing: Option<&ProductJson>,
+    options: &ParseOptions,
+) -> Result<(), Error> {
+    let Some((units, product)) = parsed.stock.zip(existing) else { return Ok(()) };
+    let stored = recount::existing_units(&product.current_stock);
+    let is_stated = options.keeps_stock || options.sets_stock();
+    if is_stated || product.status == ProductStatus::Archived || units == stored.cast_signed() {
+        return Ok(());
+    }
+
+    let cause = format!(
+        "the file may be a count or a catalog: row {} has a stock of {units}, but {} has a total of {stored}",
+        parsed.row_number, product.id
+    );
+    Err(Error::InvalidOption(message::COUNT_OR_CATALOG.after(cause)))
 }
 
 struct Planner<'a> {
@@ -107,8 +128,6 @@ struct Planner<'a> {
     now: Timestamp,
     /// The fields for which the file has a column.
     fields: Vec<&'static str>,
-    optional_columns: OptionalColumns,
-    stock_doubt: Option<Message>,
     /// The first spelling of each group, by its name in lowercase.
     group_spellings: HashMap<String, String>,
     index: ProductIndex<'a>,
@@ -130,8 +149,6 @@ impl<'a> Planner<'a> {
             options,
             now,
             fields: report.headers.keys().copied().collect(),
-            optional_columns: report.optional_columns.clone(),
-            stock_doubt: report.stock_doubt.clone(),
             group_spellings: HashMap::new(),
             index: ProductIndex::new(cluster.products),
             is_group_on_sale: HashMap::new(),
@@ -188,28 +205,6 @@ impl<'a> Planner<'a> {
         self.index.find(key, self.options.group.as_deref(), has_other_name)
     }
 
-    /// Falls back to the regular price if the sale price is in an optional column and cannot be used.
-    fn plan_row(
-        &mut self,
-        parsed: &mut ParsedProduct,
-        existing: Option<&ProductJson>,
-    ) -> Result<ImportAction, FieldError> {
-        let is_discount_optional = parsed.discount.is_some() && self.optional_columns.contains("sale_price");
-        let undiscounted = is_discount_optional.then(|| ParsedProduct { discount: None, ..parsed.clone() });
-        let action = match existing {
-            Some(product) => self.plan_update(parsed, product),
-            None => self.plan_create(parsed),
-        };
-        let Some(undiscounted) = undiscounted else { return action };
-        let Err((field, error)) = action else { return action };
-        *parsed = undiscounted;
-        let action = self.plan_row(parsed, existing)?;
-        // The provider's limits blame the price, although the sale price broke them.
-        let field = if self.optional_columns.contains(field) { field } else { "sale_price" };
-        parsed.warnings.push(self.optional_columns.to_warning((field, error))?);
-        Ok(action)
-    }
-
     fn plan_create(&mut self, parsed: &mut ParsedProduct) -> Result<ImportAction, FieldError> {
         const MISSING: &str = "missing, and a new product needs it";
         let missing = |field: &'static str, remedy: &str| match self.fields.contains(&field) {
@@ -224,8 +219,9 @@ impl<'a> Planner<'a> {
         product.price.as_ref().ok_or_else(|| missing("price", ""))?;
         let stock = parsed
             .stock
+            .map(|units| units.max(0).cast_unsigned())
             .or(self.options.default_stock)
-            .ok_or_else(|| ("stock", self.stock_doubt.clone().unwrap_or(message::STOCK.after(MISSING))))?;
+            .ok_or_else(|| ("stock", message::STOCK.after(MISSING)))?;
         product.stock = Some(check_range(stock, 0..=limits::STOCK_MAX).map_err(|error| ("stock", error))?);
 
         let default_payment = self.options.default_payment_mode.as_deref().unwrap_or("provider");
@@ -305,7 +301,7 @@ impl<'a> Planner<'a> {
         for change in changes.iter() {
             new_product_json[&change.field] = change.to.clone();
         }
-        let adjustment = recount::plan(parsed, product, self.options, &mut changes)?;
+        let adjustment = self.plan_stock(parsed, product, &mut changes)?;
 
         if changes.is_empty() {
             return Ok(ImportAction::Unchanged);
@@ -332,13 +328,34 @@ impl<'a> Planner<'a> {
         }
 
         // A warehouse's export has its list prices, which would replace those of the sale.
-        let may_be_count = parsed.stock.is_some() || self.options.stock_meaning.is_some();
+        let may_be_count = !self.options.keeps_stock && (parsed.stock.is_some() || self.options.sets_stock());
         let changes_price = old_product_json["price"] != new_product_json["price"];
         if may_be_count && changes_price && product.status != ProductStatus::Closed {
             parsed.warnings.push(message::ONLY_STOCK.after("the price of an existing product changes"));
         }
 
         Ok(ImportAction::Update { changes, revision: product.revision, patch, adjustment })
+    }
+
+    /// Returns `None` if the stock stays unchanged. Appends the adjustment's effect to `changes`.
+    fn plan_stock(
+        &self,
+        parsed: &mut ParsedProduct,
+        product: &ProductJson,
+        changes: &mut Vec<FieldChange>,
+    ) -> Result<Option<StockAdjustmentBody>, FieldError> {
+        if parsed.stock.is_none() && (self.options.default_stock.is_some() || self.options.sets_stock()) {
+            parsed
+                .warnings
+                .push("existing stock is left unchanged because the file gives no quantity".into());
+        }
+        let Some(units) = parsed.stock.filter(|_| self.options.sets_stock()) else { return Ok(None) };
+
+        let count = Count { units, expected_sold: parsed.expected_sold, is_upper_bound: false };
+        let recount = recount::plan(count, product, self.options)?;
+        changes.extend(recount.changes);
+        parsed.warnings.extend(recount.warnings);
+        recount.doubt.map_or(Ok(recount.adjustment), Err)
     }
 
     fn warn_about_unused_options(

@@ -21,6 +21,12 @@ pub struct FieldChange {
     pub to: Value,
 }
 
+impl FieldChange {
+    pub(crate) fn new<T: Into<Value>>(field: &str, from: T, to: T) -> FieldChange {
+        FieldChange { field: field.to_owned(), from: from.into(), to: to.into() }
+    }
+}
+
 impl fmt::Display for FieldChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let format_value = |value: &Value| match PriceJson::deserialize(value) {

@@ -41,9 +41,9 @@ pub(crate) struct ParsedProduct {
     pub(crate) price_text: Option<PriceText>,
     pub(crate) discount: Option<Discount>,
     pub(crate) currency: Option<String>,
-    pub(crate) stock: Option<u64>,
-    /// The number of units that had been sold when `stock` was counted. If the cluster now reports a
-    /// different number of sold units, `stock` is outdated.
+    /// Negative if more units were given away than exist.
+    pub(crate) stock: Option<i64>,
+    /// The sold units that `stock` leaves out.
     pub(crate) expected_sold: Option<u64>,
     pub(crate) paused: Option<bool>,
     pub(crate) metadata: BTreeMap<String, String>,
@@ -102,9 +102,9 @@ impl ParsedProduct {
         if record.cell_kind("sku") == Some(CellKind::Number) {
             warnings.push("the SKU is stored as a number, so it has no leading zeros; store it as text if it needs them".into());
         }
-        let (id, article) = place_in_group(record, id, &mut warnings)?;
-        let description = record.or_warn(read_description(record, &mut warnings), &mut warnings)?;
-        let image_url = record.or_warn(read_image_url(record, &mut warnings), &mut warnings)?;
+        let (id, article) = place_in_group(record, id)?;
+        let description = read_description(record, &mut warnings)?;
+        let image_url = read_image_url(record, &mut warnings)?;
 
         // The first invalid cell is the one that is reported, so the order matters.
         let api_fields = ProductBody {
@@ -145,12 +145,12 @@ impl ParsedProduct {
             api_fields,
             earlier_texts: earlier_texts(record, name.as_deref(), description.as_deref()),
             price_text: PriceText::read(record, "price"),
-            discount: record.or_warn(Discount::read(record), &mut warnings)?,
+            discount: Discount::read(record)?,
             currency: record.parse("currency", money::parse_currency)?,
-            stock: stock::read(record, &mut warnings)?.map(|units| units.max(0).cast_unsigned()),
+            stock: stock::read(record, &mut warnings)?,
             expected_sold: stock::read_expected_sold(record)?,
-            paused: read_paused(record, &mut warnings)?
-                .max(read_paused(&record.parent_record(), &mut warnings)?)
+            paused: read_paused(record)?
+                .max(read_paused(&record.parent_record())?)
                 .max(record.columns.is_disabled_at_locations(record.row).then_some(true)),
             metadata: read_metadata(record)?,
             warnings,
@@ -223,13 +223,9 @@ fn earlier_texts(
 }
 
 /// Returns the product's id and article. If the import names a group, the article replaces the file's own group.
-fn place_in_group(
-    record: &ProductRecord<'_>,
-    id: String,
-    warnings: &mut Vec<Message>,
-) -> Result<(String, Option<String>), FieldError> {
+fn place_in_group(record: &ProductRecord<'_>, id: String) -> Result<(String, Option<String>), FieldError> {
     let validate = |title: &str| validate_as::<engine::ProductName>(&text::to_single_line(title));
-    let article = record.or_warn(record.parse("article", validate), warnings)?;
+    let article = record.parse("article", validate)?;
     let Some(group) = record.options.group.as_deref() else { return Ok((id, article)) };
     if record.text("id").is_some() {
         let error =
@@ -262,7 +258,7 @@ fn or_cleared<T>(record: &ProductRecord<'_>, field: &str, value: Option<T>) -> O
 }
 
 /// Returns whether one of the columns for publication takes the product off sale, or `None` if all are empty.
-fn read_paused(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result<Option<bool>, FieldError> {
+fn read_paused(record: &ProductRecord<'_>) -> Result<Option<bool>, FieldError> {
     let is_unpublished = |text: &str| match text.to_lowercase().trim_end_matches(".0") {
         "active" | "published" | "publish" | "enabled" | "open" | "scheduled" | "sold_out" | "closed" => {
             Ok(false)
@@ -293,7 +289,7 @@ fn read_paused(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Resul
         record.parse("status", is_unpublished),
         record.parse("paused", parse_bool),
     ] {
-        paused = paused.max(record.or_warn(value, warnings)?);
+        paused = paused.max(value?);
     }
     Ok(paused)
 }

@@ -6,40 +6,36 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use jiff::Timestamp;
 
 use crate::column_layout::ColumnLayout;
-use crate::columns::column_map::{ColumnMap, Reading};
+use crate::columns::column_map::ColumnMap;
 use crate::options::{ParseOptions, SizeLimits};
 use crate::report::{Error, FieldError, ImportReport, RowError};
 use crate::rows::parsed_product::ParsedProduct;
 use crate::rows::record::ProductRecord;
-use crate::rows::{location_rows, variant_names};
+use crate::rows::{location_rows, stock, variant_names};
 use crate::values::cell::{Row, Sheet};
 use crate::values::field::validate_as;
 use crate::values::header::{is_among, names_header, normalize_header};
 use crate::values::{message, product_id, text};
 
-/// One [`Reading`] of a sheet, with everything that planning its import needs.
+/// The products of a sheet, with everything that planning its import needs.
 #[derive(Debug)]
 pub(crate) struct ParsedSheet {
     pub(crate) parsed_products: Vec<ParsedProduct>,
     pub(crate) report: ImportReport,
     pub(crate) options: ParseOptions,
     pub(crate) now: Timestamp,
-    /// Whether [`Reading::Earlier`] can give another result.
-    pub(crate) has_earlier_reading: bool,
 }
 
 impl ParsedSheet {
     pub(crate) fn read(
         sheet: &Sheet,
         options: ParseOptions,
-        reading: Reading,
         mut report: ImportReport,
         now: Timestamp,
     ) -> Result<ParsedSheet, Error> {
-        let columns = ColumnMap::new(sheet, &options, reading, &mut report)?;
+        let columns = ColumnMap::new(sheet, &options, &mut report)?;
         let parsed_products = read_products(sheet, &columns, &options, &mut report)?;
-        let has_earlier_reading = columns.has_earlier_reading;
-        Ok(ParsedSheet { parsed_products, report, options, now, has_earlier_reading })
+        Ok(ParsedSheet { parsed_products, report, options, now })
     }
 }
 
@@ -60,8 +56,12 @@ pub(crate) fn read_records<'a>(
 ) -> Result<Vec<ProductRecord<'a>>, Error> {
     let layout = report.layout;
     let is_json = sheet.is_json;
-    let derives_ids_from_skus = matches!(layout, ColumnLayout::Plain | ColumnLayout::Magento);
-    if options.sku_ids && !derives_ids_from_skus && !columns.is_plain_sheet(layout) {
+    let derives_ids_from_skus = match layout {
+        ColumnLayout::Plain | ColumnLayout::Magento => true,
+        ColumnLayout::WooCommerce => !columns.headers.contains_key("group"),
+        ColumnLayout::Shopify | ColumnLayout::Vendure => false,
+    };
+    if options.sku_ids && !derives_ids_from_skus {
         let cause = format!("the ids of a {layout:?} export always start with their article");
         return Err(Error::InvalidOption(message::SKU_IDS.after(cause)));
     }
@@ -138,12 +138,7 @@ fn read_products(
             report.warn(row_number, "sold beside its variants, although it has no option; if it only describes them, name it in their `parent` column");
         }
 
-        let mut warnings = Vec::new();
-        let checked = record.check_cells(&mut warnings);
-        for warning in warnings {
-            report.warn(row_number, warning);
-        }
-        match checked.and_then(|()| read_product(record, report)) {
+        match record.check_cells().and_then(|()| read_product(record, report)) {
             Ok(Some(product)) => {
                 match record.text("sku").map(|sku| (sku, &rows_by_sku[&(sku, record.text("location"))])) {
                     Some((sku, rows)) if rows.len() > 1 => {
@@ -162,7 +157,7 @@ fn read_products(
         }
     }
 
-    location_rows::warn_about_unsold(&location_rows::selling_rows(&products), sheet, columns, report);
+    location_rows::warn_about_unsold(&location_rows::selling_rows(&products), columns, report);
     let mut products = add_up_locations(products, &records, report);
     variant_names::make_distinct(&mut products, &records, sheet, options);
     Ok(products)
@@ -301,7 +296,7 @@ fn add_up_locations(
         };
         match products.get_mut(index) {
             Some(first) => {
-                first.stock = first.stock.into_iter().chain(product.stock).reduce(u64::saturating_add);
+                first.stock = first.stock.into_iter().chain(product.stock).reduce(stock::add_locations);
                 for warning in product.warnings {
                     report.warn(product.row_number, warning);
                 }

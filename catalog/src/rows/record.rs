@@ -7,8 +7,7 @@ use crate::column_layout::{COUNT_FIELDS, ColumnLayout, SALE_FIELDS};
 use crate::columns::column_map::ColumnMap;
 use crate::options::ParseOptions;
 use crate::report::FieldError;
-use crate::values::cell::{Cell, CellKind, Row, check_cell};
-use crate::values::field::has_effect;
+use crate::values::cell::{CellKind, Row, check_cell};
 use crate::values::header::split_suffix;
 use crate::values::message::Message;
 use crate::values::number::DecimalSeparator;
@@ -70,13 +69,10 @@ impl<'a> ProductRecord<'a> {
             .unwrap_or(self.row)
     }
 
-    /// A variant costs what its parent does only if it has neither a price nor a surcharge.
+    /// A variant without a price costs what its parent does.
     fn inherits_price_field(&self, field: &str) -> bool {
-        let changes_price =
-            |cell: &Cell| self.columns.price_changes.contains(&cell.column) && has_effect(&cell.text);
         (field == "price" || SALE_FIELDS.contains(&field))
             && [field, "price"].iter().all(|field| self.columns.text(self.row, field).is_none())
-            && !self.row.cells.iter().any(changes_price)
     }
 
     pub(crate) fn text(&self, field: &str) -> Option<&'a str> {
@@ -137,28 +133,12 @@ impl<'a> ProductRecord<'a> {
 
     /// Rejects failed formulas and overlong cells. Call this before parsing any cell: a parsed cell can take a
     /// hundred times the memory of its text.
-    pub(crate) fn check_cells(&self, warnings: &mut Vec<Message>) -> Result<(), FieldError> {
+    pub(crate) fn check_cells(&self) -> Result<(), FieldError> {
         let fields = self.columns.headers.keys().copied();
         for field in fields.filter(|field| !self.options.only_stock || COUNT_FIELDS.contains(field)) {
             let Some(cell) = self.columns.cell(self.source_row(field), field) else { continue };
-            self.or_warn(check_cell(field, cell).map_err(|error| (field, error)), warnings)?;
+            check_cell(field, cell).map_err(|error| (field, error))?;
         }
         Ok(())
-    }
-
-    /// Replaces the error of an optional column with a warning and an empty value.
-    pub(crate) fn or_warn<T: Default>(
-        &self,
-        result: Result<T, FieldError>,
-        warnings: &mut Vec<Message>,
-    ) -> Result<T, FieldError> {
-        result.or_else(|error| {
-            let warning = self.columns.optional.to_warning(error)?;
-            // A variant also reads its article's row, which can be its own.
-            if !warnings.contains(&warning) {
-                warnings.push(warning);
-            }
-            Ok(T::default())
-        })
     }
 }

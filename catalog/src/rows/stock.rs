@@ -13,8 +13,7 @@ use crate::values::number::{self, DecimalSeparator};
 use crate::values::text;
 
 const OUT_OF_STOCK: &str = "outofstock soldout discontinued unavailable notavailable";
-const NEGATIVE: &str = "a negative count is read as 0, so it leaves no units on sale";
-const NEGATIVE_IN_COUNT: &str = "a negative count leaves no units on sale";
+const NEGATIVE: &str = "a negative count leaves no units on sale";
 
 /// Returns the units for sale, or `None` if the row does not say. A negative number says how many are missing.
 pub(crate) fn read(
@@ -41,10 +40,6 @@ pub(crate) fn add_locations(first: i64, second: i64) -> i64 {
     if first > 0 || second > 0 { first.max(0) + second.max(0) } else { first + second }
 }
 
-fn negative_warning(options: &ParseOptions) -> Message {
-    if options.only_stock { NEGATIVE_IN_COUNT } else { NEGATIVE }.into()
-}
-
 fn apply_stock_status(
     record: &ProductRecord<'_>,
     units: Option<i64>,
@@ -63,8 +58,7 @@ fn apply_stock_status(
 
     if units.is_none() && state.parse::<u64>().is_ok_and(|count| count > 1) {
         let cause = format!("is {state}, but this column usually says yes or no");
-        let error = ("in_stock", message::MAP_OR_IGNORE.about(header("in_stock"), cause));
-        return record.or_warn(Err(error), warnings);
+        return Err(("in_stock", message::MAP_OR_IGNORE.about(header("in_stock"), cause)));
     }
     if parse_bool(state).is_err() && !is_among(&word, "instock available") {
         let header = text::abbreviate(header("in_stock"));
@@ -74,7 +68,7 @@ fn apply_stock_status(
     Ok(units)
 }
 
-/// Accepts a negative number in an on-hand import, where skipping its row would leave the old stock on sale.
+/// Accepts a negative number in a count, where skipping its row would leave the old stock on sale.
 fn parse_balance(text: &str, separator: DecimalSeparator, options: &ParseOptions) -> Result<i64, Message> {
     let in_parentheses = || text.strip_prefix('(')?.strip_suffix(')');
     let is_number = |digits: &&str| {
@@ -84,7 +78,7 @@ fn parse_balance(text: &str, separator: DecimalSeparator, options: &ParseOptions
     let magnitude =
         text.strip_prefix(['-', '−']).or(text.strip_suffix('-')).or_else(in_parentheses).filter(is_number);
 
-    match magnitude.filter(|_| options.counts_on_hand()) {
+    match magnitude.filter(|_| options.sets_stock()) {
         // A fraction or an ambiguous number is below zero however it is read.
         Some(digits) => Ok(-parse_count(digits, separator).unwrap_or(1).cast_signed()),
         None => parse_count(text, separator).map(u64::cast_signed),
@@ -108,9 +102,8 @@ fn add_up_locations(
         let place = || format!("at {:?}", text::abbreviate(&location.headers[field].text));
         let units = units.map_err(|error| ("stock", error.with_effect(&place())))?;
         if units < 0 {
-            warnings.push(negative_warning(record.options).with_effect(&place()));
+            warnings.push(Message::from(NEGATIVE).with_effect(&place()));
         }
-        let units = if record.options.only_stock { units } else { units.max(0) };
         total = Some(add_locations(total.unwrap_or(0), units));
     }
     Ok(total)
@@ -125,8 +118,7 @@ fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result
         }
         _ => parse_balance(text, record.decimal_separator(field), record.options),
     };
-    let mut count = |field| record.or_warn(record.parse(field, |text| parse(text, field)), warnings);
-    let is_optional = |field| record.columns.optional.contains(field);
+    let count = |field| record.parse(field, |text| parse(text, field));
     let header = |field| record.columns.headers.get(field).map_or("", |cell| &*cell.text);
     let available = if has_locations { at_locations } else { count("stock")? };
     let on_hand = count("on_hand")?;
@@ -136,11 +128,10 @@ fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result
 
     let lowest = recount.or(available.into_iter().chain(on_hand).min());
     if lowest.is_some_and(i64::is_negative) {
-        warnings.push(negative_warning(record.options));
+        warnings.push(NEGATIVE.into());
         return Ok(lowest);
     }
 
-    let is_deduction_optional = is_optional("committed") || is_optional("unavailable");
     let listed_deduction = committed.unwrap_or(0) + unavailable.unwrap_or(0);
     let deduction = match (available, on_hand) {
         (Some(available), Some(on_hand)) => {
@@ -148,18 +139,6 @@ fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result
             let is_complete = committed.and(unavailable).is_some();
             let total = available + listed_deduction;
             if recount.is_none() && (total > on_hand || (is_complete && total != on_hand)) {
-                if is_optional("stock") || is_optional("on_hand") {
-                    let [name, other] = ["stock", "on_hand"].map(|field| text::abbreviate(header(field)));
-                    let units = match is_optional("stock") {
-                        true => available.min(on_hand - listed_deduction).max(0),
-                        false => available,
-                    };
-                    let used = if units == available { &name } else { &other };
-                    let cause =
-                        format!("the columns {name:?} and {other:?} do not add up, so {used:?} is used");
-                    warnings.push(message::CHOOSE_STOCK.after(cause));
-                    return Ok(Some(units));
-                }
                 let cause = format!(
                     "is {available}, but {on_hand} on hand less {listed_deduction} committed or unavailable is not"
                 );
@@ -170,13 +149,6 @@ fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result
         (Some(_), None)
             if listed_deduction > 0 && !normalize_header(header("stock")).contains("available") =>
         {
-            if is_deduction_optional {
-                let name = text::abbreviate(header("stock"));
-                let cause =
-                    format!("all of {name:?} is sold, but it may include the committed or unavailable units");
-                warnings.push(message::STOCK_KIND.about(&name, cause));
-                return Ok(available);
-            }
             let cause =
                 format!("may or may not include the {listed_deduction} committed or unavailable units");
             return Err(("stock", message::STOCK_KIND.about(header("stock"), cause)));
@@ -189,7 +161,7 @@ fn read_count(record: &ProductRecord<'_>, warnings: &mut Vec<Message>) -> Result
         (None, None, Some(units)) => ("on_hand", units),
         _ => return Ok(available),
     };
-    if units < deduction && (is_deduction_optional || record.options.counts_on_hand()) {
+    if units < deduction && record.options.sets_stock() {
         warnings.push("the stock is 0 because more units are committed or unavailable than on hand".into());
         return Ok(Some(units - deduction));
     }

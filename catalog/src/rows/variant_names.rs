@@ -2,6 +2,7 @@
 
 use std::collections::{HashMap, HashSet};
 
+use crate::column_layout::OPTION_HEADERS;
 use crate::options::ParseOptions;
 use crate::rows::parsed_product::{EXTENDED, ParsedProduct};
 use crate::rows::record::ProductRecord;
@@ -10,10 +11,6 @@ use crate::values::field::validate_as;
 use crate::values::header::{is_among, metadata_key, names_header, normalize_header};
 use crate::values::text;
 
-/// The headers, without their numbers, of columns that describe a variant.
-const OPTION_HEADERS: &str = "size color colour material style length variant variantname varianttitle variation \
-    variationname option options optionvalue attributevalue attributevalues productoptiondescription \
-    variantoptiononevalue variantoptiontwovalue variantoptionthreevalue große grosse farbe taille couleur talla";
 const OPTION_COLUMNS_MAX: usize = 12;
 
 /// Extends the names that several variants share by the options in which they differ, or else by their SKUs.

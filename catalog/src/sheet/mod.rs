@@ -6,14 +6,15 @@ mod json;
 mod xlsx;
 
 use std::borrow::Cow;
+use std::collections::HashSet;
 
 use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 use crate::options::ParseOptions;
 use crate::report::{Error, ImportReport};
-use crate::sheet::builder::is_padding;
-use crate::values::cell::Sheet;
+use crate::sheet::builder::{COLUMNS_MAX, is_padding};
+use crate::values::cell::{Cell, CellKind, Sheet};
 use crate::values::header::HEADER_CHARS_MAX;
 use crate::values::{message, text};
 
@@ -29,7 +30,7 @@ pub(crate) fn read_sheet(
         return Err(Error::TooLarge(limits));
     }
 
-    let sheet = if bytes.starts_with(b"PK\x03\x04") {
+    let mut sheet = if bytes.starts_with(b"PK\x03\x04") {
         xlsx::read(bytes, options, report)?
     } else if bytes.starts_with(b"\xD0\xCF\x11\xE0") {
         return Err(Error::Unreadable(
@@ -53,11 +54,28 @@ pub(crate) fn read_sheet(
             .into(),
         ));
     }
+    name_unnamed_columns(&mut sheet);
     match sheet.rows.len() {
         0 => Err(Error::Empty),
         count if count <= limits.row_count_max => Ok(sheet),
         _ => Err(Error::TooLarge(limits)),
     }
+}
+
+/// Gives each filled column a header, so that it can be doubted, mapped and ignored like any other.
+fn name_unnamed_columns(Sheet { header, rows, .. }: &mut Sheet) {
+    let cells = rows.iter().filter(|row| row.parse_error.is_none()).flat_map(|row| &row.cells);
+    let mut unnamed: HashSet<_> =
+        cells.map(|cell| cell.column).filter(|&column| column < COLUMNS_MAX).collect();
+    for cell in &header.cells {
+        unnamed.remove(&cell.column);
+    }
+
+    for column in unnamed {
+        let text = format!("unnamed column {}", column + 1).into();
+        header.cells.push(Cell { column, kind: CellKind::Text, text });
+    }
+    header.cells.sort_by_key(|cell| cell.column);
 }
 
 /// Decodes `bytes` as text, and also returns the name of the encoding. A byte order mark decides the encoding

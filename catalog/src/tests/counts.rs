@@ -1,16 +1,26 @@
 //! Tests imports that change only stock.
 
 use super::import_planning::existing_product;
-use super::recounts::{assert_adjustment, product};
+use super::recounts::{assert_adjustment, on_hand, product};
 use super::*;
 use crate::{StockMeaning, plan_count};
 
-fn try_count(file: &str, options: ParseOptions, products: &[ProductJson]) -> Result<Value, Error> {
+pub(super) fn try_count(file: &str, options: ParseOptions, products: &[ProductJson]) -> Result<Value, Error> {
     plan_count(file.as_bytes(), options, products).map(|plan| json!(plan))
 }
 
-fn count(file: &str, products: &[ProductJson]) -> Value {
+pub(super) fn count(file: &str, products: &[ProductJson]) -> Value {
     try_count(file, ParseOptions::default(), products).expect(file)
+}
+
+/// Returns the available units and the shortfall that the plan leaves.
+fn outcome(plan: &Value, product: &ProductJson) -> [u64; 2] {
+    let changes = plan["products"][0]["changes"].as_array().cloned().unwrap_or_default();
+    let stock = &product.current_stock;
+    [("available", stock.available), ("shortfall", stock.shortfall)].map(|(field, before)| {
+        let change = changes.iter().find(|change| change["field"] == field);
+        change.map_or(before, |change| change["to"].as_u64().expect("units"))
+    })
 }
 
 fn variant(id: &str, sku: &str, status: &str) -> ProductJson {
@@ -18,12 +28,11 @@ fn variant(id: &str, sku: &str, status: &str) -> ProductJson {
 }
 
 #[track_caller]
-fn assert_on_hand(plan: &Value, on_hand: u64, expected_sold: u64) {
-    let body = json!({
-        "on_hand": on_hand, "expected_sold": expected_sold,
-        "deduct_sales": true, "allow_shortfall": true, "protect_payments": true,
-    });
-    assert_adjustment(plan, body);
+pub(super) fn assert_on_hand(plan: &Value, on_hand: u64, expected_sold: u64) {
+    assert_adjustment(
+        plan,
+        json!({"on_hand": on_hand, "expected_sold": expected_sold, "deduct_sales": true}),
+    );
 }
 
 #[test]
@@ -33,7 +42,10 @@ fn count_changes_no_other_field_and_creates_nothing() {
 
     assert_on_hand(&plan, 7, 0);
     assert_eq!(planned_values(&plan, "/patch"), json!([null]));
-    assert_eq!(plan["products"][0]["changes"], json!([{"field": "total", "from": 50, "to": 7}]));
+    assert_eq!(
+        plan["products"][0]["changes"],
+        json!([{"field": "total", "from": 50, "to": 7}, {"field": "available", "from": 50, "to": 7}])
+    );
     assert_eq!(plan["ignored_columns"], json!(["Item Name", "Price", "Published"]));
     assert_eq!(plan["unknown_rows"], 1);
 }
@@ -80,13 +92,10 @@ fn rows_that_agree_apply_once() {
 #[test]
 fn failed_row_names_its_product_and_keeps_all_its_rows_from_applying() {
     for (file, row, column, fragment) in [
-        ("sku,stock\na,3\na,4", 3, "stock", "but row 2 has 3"),
         ("sku,stock\na,3\na,many", 3, "stock", ""),
         ("sku,stock\na,\nb,1", 2, "stock", "no quantity"),
         ("sku,stock\na,#REF!", 2, "stock", "formula"),
         ("sku,stock\na,1,000", 2, "", ""),
-        ("sku,stock,expected_sold\na,3,0\na,3,1", 3, "expected_sold", "differ"),
-        ("sku,stock,expected_sold\na,3,1", 2, "expected_sold", "set expected_sold to 0"),
         ("ID,sku,stock\n17,a,3", 2, "ID", "--ignore"),
     ] {
         let plan = count(file, &[product(50, 0, 0)]);
@@ -98,15 +107,16 @@ fn failed_row_names_its_product_and_keeps_all_its_rows_from_applying() {
 
 #[test]
 fn chosen_locations_are_added_up() {
-    let options = ParseOptions { locations: vec!["Depot".into(), "Shop".into()], ..ParseOptions::default() };
-    for (file, on_hand, expected_sold) in [
+    let options = ParseOptions { locations: vec!["Depot".into(), "Shop".into()], ..on_hand() };
+    for (file, units, expected_sold) in [
         ("sku,location,stock\na,Depot,5\na,Shop,5\na,Outlet,9", 10, 3),
+        ("sku,location,bin,stock\na,Depot,A,5\na,Depot,B,1\na,Shop,A,5", 11, 3),
         ("sku,location,stock\na,Depot,5\na,Shop,-2", 5, 3),
         ("sku,location,stock\na,Depot,0\na,Shop,-2", 0, 1),
         ("sku,name,Current Quantity Depot,Current Quantity Shop\na,A,-1,-1", 0, 1),
     ] {
         let plan = try_count(file, options.clone(), &[product(50, 0, 3)]).expect(file);
-        assert_on_hand(&plan, on_hand, expected_sold);
+        assert_on_hand(&plan, units, expected_sold);
     }
 
     let file = "sku,location,stock,enabled\na,Depot,5,yes\na,Shop,5,no";
@@ -138,7 +148,7 @@ fn sku_of_two_sales_needs_a_group() {
     let products = [variant("june.a", "a", "paused"), variant("july.a", "a", "open")];
     assert_first_invalid_row(&count("sku,stock\na,9", &products), 2, "sku", "--group");
 
-    let options = ParseOptions { group: Some("july".to_owned()), ..ParseOptions::default() };
+    let options = ParseOptions { group: Some("july".to_owned()), ..on_hand() };
     for file in ["sku,stock\na,9", "id,sku,stock\njune.a,a,1\njuly.a,a,9"] {
         let plan = try_count(file, options.clone(), &products).expect(file);
         assert_eq!(json!([planned_values(&plan, "/id"), plan["invalid"]]), json!([["july.a"], []]), "{file}");
@@ -161,27 +171,89 @@ fn sold_unit_that_does_not_exist_is_a_shortfall() {
         "Handle,Title,SKU,On hand,Committed\na,A,a,2,3",
     ] {
         for available in [0, 9] {
-            let plan = count(file, &[product(available, 0, 1)]);
-            assert_on_hand(&plan, 0, 0);
+            let products = [product(available, 0, 1)];
+            let plan = count(file, &products);
+            assert_eq!(json!([outcome(&plan, &products[0]), plan["invalid"]]), json!([[0, 1], []]), "{file}");
             assert_eq!(warned_rows(&plan, "shortfall"), json!([2]), "{file}");
         }
     }
 }
 
 #[test]
-fn deduction_that_cannot_deduct_anything_is_an_error() {
-    let options = ParseOptions { deducts_sales: true, ..ParseOptions::default() };
-    let deduct = |file| try_count(file, options.clone(), &[product(2, 0, 5)]);
-
-    let error = deduct("sku,stock\na,8").expect_err("no column");
-    assert_eq!(error.message().code(), Some("expected_sold_needed"));
-    for (file, fragment) in [
-        ("sku,stock,expected_sold\na,8,", "has no expected_sold"),
-        ("sku,stock,expected_sold\na,8,6", "above the units sold"),
+fn count_that_may_include_sold_units_sells_only_those_that_exist_either_way() {
+    // The stock is available, held, sold and shortfall.
+    for ([available, held, sold, shortfall], units, expected) in [
+        ([0, 0, 5, 0], 5, [0, 0]),
+        ([4, 0, 1, 0], 4, [3, 0]),
+        ([0, 0, 5, 0], 20, [15, 0]),
+        ([5, 0, 5, 0], 3, [0, 0]),
+        ([4, 4, 2, 0], 3, [0, 1]),
+        ([0, 0, 5, 2], 3, [0, 2]),
+        ([0, 0, 5, 2], 20, [0, 2]),
+        ([0, 4, 5, 1], 1, [0, 3]),
     ] {
-        assert_first_invalid_row(&deduct(file).expect(file), 2, "expected_sold", fragment);
+        let mut products = [product(available, held, sold)];
+        products[0].current_stock.shortfall = shortfall;
+        let plan = count(&format!("sku,stock\na,{units}"), &products);
+
+        assert_eq!(outcome(&plan, &products[0]), expected, "{plan}");
+        assert_first_invalid_row(
+            &plan,
+            2,
+            "stock",
+            "--stock-is total if it includes all, or --stock-is on-hand",
+        );
     }
-    assert_on_hand(&deduct("sku,stock,expected_sold\na,8,1").expect("a plan"), 8, 1);
+}
+
+#[test]
+fn count_can_say_whether_it_includes_sold_units() {
+    let products = [product(0, 0, 5)];
+    for (meaning, expected_sold, available) in
+        [(Some(StockMeaning::Total), "", 3), (Some(StockMeaning::OnHand), "", 8), (None, "2", 5)]
+    {
+        let options = ParseOptions { stock_meaning: meaning, ..ParseOptions::default() };
+        let plan = try_count(&format!("sku,stock,expected_sold\na,8,{expected_sold}"), options, &products);
+        let plan = plan.expect("a plan");
+        assert_eq!(json!([outcome(&plan, &products[0]), plan["invalid"]]), json!([[available, 0], []]));
+    }
+}
+
+#[test]
+fn only_rows_of_different_bins_are_added() {
+    for (rows, units) in [
+        ("A-1,12;A-2,0", 12),
+        ("A-1,3;A-2,3", 6),
+        ("A-1,3;a-1,3", 3),
+        (",3;-,3", 3),
+        ("A-1,12;A-2,-2", 10),
+        ("A-1,3;A-2,3;,6", 6),
+        ("1,3;2,4", 7),
+    ] {
+        for header in ["Bin", "Bin location", "Lagerplatz"] {
+            let file = format!("sku,Location,{header},stock\na,Depot,{}", rows.replace(';', "\na,Depot,"));
+            let plan = count(&file, &[product(50, 0, 0)]);
+            assert_on_hand(&plan, units, 0);
+            assert_eq!(plan["invalid"], json!([]), "{file}");
+        }
+    }
+}
+
+#[test]
+fn rows_that_disagree_fail_but_leave_no_more_than_their_sum() {
+    for (file, column, fragment) in [
+        ("sku,stock\na,3\na,4", "stock", "--map \\\"HEADER=bin"),
+        ("sku,bin,stock\na,A,7\na,A,0", "stock", "but row 2 has 7"),
+        ("sku,bin,stock\na,A,3\na,,4", "stock", "no bin"),
+        ("sku,bin,stock,expected_sold\na,A,3,0\na,B,4,", "expected_sold", "differ"),
+    ] {
+        for (before, after) in [(50, 7), (2, 2)] {
+            let products = [product(before, 0, 0)];
+            let plan = count(file, &products);
+            assert_first_invalid_row(&plan, 3, column, fragment);
+            assert_eq!(outcome(&plan, &products[0]), [after, 0], "{file}");
+        }
+    }
 }
 
 #[test]
@@ -198,7 +270,7 @@ fn unchanged_count_protects_the_payments_of_an_earlier_shortfall() {
     let mut products = [product(0, 4, 0)];
     products[0].current_stock.shortfall = 1;
     let plan = count("sku,stock\na,3", &products);
-    assert_adjustment(&plan, json!({"total": 3, "allow_shortfall": true, "protect_payments": true}));
+    assert_adjustment(&plan, json!({"on_hand": 3, "expected_sold": 0, "deduct_sales": true}));
 
     products[0].current_stock.payments_protected = true;
     assert_eq!(count("sku,stock\na,3", &products)["products"][0]["action"], "unchanged");
@@ -208,48 +280,21 @@ fn unchanged_count_protects_the_payments_of_an_earlier_shortfall() {
 fn count_of_totals_may_leave_a_shortfall_too() {
     let options = ParseOptions { stock_meaning: Some(StockMeaning::Total), ..ParseOptions::default() };
     let plan = try_count("sku,stock\na,3", options, &[product(6, 2, 2)]).expect("a plan");
-    assert_adjustment(&plan, json!({"total": 3, "allow_shortfall": true, "protect_payments": true}));
+    assert_adjustment(&plan, json!({"total": 3}));
 }
 
 #[test]
-fn product_with_lanes_is_counted_without_the_servers_options() {
-    let plan = count("sku,stock\na,-1", &[ProductJson { lanes: 2, ..product(6, 4, 5) }]);
-    assert_adjustment(&plan, json!({"on_hand": 4, "expected_sold": 5}));
-    assert_eq!(warned_rows(&plan, "pause it"), json!([2]));
-}
-
-#[test]
-fn advice_for_too_many_expected_sales_works() {
+fn count_with_a_wrong_expected_sold_fails_and_adds_no_unit() {
     let products = [product(4, 0, 1)];
-    for deducts_sales in [false, true] {
-        let options = || ParseOptions { deducts_sales, ..ParseOptions::default() };
-        let refused = try_count("sku,stock,expected_sold\na,2,2", options(), &products).expect("a plan");
-        assert_first_invalid_row(&refused, 2, "expected_sold", "set expected_sold to 1");
-
-        let corrected = try_count("sku,stock,expected_sold\na,2,1", options(), &products).expect("a plan");
-        assert_eq!(corrected["invalid"], json!([]));
-        assert_eq!(planned_values(&corrected, "/adjustment/on_hand"), json!([2]));
-    }
-}
-
-#[test]
-fn counted_units_beside_the_stock_get_a_warning() {
-    let products = [product(50, 0, 0)];
-    for header in ["Counted Quantity", "Count", "Physical count", "New qty", "Gezählt"] {
-        let file = format!("sku,Quantity,{header}\na,10,4");
-        let plan = count(&file, &products);
-        assert_on_hand(&plan, 10, 0);
-        assert_eq!(warned_rows(&plan, &format!("--map \"{header}=stock\"")), json!([1]), "{header}");
-
-        let mapped_columns = vec![(header.to_owned(), "stock".to_owned())];
-        let options = ParseOptions { mapped_columns, ..ParseOptions::default() };
-        let mapped = try_count(&file, options, &products).expect("a plan");
-        assert_on_hand(&mapped, 4, 0);
-        assert_eq!(mapped["warnings"], json!({}), "{header}");
-    }
-
-    for columns in ["Counted\na,10,10", "Counted by\na,10,Ann", "Thread count\na,10,400", "Discount\na,10,4"]
+    for (meaning, fragment) in
+        [(None, "set expected_sold to 1"), (Some(StockMeaning::Total), "1 units are sold")]
     {
-        assert_eq!(count(&format!("sku,Quantity,{columns}"), &products)["warnings"], json!({}), "{columns}");
+        for (units, available) in [(9, 4), (2, if meaning.is_some() { 1 } else { 2 })] {
+            let options = ParseOptions { stock_meaning: meaning, ..ParseOptions::default() };
+            let plan = try_count(&format!("sku,stock,expected_sold\na,{units},2"), options, &products);
+            let plan = plan.expect("a plan");
+            assert_first_invalid_row(&plan, 2, "expected_sold", fragment);
+            assert_eq!(outcome(&plan, &products[0]), [available, 0]);
+        }
     }
 }

@@ -107,7 +107,7 @@ fn workbook_number_and_date_cells_are_imported_by_type() {
     let rows = format!(
         r#"<row r="3">{}</row>
         <row r="4">{}<c><v>19.990000000000002</v></c><c><v>5</v></c><c s="1"><v>47849.416666666664</v></c></row>
-        <row r="5">{}<c><f>C4*2</f></c></row><row r="1048576"><c r="XFD1048576"><v>1</v></c></row>"#,
+        <row r="5">{}<c><f>C4*2</f></c></row><row r="1048576"><c r="XFD1048576" t="inlineStr"><is><t>end</t></is></c></row>"#,
         text_cells("sku name price stock opens_at"),
         text_cells("a A"),
         text_cells("b B"),

@@ -1,4 +1,4 @@
-//! Compares what the importer makes of generated files with a release's results. See `guesses/README.md`.
+//! Compares what the importer makes of generated files with the recorded results. See `guesses/README.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::{env, fs};
@@ -7,39 +7,27 @@ use super::*;
 use crate::{StockMeaning, buyers, codes};
 
 const WARNING: &str = "warning ";
-/// The release gave these warnings without a code.
-const LATER_CODES: [&str; 4] =
-    ["shortfall_lowered", "shortfall_with_lanes", "sku_in_other_group", "stock_doubtful"];
 
 /// One line for each product, refusal and kind of warning.
 type Outcome = Vec<String>;
 
 #[test]
-fn guesses_are_those_of_the_release_or_listed_corrections() {
+fn guesses_are_the_recorded_ones() {
     let outcomes = Vec::from_iter(cases().into_iter().map(|case| (run(&case), case)));
-    if let Some(path) = env::var_os("RECORD_GUESSES") {
+    if env::var_os("RECORD_GUESSES").is_some() {
         let entries = outcomes.iter().map(|(outcome, case)| format_entry(case, outcome));
-        fs::write(path, String::from_iter(entries)).expect("a writable file");
+        fs::write(path("results.txt"), String::from_iter(entries)).expect("a writable file");
     }
-    let mut recorded = parse_entries(&read("0.4.0.txt"));
-    let corrections = read("corrections.txt");
-    for paragraph in corrections.split_terminator("\n\n") {
-        assert!(paragraph.starts_with("# "), "start this correction with its reason:\n{paragraph}");
-    }
-    let mut corrections = parse_entries(&corrections);
+    let mut recorded = parse_entries(&read("results.txt"));
 
     let mut faults = Vec::new();
     for (outcome, case) in &outcomes {
-        let released = recorded.remove(case).unwrap_or_else(|| panic!("repeated or not recorded: {case}"));
-        let correction = corrections.remove(case);
-        let expected = correction.as_ref().unwrap_or(&released);
-        if !agrees(outcome, expected) {
-            faults.push(format_entry(case, outcome) + &format_entry("but expected", expected));
-        } else if correction.is_some() && agrees(outcome, &released) {
-            faults.push(format!("remove the stale correction of {case}"));
+        let expected = recorded.remove(case).unwrap_or_else(|| panic!("repeated or not recorded: {case}"));
+        if *outcome != expected {
+            faults.push(format_entry(case, outcome) + &format_entry("but expected", &expected));
         }
     }
-    faults.extend(recorded.keys().chain(corrections.keys()).map(|case| format!("not in cases.txt: {case}")));
+    faults.extend(recorded.keys().map(|case| format!("not in cases.txt: {case}")));
 
     assert!(faults.is_empty(), "see catalog/guesses/README.md\n\n{}", faults.join("\n"));
 }
@@ -60,13 +48,12 @@ fn second_import_of_a_sheet_changes_nothing() {
     }
 }
 
-/// Allows warnings that `expected` lacks.
-fn agrees(outcome: &Outcome, expected: &Outcome) -> bool {
-    outcome.iter().filter(|line| !line.starts_with(WARNING) || expected.contains(line)).eq(expected)
+fn path(name: &str) -> String {
+    format!("{}/guesses/{name}", env!("CARGO_MANIFEST_DIR"))
 }
 
 fn read(name: &str) -> String {
-    fs::read_to_string(format!("{}/guesses/{name}", env!("CARGO_MANIFEST_DIR"))).expect(name)
+    fs::read_to_string(path(name)).expect(name)
 }
 
 fn content_lines(text: &str) -> impl Iterator<Item = &str> {
@@ -133,7 +120,6 @@ impl<'a> Case<'a> {
                 ("payment", mode) => options.default_payment_mode = Some(mode.to_owned()),
                 ("saved-as", format) => case.file = save_as(&file, format),
                 ("sheet", name) => options.sheet = Some(name.to_owned()),
-                ("skip-invalid", "") => options.skips_invalid = true,
                 ("sku-ids", "") => options.sku_ids = true,
                 ("stock", units) => options.default_stock = Some(units.parse().expect(text)),
                 ("stock-is", "on-hand") => options.stock_meaning = Some(StockMeaning::OnHand),
@@ -215,9 +201,7 @@ fn run_sheet(case: &Case<'_>) -> Outcome {
         let column = error.column.as_deref().unwrap_or("-");
         lines.push(format!("{} invalid {column} {}", error.row, error.code.unwrap_or("-")));
     }
-    let codes =
-        report.warnings.keys().map(|warning| warning.code().filter(|code| !LATER_CODES.contains(code)));
-    let codes = BTreeSet::from_iter(codes.map(|code| code.unwrap_or("-")));
+    let codes = BTreeSet::from_iter(report.warnings.keys().map(|warning| warning.code().unwrap_or("-")));
     lines.extend(codes.iter().map(|code| format!("{WARNING}{code}")));
     lines
 }

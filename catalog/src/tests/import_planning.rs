@@ -82,7 +82,7 @@ fn reimport_applies_only_filled_cells_and_keeps_stock() {
     let plan = plan_reimport(
         "sku,name,price,stock,metadata.Color\na,,600,99,red",
         "scheduled",
-        ParseOptions::default(),
+        ParseOptions { keeps_stock: true, ..ParseOptions::default() },
     );
     let patch = json!({"price": {"amount": 600, "currency": "jpy"}, "metadata": {"k": "v", "Color": "red"}});
     assert_eq!(planned_values(&plan, "/id"), json!(["shoe.a"]));
@@ -90,7 +90,6 @@ fn reimport_applies_only_filled_cells_and_keeps_stock() {
         (planned_values(&plan, "/patch"), planned_values(&plan, "/adjustment")),
         (json!([patch]), json!([null]))
     );
-    assert_warns(&plan, "stock is left unchanged");
 }
 
 #[test]
@@ -127,7 +126,7 @@ fn a_reimport_never_starts_a_sale() {
 }
 
 #[test]
-fn total_cannot_be_set_below_held_and_sold_units() {
+fn catalog_sets_the_stock_on_request() {
     let set_stock = |cells: &str, meaning| {
         let options = ParseOptions { stock_meaning: Some(meaning), ..euro_parse_options() };
         plan_reimport(&format!("sku,stock,expected_sold\na,{cells}"), "open", options)
@@ -138,14 +137,9 @@ fn total_cannot_be_set_below_held_and_sold_units() {
         json!([3])
     );
     assert_eq!(planned_values(&set_stock("7,", StockMeaning::OnHand), "/action"), json!(["unchanged"]));
-    assert_first_invalid_row(&set_stock("4,", StockMeaning::Total), 2, "stock", "2 held and 3 sold");
-    assert_first_invalid_row(
-        &set_stock("20,1", StockMeaning::OnHand),
-        2,
-        "expected_sold",
-        "3 units are sold",
-    );
-    assert_warns(&set_stock("10,1", StockMeaning::Total), "expected_sold is outdated");
+    assert_warns(&set_stock("4,", StockMeaning::Total), "shortfall");
+    assert_first_invalid_row(&set_stock("20,1", StockMeaning::Total), 2, "expected_sold", "3 units are sold");
+    assert_eq!(planned_values(&set_stock("10,1", StockMeaning::Total), "/action"), json!(["unchanged"]));
 }
 
 #[test]
@@ -217,7 +211,7 @@ fn same_sheet_with_another_group_is_a_second_sale() {
     let import = |group: Option<&str>, ids: &[&str]| {
         let options = ParseOptions { group: group.map(str::to_owned), ..ParseOptions::default() };
         let products = Vec::from_iter(ids.iter().map(|id| existing_product(id, "open")));
-        try_plan_import("sku,name,price,currency,stock\na,A,600,JPY,9", options, &products).expect("a plan")
+        try_plan_import("sku,name,price,currency,stock\na,A,600,JPY,10", options, &products).expect("a plan")
     };
     for (group, ids, id, action) in [
         (Some("sat"), &["fri.a"][..], "sat.a", "create"),

@@ -1,6 +1,6 @@
 //! Tests the ways in which shops mark locations, variants and their parents.
 
-use super::shop_columns::{assert_stops, assert_warns, at_locations, created, with_columns};
+use super::shop_columns::{assert_stops, at_locations, created, with_columns};
 use super::*;
 
 const SQUARE: &str = "Item Name,SKU,Price,Enabled Depot,Current Quantity Depot,New Quantity Depot,Price Depot,\
@@ -22,21 +22,10 @@ fn only_location_is_read_without_options() {
         ("Price [Depot],In stock [Depot],Low stock [Depot]", "5,3,1"),
         ("Price [Top],In stock [Top]", "5,3"),
         ("price,inventory_Main_Outlet,reorder_point_Main_Outlet", "5,3,1"),
-        ("price,stock,Current Quantity Depot", "5,3,9"),
     ] {
         let file = format!("SKU,Name,{headers}\na,A,{cells}");
         assert_eq!(created(&file, with_default_stock(), "/stock"), json!([3]), "{file}");
     }
-}
-
-#[test]
-fn invalid_cell_of_a_guessed_column_leaves_the_rest_of_its_row() {
-    let file = "sku,name,price,Current Quantity X,New Quantity X,Enabled X,Price X,Page position\n\
-        a,A,5,1,,N,9,top\nb,B,5,-2,,N,9,top\nc,C,5,2,,N,variable,1\nd,D,5,3,-1,N,9,2\ne,E,5,4,,maybe,9,3";
-    assert_eq!(created(file, with_default_stock(), "/stock"), json!([1, 7, 2, 3, 4]));
-    assert_eq!(created(file, with_default_stock(), "/price/amount"), json!([900, 900, 500, 900, 900]));
-    assert_eq!(created(file, with_default_stock(), "/paused"), json!([true, true, true, true, null]));
-    assert_warns(&try_plan_import(file, with_default_stock(), &[]).expect("a plan"), "Price X");
 }
 
 #[test]
@@ -53,18 +42,13 @@ fn chosen_locations_decide_stock_price_and_publication() {
 
 #[test]
 fn undecided_stock_names_the_flag_to_use() {
-    let plan = try_plan_import(SQUARE, with_default_stock(), &[]).expect("a plan");
-    assert_warns(&plan, r#"Depot", "Main St"; pass --location"#);
+    assert_stops(SQUARE, with_default_stock(), r#""Depot", "Main St"; pass --location"#);
     assert_stops(SQUARE, at_locations(&["Attic"]), "the locations are \"Depot\"");
     assert_stops(LOYVERSE, euro_parse_options(), "pass --location");
-    assert_first_invalid_row(&plan_import(SQUARE), 2, "stock", "pass --location");
-    let existing = [import_planning::existing_product("a", "open")];
-    let plan = try_plan_import(SQUARE.replace(",5,", ",700,"), ParseOptions::default(), &existing);
-    assert_eq!(planned_values(&plan.expect("a plan"), "/patch/price/amount"), json!([700]));
 
     let file = "sku,name,price,Stock Berlin,Stock Bonn\na,A,5,3,1";
-    assert_first_invalid_row(&plan_import(file), 2, "stock", "--map");
-    assert_warns(&try_plan_import(file, with_default_stock(), &[]).expect("a plan"), "Stock Berlin");
+    assert_stops(file, with_default_stock(), "Stock Berlin");
+    assert_eq!(created(file, at_locations(&["Berlin"]), "/stock"), json!([3]));
     assert_eq!(created(file, at_locations(&["Berlin", "Bonn"]), "/stock"), json!([4]));
 }
 
@@ -117,7 +101,7 @@ fn parent_row_is_not_sold_beside_its_variants() {
 #[test]
 fn row_that_only_resembles_a_parent_is_sold() {
     for (header, cell, ignored) in
-        [("group", "", None), ("parent_sku", "a", None), ("parent", "", Some("parent"))]
+        [("group", "", None), ("parent_code", "a", None), ("parent", "", Some("parent"))]
     {
         let file = format!("sku,name,price,stock,{header}\na,A,5,1,{cell}\nb,B,5,2,a");
         assert_eq!(created(&file, with_columns(&[], ignored.as_slice()), "/stock"), json!([1, 2]));
@@ -130,12 +114,11 @@ fn row_that_only_resembles_a_parent_is_sold() {
 fn variant_takes_its_parents_price_and_visibility() {
     let plan = plan_import(
         "Item Type,Product Name,SKU,Price,Sale Price,surcharge,Stock,Visible\nProduct,Tee,t,20,15,,,N\n\
-        SKU,\"[CS]Color=Red:#f00,[RB]Size=S\",s,,,0.0,1,\nSKU,[RB]Size=M,m,30,,,1,\nSKU,[RB]Size=L,l,,,4,1,",
+        SKU,\"[CS]Color=Red:#f00,[RB]Size=S\",s,,,0.0,1,\nSKU,[RB]Size=M,m,30,,,1,",
     );
     assert_eq!(planned_values(&plan, "/product/name"), json!(["Tee - Red / S", "Tee - M"]));
     assert_eq!(planned_values(&plan, "/product/price/amount"), json!([1500, 3000]));
     assert_eq!(planned_values(&plan, "/product/paused"), json!([true, true]));
-    assert_first_invalid_row(&plan, 5, "Price", "missing");
 }
 
 #[test]
@@ -143,7 +126,7 @@ fn variants_get_different_names() {
     for (headers, first, second, names) in [
         ("Color,Größe", "red,S", "red,M", ["Tee - S", "Tee - M"]),
         ("handle,variant_option_one_value", "t,S", "t,M", ["Tee - S", "Tee - M"]),
-        ("Option1 Value,Option4 Value", "S,long", "S,short", ["Tee - S - long", "Tee - S - short"]),
+        ("Option1 Value,Length", "S,long", "S,short", ["Tee - S - long", "Tee - S - short"]),
         ("group", "tee", "tee", ["Tee - a", "Tee - b"]),
         ("group", "men", "women", ["Tee", "Tee"]),
         ("Supplier", "X", "Y", ["Tee", "Tee"]),

@@ -1,15 +1,12 @@
 //! Tests imports of the units on hand.
 
+use super::counts::assert_on_hand;
 use super::import_planning::existing_product;
 use super::*;
 use crate::StockMeaning;
 
-fn on_hand() -> ParseOptions {
+pub(super) fn on_hand() -> ParseOptions {
     ParseOptions { stock_meaning: Some(StockMeaning::OnHand), ..ParseOptions::default() }
-}
-
-fn deducting() -> ParseOptions {
-    ParseOptions { deducts_sales: true, ..on_hand() }
 }
 
 pub(super) fn product(available: u64, held: u64, sold: u64) -> ProductJson {
@@ -28,21 +25,28 @@ fn recount(cells: &str, options: ParseOptions, product: &ProductJson) -> Value {
 #[track_caller]
 pub(super) fn assert_adjustment(plan: &Value, mut expected: Value) {
     expected["reason"] = "catalog import".into();
+    expected["allow_shortfall"] = true.into();
+    expected["protect_payments"] = true.into();
     assert_eq!(plan["products"][0]["adjustment"], expected, "{plan}");
 }
 
 #[test]
-fn only_a_count_below_the_held_units_allows_a_shortfall() {
+fn count_below_the_held_units_leaves_a_protected_shortfall() {
     let plan = recount("3,", on_hand(), &product(6, 4, 0));
-    assert_adjustment(&plan, json!({"on_hand": 3, "expected_sold": 0, "allow_shortfall": true}));
+    assert_on_hand(&plan, 3, 0);
     assert_eq!(
         plan["products"][0]["changes"],
-        json!([{"field": "total", "from": 10, "to": 4}, {"field": "shortfall", "from": 0, "to": 1}])
+        json!([
+            {"field": "total", "from": 10, "to": 4},
+            {"field": "shortfall", "from": 0, "to": 1},
+            {"field": "available", "from": 6, "to": 0},
+            {"field": "payments_protected", "from": false, "to": true},
+        ])
     );
     assert_eq!(warned_rows(&plan, "shortfall"), json!([2]));
 
     let plan = recount("4,", on_hand(), &product(6, 4, 0));
-    assert_adjustment(&plan, json!({"on_hand": 4, "expected_sold": 0}));
+    assert_on_hand(&plan, 4, 0);
     assert_eq!(plan["warnings"], json!({}));
 }
 
@@ -50,10 +54,11 @@ fn only_a_count_below_the_held_units_allows_a_shortfall() {
 fn count_replaces_an_earlier_shortfall() {
     let mut short = product(0, 4, 0);
     short.current_stock.shortfall = 1;
+    short.current_stock.payments_protected = true;
     let total = ParseOptions { stock_meaning: Some(StockMeaning::Total), ..on_hand() };
 
     assert_eq!(recount("3,", on_hand(), &short)["products"][0]["action"], "unchanged");
-    assert_adjustment(&recount("4,", on_hand(), &short), json!({"on_hand": 4, "expected_sold": 0}));
+    assert_on_hand(&recount("4,", on_hand(), &short), 4, 0);
     assert_adjustment(&recount("4,", total, &short), json!({"total": 4}));
     assert_eq!(warned_rows(&recount("4,", on_hand(), &short), "lowers the shortfall"), json!([2]));
 }
@@ -74,13 +79,11 @@ fn negative_count_leaves_none_on_sale() {
         ("sku,name,Current Quantity Depot,Current Quantity Shop\na,A,5,-2", "Depot Shop", 5, "negative"),
         ("sku,location,stock\na,Depot,5\na,Shop,-2", "Depot Shop", 5, "negative"),
     ] {
-        for skips_invalid in [false, true] {
-            let locations = locations.split_whitespace().map(str::to_owned).collect();
-            let options = ParseOptions { locations, skips_invalid, ..on_hand() };
-            let plan = try_plan_import(file, options, &[product(10, 0, 0)]).expect(file);
-            assert_adjustment(&plan, json!({"on_hand": units, "expected_sold": 0}));
-            assert!(plan["warnings"].to_string().contains(warning), "{plan}");
-        }
+        let locations = locations.split_whitespace().map(str::to_owned).collect();
+        let plan =
+            try_plan_import(file, ParseOptions { locations, ..on_hand() }, &[product(10, 0, 0)]).expect(file);
+        assert_on_hand(&plan, units, 0);
+        assert!(plan["warnings"].to_string().contains(warning), "{plan}");
     }
 
     for cells in ["-,", "(see row 3),"] {
@@ -89,65 +92,61 @@ fn negative_count_leaves_none_on_sale() {
 }
 
 #[test]
-fn count_that_may_include_sold_units_gets_a_warning() {
-    for (cells, sold, rows) in
-        [("5,", 5, json!([2])), ("5,5", 5, json!([])), ("5,", 0, json!([])), ("1,", 5, json!([]))]
-    {
-        let plan = recount(cells, on_hand(), &product(2, 0, sold));
-        assert_eq!(plan["products"][0]["action"], "update");
-        assert_eq!(warned_rows(&plan, "on sale again"), rows, "{cells}");
-    }
-}
-
-#[test]
-fn sales_since_the_count_are_deducted_on_request() {
+fn sales_since_the_count_are_deducted() {
     let sold_out = product(0, 0, 5);
-    assert_first_invalid_row(&recount("8,1", on_hand(), &sold_out), 2, "expected_sold", "--deduct-sales");
-    assert_eq!(recount("5,0", deducting(), &sold_out)["products"][0]["action"], "unchanged");
+    assert_eq!(recount("5,0", on_hand(), &sold_out)["products"][0]["action"], "unchanged");
 
-    for (expected_sold, total) in [(1, 9), (7, 13)] {
-        let plan = recount(&format!("8,{expected_sold}"), deducting(), &sold_out);
-        assert_adjustment(&plan, json!({"on_hand": 8, "expected_sold": expected_sold, "deduct_sales": true}));
-        assert_eq!(plan["products"][0]["changes"][0]["to"], total);
+    for (units, expected_sold, change) in
+        [(8, 1, ("total", 9)), (3, 0, ("shortfall", 2)), (0, 1, ("shortfall", 4))]
+    {
+        let plan = recount(&format!("{units},{expected_sold}"), on_hand(), &sold_out);
+        assert_on_hand(&plan, units, expected_sold);
+        let first = &plan["products"][0]["changes"][0];
+        assert_eq!(json!([first["field"], first["to"]]), json!(change));
     }
-    assert_adjustment(
-        &recount("3,0", deducting(), &sold_out),
-        json!({"on_hand": 3, "expected_sold": 0, "deduct_sales": true, "allow_shortfall": true}),
+    assert_first_invalid_row(
+        &recount("8,7", on_hand(), &sold_out),
+        2,
+        "expected_sold",
+        "above the units sold",
     );
-
-    let options = ParseOptions { stock_meaning: None, ..deducting() };
-    let error = try_plan_import("sku,stock\na,1", options, &[]).expect_err("no on-hand count");
-    assert_eq!(error.message().code(), Some("on_hand_needed"));
 }
 
 #[test]
-fn product_with_lanes_is_recounted_without_the_servers_options() {
+fn product_with_lanes_loses_its_free_units_and_gets_a_warning() {
     let with_lanes = ProductJson { lanes: 2, ..product(6, 4, 5) };
-    assert_adjustment(&recount("9,2", deducting(), &with_lanes), json!({"on_hand": 6, "expected_sold": 5}));
+    let adjustment = |plan: &Value| plan["products"][0]["adjustment"].clone();
+
+    let plan = recount("9,2", on_hand(), &with_lanes);
+    assert_eq!(adjustment(&plan), json!({"on_hand": 9, "expected_sold": 2, "reason": "catalog import"}));
 
     let plan = recount("3,", on_hand(), &with_lanes);
-    assert_adjustment(&plan, json!({"on_hand": 4, "expected_sold": 5}));
-    assert_eq!(warned_rows(&plan, "pause it"), json!([2]));
+    assert_eq!(adjustment(&plan), json!({"total": 9, "reason": "catalog import"}));
+    assert_eq!(warned_rows(&plan, "1 of those that are held or sold do not exist"), json!([2]));
 }
 
 #[test]
-fn outdated_count_of_nothing_takes_the_units_off_sale() {
-    for cells in ["0,1", "-1,1", "1-,1"] {
-        assert_adjustment(
-            &recount(cells, on_hand(), &product(8, 0, 2)),
-            json!({"on_hand": 0, "expected_sold": 2}),
+fn file_whose_stock_differs_must_be_called_a_count_or_a_catalog() {
+    let products = [product(5, 2, 3)];
+    for file in ["sku,stock\na,4", "sku,name,price,stock\ncarton,Carton,2,900\na,A,40,4"] {
+        let error = try_plan_import(file, euro_parse_options(), &products).expect_err(file);
+        assert_eq!(error.message().code(), Some("count_or_catalog"));
+        assert!(error.to_string().contains("--only-stock; for a catalog, pass --keep-stock"), "{error}");
+    }
+
+    let keeping = ParseOptions { keeps_stock: true, ..ParseOptions::default() };
+    for (file, options) in [
+        ("sku,price\na,190", ParseOptions::default()),
+        ("sku,price,stock\na,190,10", ParseOptions::default()),
+        ("sku,price,stock\na,190,4", keeping),
+    ] {
+        let step = &try_plan_import(file, options, &products).expect(file)["products"][0];
+        assert_eq!(
+            json!([step["patch"]["price"]["amount"], step["adjustment"]]),
+            json!([190, null]),
+            "{file}"
         );
     }
-}
-
-#[test]
-fn deduction_that_cannot_deduct_anything_gets_a_warning() {
-    for (cells, fragment) in [("8,", "has no expected_sold"), ("8,6", "above the units sold")] {
-        let plan = recount(cells, deducting(), &product(2, 0, 5));
-        assert_eq!(plan["products"][0]["action"], "update");
-        assert_eq!(warned_rows(&plan, fragment), json!([2]), "{plan}");
-    }
-    assert_eq!(recount("8,5", deducting(), &product(2, 0, 5))["warnings"], json!({}));
 }
 
 #[test]
@@ -157,10 +156,8 @@ fn count_that_changes_a_live_price_gets_a_warning() {
         ("sku,price,stock\na,190,5", "scheduled", json!([2])),
         ("sku,price,stock\na,190,5", "closed", json!([])),
         ("sku,price,stock\na,500,5", "open", json!([])),
-        ("sku,price\na,190", "open", json!([])),
     ] {
-        let plan =
-            try_plan_import(file, ParseOptions::default(), &[existing_product("a", status)]).expect(file);
+        let plan = try_plan_import(file, on_hand(), &[existing_product("a", status)]).expect(file);
         assert_eq!(warned_rows(&plan, "--only-stock"), rows, "{file} {status}");
     }
 }

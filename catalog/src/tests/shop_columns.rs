@@ -1,5 +1,4 @@
-//! Tests that a shop's columns for price, stock, visibility and variants are read, or else stop the import. In a
-//! plain sheet, they get a warning instead.
+//! Tests that a shop's columns for price, stock, visibility and variants are read, or else stop the import.
 
 use super::*;
 use crate::StockMeaning;
@@ -51,7 +50,6 @@ fn only_units_that_can_be_sold_become_stock() {
         (current, "not stocked,not stocked,not stocked,not stocked,", 0),
         ("Committed,On hand", "6,10", 4),
         ("Stock,Available", "3,3", 3),
-        ("Stock,Quantity (per box)", "10,3", 10),
         ("Stock,Availability", "10,https://schema.org/OutOfStock", 0),
         ("Stock,Availability", "10,Discontinued", 0),
         ("Stock,Available", "10,1", 10),
@@ -238,7 +236,7 @@ fn column_that_would_change_the_sale_must_be_mapped_or_ignored() {
         ("Promo until", "2020-01-05", "soon"),
     ] {
         let file =
-            |value| format!("sku,name,Preis,sale price,Bestand,published,{header}\na,A,60,50,1,true,{value}");
+            |value| format!("sku,name,price,sale price,stock,published,{header}\na,A,60,50,1,true,{value}");
         assert_stops(&file(value), euro_parse_options(), &format!("--ignore \"{header}\""));
         assert_eq!(created(&file(value), with_columns(&[], &[header]), "/price/amount"), json!([5000]));
         assert_eq!(created(&file(harmless), euro_parse_options(), "/price/amount"), json!([5000]));
@@ -254,111 +252,28 @@ fn column_that_would_change_the_sale_must_be_mapped_or_ignored() {
 }
 
 #[test]
-fn plain_sheet_with_a_doubtful_column_is_imported_by_its_basic_columns() {
-    let expected = json!([{
-        "sku": "a", "name": "A", "stock": 50, "price": {"amount": 2000, "currency": "eur"}, "payment": "provider",
-    }]);
-    for (headers, cells, doubtful) in [
-        ("price,stock,quantity", "20,50,3", "quantity"),
-        ("price,stock,Lager", "20,50,Berlin", "Lager"),
-        ("price,stock,Available", "20,50,3", "Available"),
-        ("price,On hand,Lager", "20,50,Berlin", "Lager"),
-        ("price,Stock on hand,Quantity", "20,50,60", "Quantity"),
-        ("price,Stock on hand,Available", "20,50,60", "Available"),
-        ("price,stock,On hand", "20,50,5", "On hand"),
-        ("price,stock,On hand", "20,50,yes", "On hand"),
-        ("price,Stock (Berlin)", "20,50", "Stock (Berlin)"),
-        ("price,stock,Reserved", "20,50,6", "stock"),
-        ("price,stock,Reserved", "20,50,for Jo", "Reserved"),
-        ("price,stock,parent_sku", "20,50,tee", "parent_sku"),
-        ("price,stock,Type", "20,50,variant", "Type"),
-        ("price,stock,Discount", "20,50,10%", "Discount"),
-        ("price,stock,Visibility", "20,50,members", "Visibility"),
-        ("price,stock,Archived", "20,50,2029-01-01", "Archived"),
-        ("price,stock,published,enabled", "20,50,yes,no", "enabled"),
-        ("price,stock,Location", "20,50,#N/A", "Location"),
-        ("price,stock,Location,Location", "20,50,A,B", "Location"),
-        ("price,stock,Image link", "20,50,a.jpg", "Image link"),
-        ("price,stock,Sale price", "20,50,ask Jo", "Sale price"),
-        ("price,stock,Sale price", "20,50,0.10", "Sale price"),
-        ("price,stock,Product online", "20,50,soon", "Product online"),
-        ("price,Qty (pcs),Quantity on hand,Available", "20,60,lots,50", "Quantity on hand"),
-        ("price,stock,Sale price,On sale", "20,50,10,soon", "On sale"),
-        ("price,stock,Sale price,Sale ends", "20,50,10,Easter", "Sale ends"),
-        ("price,stock,Sale price,Sale ends", "20,50,10,7/4/30", "Sale ends"),
-        ("price,stock,Sale price,Promo until", "20,50,10,2020-01-05", "Promo until"),
-        ("price,stock,Sale price,Special price", "20,50,10,15", "Special price"),
-        ("regular price,price,stock", "20,10,50", "price"),
-    ] {
-        let plan = plan_import(format!("sku,name,{headers}\na,A,{cells}"));
-        assert_eq!(planned_values(&plan, "/product"), expected, "{headers}: {plan}");
-        assert_warns(&plan, doubtful);
-    }
-    for (header, cell) in [("Lager", "Berlin"), ("In stock", "12")] {
-        let options = ParseOptions { default_stock: Some(50), ..euro_parse_options() };
-        let plan =
-            try_plan_import(format!("sku,name,price,{header}\na,A,20,{cell}"), options, &[]).expect("a plan");
-        assert_eq!(planned_values(&plan, "/product"), expected, "{plan}");
-        assert_warns(&plan, header);
-    }
-    assert_warns(&plan_import("sku,name,price,In stock\na,A,20,12"), "In stock");
-    let sizes = plan_import("id,Artikelnummer,name,price,stock\ntee.s,7,S,5,1\ntee.m,7,M,5,1");
-    assert_eq!(planned_values(&sizes, "/id"), json!(["tee.s", "tee.m"]));
-    assert_warns(&sizes, "Artikelnummer");
-}
-
-#[test]
-fn plain_sheet_keeps_its_valid_cells_and_its_errors() {
-    let file = "sku,name,price,stock,Visibility\na,A,5,1,members\nb,B,5,1,hidden";
-    assert_eq!(created(file, euro_parse_options(), "/paused"), json!([null, true]));
-    let mapped = try_plan_import(file, with_columns(&["Visibility=visibility"], &[]), &[]).expect("a plan");
-    assert_first_invalid_row(&mapped, 2, "Visibility", "not recognized");
-    for (headers, cells, column) in [
-        ("stock,published", "1,maybe", "published"),
-        ("stock,requires_code", "1,maybe", "requires_code"),
-        ("stock,On hand", "many,5", "stock"),
-        ("stock,Available", "-1,5", "stock"),
-        ("Bestand", "-1", "Bestand"),
+fn invalid_cell_of_a_plain_sheet_is_an_error_that_names_its_column() {
+    for (headers, cells, column, remedy) in [
+        ("stock,On hand", "50,5", "stock", "--ignore"),
+        ("stock,Reserved", "50,6", "stock", "=on_hand"),
+        ("stock,Reserved", "50,for Jo", "Reserved", "--ignore"),
+        ("stock,Visibility", "50,members", "Visibility", "--ignore"),
+        ("stock,Archived", "50,2029-01-01", "Archived", "--ignore"),
+        ("stock,Image link", "50,a.jpg", "Image link", "--ignore"),
+        ("stock,Sale price", "50,ask Jo", "Sale price", "--ignore"),
+        ("stock,Sale price,Sale ends", "50,4,Easter", "Sale ends", "--ignore"),
+        ("stock,published", "1,maybe", "published", "true or false"),
+        ("Lager", "Berlin", "Lager", "not a number"),
+        ("In stock", "12", "In stock", "--map"),
     ] {
         assert_first_invalid_row(
             &plan_import(format!("sku,name,price,{headers}\na,A,5,{cells}")),
             2,
             column,
-            "",
+            remedy,
         );
     }
     assert_stops("sku,name,price,Stock (A),Stock (B)\na,A,5,1,2", euro_parse_options(), "may or may not be");
-}
-
-#[test]
-fn two_plausible_stock_columns_get_a_warning_in_a_plain_sheet() {
-    let file = |headers: &str, cells: &str| format!("sku,name,price,{headers}\na,A,5,{cells}");
-    for (first, second, units) in [
-        ("Stock on hand", "Quantity", 3),
-        ("On hand", "Bestand", 3),
-        ("On hand", "Available", 1),
-        ("Stock (pcs)", "Lagerbestand", 3),
-        ("Stock (Berlin)", "Quantity on hand", 3),
-    ] {
-        let file = file(&format!("{first},{second}"), &format!("50,{units}"));
-        assert_warns(&plan_import(&file), first);
-        assert_eq!(created(&file, euro_parse_options(), "/stock"), json!([units]));
-        assert_eq!(created(&file, with_columns(&[], &[second]), "/stock"), json!([50]));
-        assert_eq!(created(&file, with_columns(&[], &[first]), "/stock"), json!([units]));
-    }
-    for (headers, cells, stock) in [
-        ("Stock on hand,Quantity", "50,50.0", 50),
-        ("Stock on hand,Quantity,Reserved", "50,3,47", 3),
-        ("On hand,Available", "50,3", 3),
-        ("On hand,Committed", "10,11", 0),
-    ] {
-        assert_eq!(
-            created(&file(headers, cells), euro_parse_options(), "/stock"),
-            json!([stock]),
-            "{headers}"
-        );
-    }
-    assert_warns(&plan_import(file("On hand,Available", "50,3")), "On hand");
 }
 
 #[test]

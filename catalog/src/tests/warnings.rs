@@ -4,7 +4,7 @@ use super::import_planning::existing_product;
 use super::*;
 
 fn plan_products(header: &str, rows: &str, stored: &[ProductJson]) -> Value {
-    let rows = String::from_iter(rows.split_terminator(';').map(|row| format!("{row},500,JPY,1\n")));
+    let rows = String::from_iter(rows.split_terminator(';').map(|row| format!("{row},500,JPY,10\n")));
     try_plan_import(format!("{header},price,currency,stock\n{rows}"), ParseOptions::default(), stored)
         .expect(header)
 }
@@ -15,12 +15,7 @@ fn location_that_does_not_sell_is_added_with_a_warning() {
         ("Enabled", "Y", "N", json!([3])),
         ("status", "0", "1", json!([2])),
         ("Disabled", "no", "yes", json!([3])),
-        ("Available for sale", "yes", "no", json!([3])),
-        ("Location status", "active", "inactive", json!([3])),
-        ("Do not sell", "no", "yes", json!([3])),
         ("Enabled", "N", "N", json!([])),
-        ("Sold online", "7", "0", json!([])),
-        ("Counted", "yes", "no", json!([])),
     ] {
         let file =
             format!("sku,name,price,location,stock,{header}\na,A,5,Depot,3,{depot}\na,A,5,Shop,4,{shop}");

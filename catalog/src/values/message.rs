@@ -94,15 +94,12 @@ remedies! {
     MAP_OR_IGNORE = "mapping_needed",
         "read it with --map \"{}=FIELD\", or pass --ignore \"{}\"",
         "read it with the `map` option, or skip it with the `ignore` option";
+    MAP_OR_IGNORE_EACH = "mapping_needed",
+        "read each with --map \"HEADER=FIELD\", or pass {}",
+        "read each with the `map` option, or skip it with the `ignore` option";
     IGNORE = "mapping_needed",
         "change the file, or pass --ignore \"{}\"",
         "change the file, or skip the column with the `ignore` option";
-    CHOOSE_STOCK = "mapping_needed",
-        "pass --ignore with the one that is not the stock to sell",
-        "skip the one that is not the stock to sell with the `ignore` option";
-    CHOOSE_COUNT = "mapping_needed",
-        "sell that one with --map \"{}=stock\", or pass --ignore \"{}\"",
-        "read that one as the stock with the `map` option, or skip it with the `ignore` option";
     CHOOSE_PRICE = "mapping_needed",
         "name the column to charge with --map \"HEADER=price\"",
         "name the column to charge with the `map` option";
@@ -112,12 +109,6 @@ remedies! {
     PARENT_ROW = "parent_row",
         "to sell it too, pass --ignore \"{}\"",
         "to sell it too, skip the column with the `ignore` option";
-    LIVE_PARENT = "parent_row",
-        "archive it if it is not for sale, and pass --map \"HEADER=parent\" to let them inherit",
-        "archive it if it is not for sale, and map the column to `parent` to let them inherit";
-    READ_STRICTLY = "mapping_needed",
-        "correct the row, or name those columns with --location or --map to get the error",
-        "correct the row, or name those columns with the `location` or `map` option to get the error";
     TEXT_KEPT = "text_kept",
         "to change it, edit the cell or use `product update --{}`",
         "to change it, edit the cell or the product";
@@ -153,33 +144,29 @@ remedies! {
     STOCK_KIND = "mapping_needed",
         "pass --map \"{}=on_hand\" if it does, or else --ignore their column",
         "map it to on_hand if it does, or else skip their column with the `ignore` option";
-    STOCK_MEANING = "stock_unchanged",
-        "pass --stock-is total or --stock-is on-hand to set it",
-        "set the `stock_is` option to total or on_hand to change it";
-    ON_HAND_NEEDED = "on_hand_needed", "pass --stock-is on-hand", "set the `stock_is` option to on_hand";
-    OUTDATED_COUNT = "count_outdated",
-        "count the stock again, or pass --deduct-sales",
-        "count the stock again, or turn on the `deduct_sales` option";
+    COUNT_OR_CATALOG = "count_or_catalog",
+        "for a count, pass --only-stock; for a catalog, pass --keep-stock, or --stock-is to set the stock too",
+        "for a count, turn on the `only_stock` option; for a catalog, turn on the `keep_stock` option, or set the `stock_is` option";
+    KEEP_STOCK = "count_or_catalog", "remove --keep-stock", "turn off the `keep_stock` option";
+    SOLD_UNITS = "sold_units_ambiguous",
+        "pass --stock-is total if it includes all, or --stock-is on-hand if it includes none, or add a column expected_sold with those that it leaves out",
+        "set the `stock_is` option to total if it includes all, or to on_hand if it includes none, or add a column expected_sold with those that it leaves out";
+    BINS = "bins_needed",
+        "if the rows are bins or lots, name their column with --map \"HEADER=bin\", or else keep one row",
+        "if the rows are bins or lots, read their column as bin with the `map` option, or else keep one row";
     COUNT_AHEAD = "count_outdated",
         "count the stock again, and set expected_sold to {}",
         "count the stock again, and set expected_sold to {}";
-    DEDUCTION_AHEAD = "expected_sold_needed",
-        "count the stock again, and set expected_sold to {}",
-        "count the stock again, and set expected_sold to {}";
-    SOLD_AGAIN = "sold_units_counted",
-        "add a column expected_sold with the sold units that the count leaves out, and pass --deduct-sales",
-        "add a column expected_sold with the sold units that the count leaves out, and turn on the `deduct_sales` option";
     LOWER_SHORTFALL = "shortfall_lowered",
         "check that the missing units exist",
         "check that the missing units exist";
-    SHORTFALL_WITH_LANES = "shortfall_with_lanes", "pause it", "pause it";
+    SHORTFALL_WITH_LANES = "shortfall_with_lanes",
+        "pause it with `product pause --cancel-holds`, and count again",
+        "pause it, cancel its holds, and count again";
     SHARED_SKU = "sku_in_other_group",
         "if both sell the same units, divide them",
         "if both sell the same units, divide them";
     DOUBTFUL_STOCK = "stock_doubtful", "check the quantity", "check the quantity";
-    EXPECTED_SOLD = "expected_sold_needed",
-        "enter the sold units that the count leaves out in a column expected_sold, or remove --deduct-sales",
-        "enter the sold units that the count leaves out in a column expected_sold, or turn off the `deduct_sales` option";
     ONLY_STOCK = "price_changed",
         "if the file is a count, pass --only-stock",
         "if the file is a count, turn on the `only_stock` option";

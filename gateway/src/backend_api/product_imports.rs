@@ -67,7 +67,7 @@ pub struct ImportOptions {
     pub group: Option<String>,
     pub sku_ids: bool,
     #[serde(default)]
-    pub deduct_sales: bool,
+    pub keep_stock: bool,
     #[serde(default)]
     pub only_stock: bool,
 }

@@ -23,7 +23,8 @@ pub struct ImportPreview {
     pub ignored_columns: Vec<String>,
     /// The warnings about rows that can be imported.
     pub warnings: Vec<ImportWarning>,
-    /// The rows that cannot be imported, in order.
+    /// The rows that cannot be imported, in order. With `only_stock`, such a row can also be in `products`, with an
+    /// adjustment that is safe however the row is corrected.
     pub invalid: Vec<InvalidImportRow>,
     /// One item for each valid row. The API requests of different rows can be sent in any order.
     pub products: Vec<ImportRow>,

@@ -57,7 +57,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
 
 impl ResponseObject for ImportPreview {}
 
-fn query_parameters() -> [Parameter; 16] {
+fn query_parameters() -> [Parameter; 17] {
     let text = || Object::with_type(Type::String);
     let one_of = |values: &[&str]| ObjectBuilder::from(text()).enum_values(Some(values.to_vec())).build();
     [
@@ -73,7 +73,7 @@ fn query_parameters() -> [Parameter; 16] {
         (
             "stock_is",
             one_of(&["total", "on_hand"]),
-            "Also sets the stock of existing products. `total` includes sold units, and `on_hand` does not.",
+            "Sets the stock of existing products. `total` includes all sold units, and `on_hand` none.",
         ),
         (
             "decimal_separator",
@@ -94,12 +94,18 @@ fn query_parameters() -> [Parameter; 16] {
         (
             "deduct_sales",
             Object::with_type(Type::Boolean),
-            "With `stock_is=on_hand`, deducts the units sold beyond each row's `expected_sold` from its count.",
+            "Has no effect, because the units sold beyond a row's `expected_sold` are always deducted from its count.",
         ),
         (
             "only_stock",
             Object::with_type(Type::Boolean),
-            "Changes only the stock of existing products, and skips other rows. `stock_is` then defaults to `on_hand`.",
+            "Changes only the stock of existing products, and skips other rows.",
+        ),
+        (
+            "keep_stock",
+            Object::with_type(Type::Boolean),
+            "Uses the file's stock only for new products. If that of an existing product differs, one of `keep_stock`, \
+             `only_stock` and `stock_is` is required.",
         ),
     ]
     .map(|(name, schema, description)| parameters::optional_query_parameter(name, schema, description))
@@ -123,6 +129,7 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
         "sku_ids",
         "deduct_sales",
         "only_stock",
+        "keep_stock",
     ])?;
 
     // An HTML form also sends the fields that were left blank. Treat them as omitted.
@@ -152,7 +159,7 @@ fn parse_options(request: &ApiRequest) -> Result<ImportOptions, Problem> {
         locations: lines("location"),
         group: text("group"),
         sku_ids: flag("sku_ids")?,
-        deduct_sales: flag("deduct_sales")?,
+        keep_stock: flag("keep_stock")?,
         only_stock: flag("only_stock")?,
     })
 }

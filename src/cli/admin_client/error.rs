@@ -48,7 +48,7 @@ pub enum Error {
     #[error("{failed} of {total} rows would fail")]
     ImportWouldFail { failed: usize, total: usize },
     #[error(
-        "the count is incomplete: the products of the invalid rows ({invalid}) keep their old stock; correct those rows, and run the command again"
+        "the count is incomplete: the products of the invalid rows ({invalid}) may have the wrong stock; do what their messages say, and run the command again"
     )]
     CountIncomplete { invalid: usize },
     #[error("{source}; {admitted} of {total} buyers are admitted; run the same command again to finish")]

@@ -39,8 +39,12 @@ async fn an_import_validates_first_and_can_be_repeated() {
     };
     let import_sheet =
         format!("product import {}", fixture.write_file("sku;price;stock\nTrail Runner - 42;99,50;3\n"));
-    fixture.run_expecting(&format!("{import_sheet} --dry-run"), 0, "price: 129.00 EUR -> 99.50 EUR");
-    fixture.run_expecting(&import_sheet, 0, "existing stock is left unchanged");
+    fixture.run_expecting(
+        &format!("{import_sheet} --keep-stock --dry-run"),
+        0,
+        "price: 129.00 EUR -> 99.50 EUR",
+    );
+    fixture.run_expecting(&format!("{import_sheet} --keep-stock"), 0, "1 updated");
     assert_eq!(price_stock_and_status(), json!([9950, 20, "scheduled"]));
     fixture.run_expecting(&format!("{import_sheet} --stock-is on-hand"), 0, "1 updated");
     assert_eq!(price_stock_and_status(), json!([9950, 3, "scheduled"]));
@@ -167,15 +171,14 @@ async fn on_hand_import_leaves_a_shortfall_even_if_holds_grow_after_its_plan() {
     };
     fixture.node_urls = serve(axum::Router::new().fallback(forward)).await;
 
-    for (count, flags, output, total_and_shortfall) in [
-        (3, "", "mug has a shortfall of 1", [4, 1]),
-        (3, "", "1 unchanged", [4, 1]),
-        (6, " --deduct-sales", "1 updated", [6, 0]),
-        (-1, " --skip-invalid", "a negative count", [4, 4]),
+    for (count, output, total_and_shortfall) in [
+        (3, "a shortfall remains: mug", [4, 1]),
+        (3, "1 unchanged", [4, 1]),
+        (6, "1 updated", [6, 0]),
+        (-1, "a negative count", [4, 4]),
     ] {
-        let expected_sold = if flags.contains("deduct") { "2" } else { "" };
-        let file = fixture.write_file(format!("sku,stock,expected_sold\nmug,{count},{expected_sold}\n"));
-        fixture.run_expecting(&format!("product import {file} --stock-is on-hand{flags}"), 0, output);
+        let file = fixture.write_file(format!("sku,stock\nmug,{count}\n"));
+        fixture.run_expecting(&format!("product import {file} --stock-is on-hand"), 0, output);
 
         let stock = &fixture.run_json("product show mug")["current_stock"];
         assert_eq!(json!([stock["total"], stock["shortfall"]]), json!(total_and_shortfall));

@@ -55,7 +55,8 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
     let count = "sku,stock\nTrail Runner - 42,3\n";
     let (_, import_plan) = preview(&fixture, "stock_is=on_hand&deduct_sales=true", count).await;
     assert_eq!(import_plan["products"][0]["adjustment"]["deduct_sales"], true, "{import_plan}");
-    assert_eq!(preview(&fixture, "deduct_sales=true", count).await.1["reason"], "on_hand_needed");
+    assert_eq!(preview(&fixture, "", count).await.1["reason"], "count_or_catalog");
+    assert_eq!(preview(&fixture, "keep_stock=true", count).await.1["products"][0]["action"], "unchanged");
 
     let csv = "sku;name;price;stock\nTrail Runner - 42;;99,50;3\nTENT/2P;;;\nnew;New;1;1\n";
     let (_, import_plan) = preview(&fixture, "stock_is=on_hand", csv).await;
@@ -63,8 +64,11 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
         "row": 2, "id": "trail-runner.42", "sku": "Trail Runner - 42", "action": "update", "product": null,
         "revision": fixture.run_json("product show trail-runner.42")["revision"],
         "patch": { "price": { "amount": 9950, "currency": "eur" } },
-        "adjustment": { "on_hand": 3, "expected_sold": 0, "reason": "catalog import" },
-        "changes": ["price: 129.00 EUR -> 99.50 EUR", "total: 20 -> 3"],
+        "adjustment": {
+            "on_hand": 3, "expected_sold": 0, "reason": "catalog import",
+            "deduct_sales": true, "allow_shortfall": true, "protect_payments": true,
+        },
+        "changes": ["price: 129.00 EUR -> 99.50 EUR", "total: 20 -> 3", "available: 20 -> 3"],
     });
     assert_eq!(
         (&import_plan["products"][0], &import_plan["products"][1]["action"]),
@@ -74,14 +78,13 @@ async fn preview_matches_the_import_command_and_enforces_limits() {
         import_plan["invalid"][0]["message"],
         "missing; set the `currency` option or add a currency column"
     );
-    let (_, import_plan) = preview(&fixture, "currency=EUR", csv).await;
+    let (_, import_plan) = preview(&fixture, "currency=EUR&stock_is=total", csv).await;
     let message =
-        "existing stock is left unchanged; set the `stock_is` option to total or on_hand to change it";
+        "the price of an existing product changes; if the file is a count, turn on the `only_stock` option";
     assert_eq!(
         import_plan["warnings"][0],
-        json!({ "code": "stock_unchanged", "message": message, "rows": [2] })
+        json!({ "code": "price_changed", "message": message, "rows": [2] })
     );
-    assert_eq!(import_plan["warnings"][1]["code"], "price_changed");
     assert!(
         import_plan["invalid"][0]["message"].to_string().ends_with("`payment` option to external or none\""),
         "{import_plan}"

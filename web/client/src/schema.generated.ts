@@ -783,7 +783,7 @@ export interface components {
             product_id: string;
             reason: string;
             stock: components["schemas"]["Stock"];
-            /** @description In the response to an adjustment, the options that had no effect. Omitted if there are none. */
+            /** @description In the response to an adjustment, what it could not do. Omitted if there are none. */
             warnings?: string[];
         };
         /** AdjustmentEvent */
@@ -2972,7 +2972,10 @@ export interface components {
             encoding?: string | null;
             /** @description The columns that have values but are not imported. */
             ignored_columns: string[];
-            /** @description The rows that cannot be imported, in order. */
+            /**
+             * @description The rows that cannot be imported, in order. With `only_stock`, such a row can also be in `products`, with an
+             *     adjustment that is safe however the row is corrected.
+             */
             invalid: components["schemas"]["InvalidImportRow"][];
             /** @description The detected set of columns: `plain`, `shopify`, `woocommerce`, `vendure` or `magento`. */
             layout: string;
@@ -5143,6 +5146,12 @@ export interface components {
          *     }
          */
         Return: {
+            /**
+             * Format: int64
+             * @description The further returned units, which are taken to be those that a refund restocks. If they are others, return
+             *     them again with `restock_all`.
+             */
+            already_restocked_quantity: number;
             /** Format: date-time */
             created_at: string;
             /** Format: uuid */
@@ -5152,7 +5161,7 @@ export interface components {
             product_id: string;
             /**
              * Format: int64
-             * @description The units in this return.
+             * @description The units that this return put back on sale.
              */
             quantity: number;
             /**
@@ -5191,6 +5200,8 @@ export interface components {
              * @description Must be an integer from 1 to 1000000.
              */
             quantity: number;
+            /** @description Otherwise, units that a refund has restocked are taken to be among the returned ones. */
+            restock_all?: boolean | null;
         };
         /** @description The revenue in one currency. Amounts are in the currency's smallest unit. */
         Revenue: {
@@ -5780,15 +5791,15 @@ export interface components {
          *     }
          */
         StockAdjustment: {
-            /** @description Must be true to accept fewer units than are held and sold, or false. */
+            /** @description The default is true, except with `delta`. */
             allow_shortfall?: boolean | null;
-            /** @description Must be true to deduct the sales since `expected_sold` from `on_hand`, which it needs, or false. */
+            /** @description The default is true with `on_hand`. If it is false, `sold` must equal `expected_sold`. */
             deduct_sales?: boolean | null;
             /** @description Must be an integer other than 0, from -1000000000 to 1000000000, or null. */
             delta?: number | null;
             /**
              * Format: int64
-             * @description Must be a non-negative integer (the `sold` value that the new quantity is based on), or null.
+             * @description Must be a non-negative integer (the sold units that `on_hand` leaves out, or else the required `sold`), or null.
              */
             expected_sold?: number | null;
             /**
@@ -5796,7 +5807,7 @@ export interface components {
              * @description Must be an integer from 0 to 1000000000 (available + held), or null.
              */
             on_hand?: number | null;
-            /** @description Must be true to start a payment only while a real unit is left for it, or false. */
+            /** @description The default is true if a shortfall is allowed. */
             protect_payments?: boolean | null;
             /** @description Must be 1 to 200 characters of text without control characters. */
             reason: string;
@@ -6435,7 +6446,7 @@ export interface operations {
                 opens_at?: string;
                 /** @description The time zone of times without a UTC offset, such as `Europe/Berlin`. */
                 timezone?: string;
-                /** @description Also sets the stock of existing products. `total` includes sold units, and `on_hand` does not. */
+                /** @description Sets the stock of existing products. `total` includes all sold units, and `on_hand` none. */
                 stock_is?: "total" | "on_hand";
                 /** @description Needed only for ambiguous numbers such as 1.299. */
                 decimal_separator?: "point" | "comma";
@@ -6453,10 +6464,12 @@ export interface operations {
                 sku_ids?: boolean;
                 /** @description The locations whose stock is sold, one per line, if the file has several. */
                 location?: string;
-                /** @description With `stock_is=on_hand`, deducts the units sold beyond each row's `expected_sold` from its count. */
+                /** @description Has no effect, because the units sold beyond a row's `expected_sold` are always deducted from its count. */
                 deduct_sales?: boolean;
-                /** @description Changes only the stock of existing products, and skips other rows. `stock_is` then defaults to `on_hand`. */
+                /** @description Changes only the stock of existing products, and skips other rows. */
                 only_stock?: boolean;
+                /** @description Uses the file's stock only for new products. If that of an existing product differs, one of `keep_stock`, `only_stock` and `stock_is` is required. */
+                keep_stock?: boolean;
             };
             header?: never;
             path?: never;

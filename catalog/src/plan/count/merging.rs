@@ -1,6 +1,6 @@
 //! Reads the rows that a count has for one product, and merges them into one number.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
 use api_model::ProductJson;
 
@@ -9,9 +9,9 @@ use crate::report::{FieldError, ImportReport, RowError};
 use crate::rows::record::ProductRecord;
 use crate::rows::stock;
 use crate::values::cell::Row;
+use crate::values::message;
 
-const REPEATED: &str =
-    "repeats the count of an earlier row, so it is not added; if the rows are lots, add them up in one";
+const REPEATED: &str = "repeats the count of an earlier row, so it is not added";
 
 pub(super) struct Merged<'a> {
     pub(super) count: Count,
@@ -19,52 +19,81 @@ pub(super) struct Merged<'a> {
     pub(super) selling_rows: Vec<&'a Row>,
 }
 
-/// Adds up the rows of different locations. Those of one location must agree. Returns `None` if any row is rejected,
-/// because a part would be a wrong stock.
+/// The first row of each bin of a location, with its units. A row without a bin stands for the whole location.
+type Bins = BTreeMap<Option<String>, (usize, i64)>;
+
+/// Adds up the rows of different locations and bins. If other rows disagree, they are rejected, and their sum is only an
+/// upper bound. Returns `None` if a row is unreadable, because a part would be a wrong stock.
 pub(super) fn merge_rows<'a>(
     product: &ProductJson,
     records: &[&ProductRecord<'a>],
     report: &mut ImportReport,
 ) -> Option<Merged<'a>> {
     let earlier_errors = report.invalid.len();
-    let mut merged = None::<Merged<'a>>;
-    let mut first_rows = HashMap::new();
-    for record in records {
-        let row = record.row.number;
-        let Some(count) = read_row(product, record, report) else { continue };
-
-        let (first_row, first_count) = *first_rows.entry(record.text("location")).or_insert((row, count));
-        let total =
-            merged.get_or_insert(Merged { count: Count { units: 0, ..count }, selling_rows: Vec::new() });
-        if count.units != first_count.units {
-            let cause = format!(
-                "this row has {} units, but row {first_row} has {}; keep one row with all its units",
-                count.units, first_count.units
-            );
-            report.reject_count(row, &product.id, ("stock", cause.into()));
-        } else if count.expected_sold != total.count.expected_sold {
-            report.reject_count(
-                row,
-                &product.id,
-                ("expected_sold", "its rows differ; make them equal".into()),
-            );
-        } else if row == first_row {
-            total.count.units = stock::add_locations(total.count.units, count.units);
-            total.selling_rows.extend((count.units > 0).then_some(record.row));
-        } else if count.units > 0 {
-            report.warn(row, REPEATED);
-        }
-    }
-
+    let rows = Vec::from_iter(
+        records.iter().filter_map(|record| Some((record, read_row(product, record, report)?))),
+    );
     if report.invalid.len() > earlier_errors {
         return None;
     }
-    if merged.is_none() {
+    let Some(&(_, first)) = rows.first() else {
         // Some systems leave the cell empty for 0, so skipping the row could leave the old stock on sale.
         let cause = "the row has no quantity; fill it in, or remove the row";
         report.reject_count(records[0].row.number, &product.id, ("stock", cause.into()));
+        return None;
+    };
+
+    let mut conflicts = Vec::<(usize, FieldError)>::new();
+    let mut locations = BTreeMap::<_, Bins>::new();
+    let mut selling_rows = Vec::new();
+    for (record, count) in &rows {
+        let row = record.row.number;
+        let place =
+            |field| record.text(field).filter(|it| it.contains(char::is_alphanumeric)).map(str::to_lowercase);
+        let bins = locations.entry(place("location")).or_default();
+        let (first_row, first_units) = *bins.entry(place("bin")).or_insert((row, count.units));
+
+        if count.units != first_units {
+            let cause = format!("this row has {} units, but row {first_row} has {first_units}", count.units);
+            conflicts.push((row, ("stock", message::BINS.after(cause))));
+        } else if count.expected_sold != first.expected_sold {
+            conflicts.push((row, ("expected_sold", "its rows differ; make them equal".into())));
+        } else if count.units > 0 && row == first_row {
+            selling_rows.push(record.row);
+        } else if count.units > 0 {
+            report.warn(row, message::BINS.after(REPEATED));
+        }
     }
-    merged
+
+    let at_locations = locations.into_values().map(|bins| add_bins(bins, &mut conflicts));
+    let mut count = Count { units: at_locations.fold(0, stock::add_locations), ..first };
+    if !conflicts.is_empty() {
+        count = Count {
+            units: rows.iter().map(|(_, count)| count.units).fold(0, stock::add_locations),
+            expected_sold: rows.iter().filter_map(|(_, count)| count.expected_sold).max(),
+            is_upper_bound: true,
+        };
+    }
+    for (row, (field, message)) in conflicts {
+        let effect = format!("{} is not counted, and keeps no more than the sum of its rows", product.id);
+        report.reject(row, (field, message.with_effect(&effect)));
+    }
+    Some(Merged { count, selling_rows })
+}
+
+/// A negative bin has had more units booked out than in, so they are missing from another.
+fn add_bins(mut bins: Bins, conflicts: &mut Vec<(usize, FieldError)>) -> i64 {
+    let whole = bins.remove(&None);
+    let sum = bins.values().map(|(_, units)| units).sum();
+    let Some((row, units)) = whole else { return sum };
+
+    if !bins.is_empty() && units != sum {
+        let cause = format!(
+            "this row has {units} units and no bin, but the bins have {sum}; name its bin, or remove it"
+        );
+        conflicts.push((row, ("stock", cause.into())));
+    }
+    units
 }
 
 /// Returns `None` if the row has no quantity, or is rejected.
@@ -78,9 +107,13 @@ fn read_row(product: &ProductJson, record: &ProductRecord<'_>, report: &mut Impo
 
     let mut warnings = Vec::new();
     let mut read = || -> Result<_, FieldError> {
-        record.check_cells(&mut warnings)?;
+        record.check_cells()?;
         let expected_sold = stock::read_expected_sold(record)?;
-        Ok(stock::read(record, &mut warnings)?.map(|units| Count { units, expected_sold }))
+        Ok(stock::read(record, &mut warnings)?.map(|units| Count {
+            units,
+            expected_sold,
+            is_upper_bound: false,
+        }))
     };
     let count = read();
 

@@ -11,10 +11,10 @@ use std::collections::HashSet;
 use api_model::ProductJson;
 use engine::ProductStatus;
 
-use crate::columns::column_map::{ColumnMap, Reading};
-use crate::options::{ParseOptions, StockMeaning};
+use crate::columns::column_map::ColumnMap;
+use crate::options::ParseOptions;
 use crate::plan::import_plan::{ImportAction, ImportPlan, PlannedProduct};
-use crate::plan::recount;
+use crate::plan::recount::{self, Recount};
 use crate::report::{CountCoverage, Error, FieldError, ImportReport};
 use crate::rows::record::ProductRecord;
 use crate::rows::{location_rows, product_rows};
@@ -23,20 +23,22 @@ use crate::values::message;
 use crate::values::product_id::group_of;
 
 /// Computes the stock adjustments that give `products` the counts in a file. The plan's invalid rows all belong to
-/// existing products. The options for new products and for prices have no effect.
+/// existing products, and can still have an adjustment. The options for new products and for prices have no effect.
 pub fn plan_count(
     bytes: &[u8],
     mut options: ParseOptions,
     products: &[ProductJson],
 ) -> Result<ImportPlan, Error> {
     options.only_stock = true;
-    options.stock_meaning.get_or_insert(StockMeaning::OnHand);
     options.check().map_err(Error::InvalidOption)?;
 
     let mut report = ImportReport::default();
     let sheet = sheet::read_sheet(bytes, &options, &mut report)?;
-    let columns = ColumnMap::new(&sheet, &options, Reading::Current, &mut report)?;
-    check_columns(&columns, &options, &mut report)?;
+    let columns = ColumnMap::new(&sheet, &options, &mut report)?;
+    if !["stock", "on_hand", "on_hand_new"].iter().any(|field| columns.headers.contains_key(field)) {
+        let problem = message::MISSING_COLUMN.about("stock", "the file has no stock column");
+        return Err(Error::Columns(problem, report.columns));
+    }
     let records = product_rows::read_records(&sheet, &columns, &options, &mut report)?;
 
     let mut matches = matching::match_rows(&records, products, &options, &mut report);
@@ -64,7 +66,7 @@ pub fn plan_count(
             Err(error) => report.reject_count(row, &product.id, error),
         }
     }
-    location_rows::warn_about_unsold(&selling_rows, &sheet, &columns, &mut report);
+    location_rows::warn_about_unsold(&selling_rows, &columns, &mut report);
 
     planned_products.sort_by_key(|planned| planned.row);
     report.invalid.sort_by_key(|error| error.row);
@@ -77,38 +79,22 @@ pub fn plan_count(
     Ok(ImportPlan { report, products: planned_products })
 }
 
-fn check_columns(
-    columns: &ColumnMap<'_>,
-    options: &ParseOptions,
-    report: &mut ImportReport,
-) -> Result<(), Error> {
-    let has = |field: &str| columns.headers.contains_key(field);
-    let problem = if !["stock", "on_hand", "on_hand_new"].into_iter().any(has) {
-        let missing = || message::MISSING_COLUMN.about("stock", "the file has no stock column");
-        columns.stock_doubt.clone().unwrap_or_else(missing)
-    } else if options.deducts_sales && !has("expected_sold") {
-        message::EXPECTED_SOLD.after("no sale can be deducted, because the file has no column expected_sold")
-    } else {
-        return Ok(());
-    };
-    Err(Error::Columns(problem, std::mem::take(&mut report.columns)))
-}
-
 fn plan_product(
     product: &ProductJson,
     count: recount::Count,
     record: &ProductRecord<'_>,
     report: &mut ImportReport,
 ) -> Result<ImportAction, FieldError> {
-    let mut changes = Vec::new();
-    let mut warnings = Vec::new();
-    let adjustment = recount::plan_adjustment(count, product, record.options, &mut changes, &mut warnings)?;
+    let Recount { adjustment, changes, warnings, doubt } = recount::plan(count, product, record.options)?;
     if adjustment.is_some() && product.status == ProductStatus::Frozen {
         return Err(("sku", "it is frozen and cannot be changed; remove the row".into()));
     }
 
     for warning in warnings {
         report.warn(record.row.number, warning);
+    }
+    if let Some(doubt) = doubt {
+        report.reject(record.row.number, doubt);
     }
     Ok(match adjustment {
         Some(_) => ImportAction::Update { changes, revision: product.revision, patch: None, adjustment },

@@ -7,10 +7,10 @@ import { toast } from "./toast";
  * Sends a change and reports its result. Until the server confirms the change, the tab keeps its idempotency
  * key under `name`. A second submission is therefore safe even after the dialog closes or the page reloads.
  */
-export async function sendOnce(
+export async function sendOnce<T>(
     name: string,
-    success: string,
-    send: (options: IdempotentOptions) => Promise<unknown>,
+    success: string | ((result: T) => string),
+    send: (options: IdempotentOptions) => Promise<T>,
 ): Promise<void> {
     const item = `flashsale:${name}`;
     const earlierKey = sessionStorage.getItem(item);
@@ -20,8 +20,10 @@ export async function sendOnce(
     const onResponse = ({ headers }: Response): void => {
         wasApplied = earlierKey !== null && headers.has("Idempotent-Replayed");
     };
+    let message = "";
     try {
-        await send({ idempotencyKey, onResponse });
+        const result = await send({ idempotencyKey, onResponse });
+        message = typeof success === "string" ? success : success(result);
     } catch (error) {
         if (!(error instanceof FlashsaleError)) throw error;
         if (earlierKey === null && !error.outcomeUnknown) sessionStorage.removeItem(item);
@@ -29,5 +31,5 @@ export async function sendOnce(
         wasApplied = true;
     }
     sessionStorage.removeItem(item);
-    toast(wasApplied ? "Your earlier submission had succeeded, so this one changed nothing." : success);
+    toast(wasApplied ? "Your earlier submission had succeeded, so this one changed nothing." : message);
 }

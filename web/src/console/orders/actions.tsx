@@ -2,11 +2,11 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import type { Order, OrderLine, Refund } from "@flashsale/client";
+import type { Order, OrderLine, Refund, Return } from "@flashsale/client";
 import { Notice } from "../../shared/controls";
-import { plural } from "../../shared/format";
+import { count, plural } from "../../shared/format";
 import { client, FormDialog, toast } from "../kit";
-import { DialogButton, SelectField, TextField, useForm } from "../kit/form";
+import { Checkbox, DialogButton, SelectField, TextField, useForm } from "../kit/form";
 import { sendOnce } from "../kit/once";
 import { parseCount, tryParse } from "../kit/parse";
 import { useProductNames } from "../products/names";
@@ -49,22 +49,33 @@ function keptUnits(lines: OrderLine[]): number {
     return lines.reduce((sum, line) => sum + line.quantity - line.returned_quantity, 0);
 }
 
+const OTHER_UNITS_LABEL = "These are not the refunded units";
+
+function describeReturn({ quantity, already_restocked_quantity: matched }: Return): string {
+    if (!matched) return `Returned ${plural(quantity, "unit")}`;
+    return `Put ${plural(quantity, "unit")} on sale, because a refund has restocked ${count(matched)}. If those are others, return them with “${OTHER_UNITS_LABEL}”.`;
+}
+
 function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
     const [lines] = useState(order.lines.filter((line) => keptUnits([line]) > 0));
     const nameOf = useProductNames(order.lines);
     const unitsOf = (id: string) => keptUnits(lines.filter(({ product_id }) => product_id === id));
-    const valuesFor = (id: string) => ({ product_id: id, quantity: String(unitsOf(id)) });
+    const valuesFor = (id: string) => ({ product_id: id, quantity: String(unitsOf(id)), restock_all: false });
     const form = useForm(valuesFor(lines[0]?.product_id ?? ""));
     const units = unitsOf(form.values.product_id);
     const isCart = order.lines.length > 1;
+    const hasRefund = lines.some(
+        (line) => line.product_id === form.values.product_id && line.refunded_quantity > 0,
+    );
     const parseQuantity = (text: string): number => parseCount(text, 1, units);
 
     async function submit(): Promise<void> {
         const body = {
             ...form.parse({ quantity: parseQuantity }),
             ...(isCart && { product_id: form.values.product_id }),
+            ...(form.values.restock_all && { restock_all: true }),
         };
-        await sendOnce(`return:${order.id}`, `Returned ${plural(body.quantity, "unit")}`, (options) =>
+        await sendOnce(`return:${order.id}`, describeReturn, (options) =>
             client.returns.create(order.id, body, options),
         );
         onChange();
@@ -95,6 +106,13 @@ function ReturnDialog({ order, onChange, onClose }: DialogProps): JSX.Element {
                 hint={`The buyer has ${plural(units, "unit")}.`}
                 {...form.inputs.quantity}
             />
+            {hasRefund && (
+                <Checkbox
+                    label={OTHER_UNITS_LABEL}
+                    hint="Otherwise, units that a refund has put back on sale are taken to be among them, and are not put on sale again."
+                    {...form.inputs.restock_all}
+                />
+            )}
             <Notice tone="warning">
                 The units go back on sale at once, and the buyer can buy again. A return moves no money, so
                 use Refund to do both in one step. It cannot be undone.

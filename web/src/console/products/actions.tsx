@@ -89,7 +89,6 @@ type StockChange = {
     direction: keyof typeof DIRECTIONS;
     units: string;
     allowShortfall: boolean;
-    protectPayments: boolean;
     reason: string;
 };
 
@@ -98,7 +97,6 @@ export function StockDialog({ product, onChange, onClose }: ProductDialogProps):
         direction: "add",
         units: "",
         allowShortfall: false,
-        protectPayments: true,
         reason: "",
     });
     const removes = form.values.direction === "remove";
@@ -110,7 +108,7 @@ export function StockDialog({ product, onChange, onClose }: ProductDialogProps):
         const units = parseCount(text);
         if (allowsShortfall) return parseCount(text, 1, total - shortfall);
         if (removes && units > available)
-            throw new InputError(`Enter at most ${count(available)}. Held and sold units cannot be removed.`);
+            throw new InputError(`Enter at most ${count(available)}. The other units are held or sold.`);
         return units;
     }
 
@@ -119,8 +117,7 @@ export function StockDialog({ product, onChange, onClose }: ProductDialogProps):
         const body = {
             delta: removes ? -units : units,
             reason: form.values.reason.trim() || defaultReason,
-            ...(allowsShortfall && { allow_shortfall: true }),
-            ...(allowsShortfall && form.values.protectPayments && { protect_payments: true }),
+            ...(allowsShortfall && { allow_shortfall: true, protect_payments: true }),
         };
         const success = `${removes ? "Removed" : "Added"} ${plural(units, "unit")}`;
         await sendOnce(`stock:${product.id}`, success, (options) =>
@@ -149,15 +146,8 @@ export function StockDialog({ product, onChange, onClose }: ProductDialogProps):
             {removes && product.lanes === 1 && (
                 <Checkbox
                     label="Allow a shortfall"
-                    hint="For a count below what is held and sold."
+                    hint="If held or sold units do not exist. A buyer can then start to pay only while a real unit is left."
                     {...form.inputs.allowShortfall}
-                />
-            )}
-            {allowsShortfall && (
-                <Checkbox
-                    label="Protect payments"
-                    hint="A buyer can start to pay only while a real unit is left. The others lose their holds."
-                    {...form.inputs.protectPayments}
                 />
             )}
             <TextField

@@ -7,7 +7,7 @@ import { SelectField } from "../kit/form";
 
 const IGNORE = "ignore";
 const FIELDS =
-    `sku name price sale_price sale_starts sale_ends currency stock on_hand committed location group option1
+    `sku name price sale_price sale_starts sale_ends currency stock on_hand committed location bin group option1
     option2 option3 parent description image_url published paused opens_at closes_at max_per_buyer
     expected_sold`.split(/\s+/);
 

@@ -59,7 +59,8 @@ export function Preview({ preview, onBack }: { preview: ImportPlan; onBack: () =
             {countsStock && invalidRows > 0 && (
                 <Notice tone="danger">
                     <strong>{plural(invalidRows, "row")} of existing products cannot be counted.</strong>{" "}
-                    Those products keep their old stock until you correct the rows and import the file again.
+                    Those products may have the wrong stock until you correct the rows and import the file
+                    again.
                 </Notice>
             )}
             {missing.length > 0 && (

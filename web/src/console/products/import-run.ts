@@ -1,7 +1,7 @@
 // Sends the requests of an import preview. Each is conditional or has an idempotency key, so a retry cannot
 // apply twice.
 
-import { FlashsaleError, type ImportPreview, type ImportProduct } from "@flashsale/client";
+import type { ImportPreview, ImportProduct } from "@flashsale/client";
 import { checkSession, client, errorMessage, statusOf, Store } from "../kit";
 import { adoptLimit } from "./import-limit";
 import { confirmWrite, groupOf, isStale } from "./model";
@@ -119,17 +119,6 @@ async function write({ id, product, revision, patch, adjustment }: ImportProduct
         await confirmWrite(id, patch, client.products.update(id, patch, { ifMatch: revision ?? undefined }));
     if (!adjustment) return;
 
-    const { stock } = await client.products.adjustStock(id, adjustment).catch(async (error: unknown) => {
-        // Holds can outgrow an on-hand count after the preview.
-        const isCommitted = error instanceof FlashsaleError && error.code === "stock_committed";
-        if (!isCommitted || !("on_hand" in adjustment)) throw error;
-
-        try {
-            return await client.products.adjustStock(id, { ...adjustment, allow_shortfall: true });
-        } catch (retryError) {
-            // If the server or the product cannot have a shortfall, the first refusal names the cause.
-            throw [400, 409, 422].includes(statusOf(retryError)) ? error : retryError;
-        }
-    });
+    const { stock } = await client.products.adjustStock(id, adjustment);
     if (stock.shortfall > 0) update(({ shortfalls }) => ({ shortfalls: [...shortfalls, id] }));
 }

@@ -18,7 +18,6 @@ export const OPTION_LABELS = {
     opens_at: "New products open",
     only_stock: "Change only stock",
     stock_is: "Existing products",
-    deduct_sales: "Deduct sales since the count",
     stock: "Default stock",
     timezone: "Time zone of the file",
     decimal_separator: "Decimal separator",
@@ -43,11 +42,6 @@ type Warning = ImportPreview["warnings"][number];
 
 /** The warnings that can leave more units on sale than exist, by code. Without `advice`, the server's message follows. */
 const RISKS: Record<string, { title: string; advice?: string }> = {
-    sold_units_counted: {
-        title: "Units that are already sold may go on sale again.",
-        advice: "The file raises the stock. If you counted units that are sold but not shipped yet, subtract them in the file and choose it again.",
-    },
-    expected_sold_needed: { title: "Units that were sold after the count may go on sale again." },
     shortfall_lowered: { title: "Units that were missing count as found." },
     shortfall_with_lanes: { title: "Units that do not exist may go on sale again." },
     sku_in_other_group: { title: "Two sales may sell the same units." },
@@ -116,6 +110,8 @@ export function describeChange(change: string): string {
             added > 0 ? `Puts ${plural(added, "more unit")} on` : `Takes ${plural(-added, "unit")} off`;
         return `${effect} sale. The total, with held and sold units, becomes ${count(Number(to))}.`;
     }
+    if (field === "available")
+        return to === "0" ? "No unit will be for sale." : `${plural(Number(to), "unit")} will be for sale.`;
     if (field === "shortfall")
         return to === "0" ? "Ends the shortfall." : `Leaves a shortfall of ${plural(Number(to), "unit")}.`;
     if (field === "payments_protected") return "Buyers can start to pay only while a real unit is left.";

@@ -25,25 +25,31 @@ import { defaultPayment, NO_PROVIDER, NO_PROVIDER_CODE, PAYMENT_MODES, rememberP
 
 const FILE_BYTES_MAX = 16 * 2 ** 20;
 
-const COUNT_MEANINGS = {
-    total: "Set the total: available, held and sold",
-    on_hand: "Set the units on hand: available and held",
+const SETTING_STOCK = {
+    total: "Set their stock: the file includes the sold units",
+    on_hand: "Set their stock: the file leaves out the sold units",
 };
 
-const STOCK_MEANINGS = { "": "Keep their stock", ...COUNT_MEANINGS };
+const COUNT_MEANINGS = { "": "Ask if units are sold", ...SETTING_STOCK };
+
+const STOCK_MEANINGS = { "": "Ask if their stock differs", keep: "Keep their stock", ...SETTING_STOCK };
+
+const SOLD_UNITS_QUESTION =
+    "Units of these products are sold. Choose whether you counted them too, for example because they have not shipped. If only some have shipped, add their number in a column expected_sold.";
+
+const COUNT_QUESTION = `The file's stock differs from that of existing products. If it is a count, turn on “${OPTION_LABELS.only_stock}”. If it is a catalog, choose what happens to their stock.`;
 
 const DECIMAL_SEPARATORS = { "": "Detect", point: "Point: 1,299.00", comma: "Comma: 1.299,00" };
 
 const DEFAULTS = {
     file: null as File | null,
     only_stock: false,
-    count_is: "on_hand" as keyof typeof COUNT_MEANINGS,
+    count_is: "" as keyof typeof COUNT_MEANINGS,
     currency: "",
     payment: "provider" as keyof typeof PAYMENT_MODES,
     opens_at: "",
     limit: "",
     stock_is: "" as keyof typeof STOCK_MEANINGS,
-    deduct_sales: false,
     stock: "",
     timezone: TIME_ZONE,
     decimal_separator: "" as keyof typeof DECIMAL_SEPARATORS,
@@ -139,18 +145,21 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
             payment: values.payment,
             sku_ids: values.sku_ids,
             only_stock: isCount || null,
-            stock_is: stockMeaning || null,
-            deduct_sales: (stockMeaning === "on_hand" && values.deduct_sales) || null,
+            keep_stock: stockMeaning === "keep" || null,
+            stock_is: stockMeaning === "" || stockMeaning === "keep" ? null : stockMeaning,
             decimal_separator: values.decimal_separator || null,
         };
         const preview = await client.products
             .previewImport(await read(file), query)
             .catch((error: unknown) => {
-                if (error instanceof FlashsaleError && error.problem.columns)
-                    setColumns(error.problem.columns);
+                const problem = error instanceof FlashsaleError ? error.problem : undefined;
+                if (problem?.reason === "count_or_catalog") form.reject({ stock_is: COUNT_QUESTION });
+                if (problem?.columns) setColumns(problem.columns);
                 throw error;
             });
         setColumns(preview.columns);
+        if (preview.invalid.some(({ code }) => code === "sold_units_ambiguous"))
+            form.reject({ count_is: SOLD_UNITS_QUESTION });
         if (values.payment === "provider" && preview.invalid.some(({ code }) => code === NO_PROVIDER_CODE))
             form.reject({ payment: NO_PROVIDER });
         rememberPayment(values.payment);
@@ -225,13 +234,6 @@ function Options({ form, hidden, onPreview }: OptionsProps): JSX.Element {
                         />
                     </div>
                 </>
-            )}
-            {stockMeaning === "on_hand" && (
-                <Checkbox
-                    label={OPTION_LABELS.deduct_sales}
-                    hint="The column expected_sold says how many sold units the count already leaves out."
-                    {...inputs.deduct_sales}
-                />
             )}
             {!isCount && (
                 <TextField

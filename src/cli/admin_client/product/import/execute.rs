@@ -5,8 +5,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use api_model::request::StockAdjustmentBody;
-use api_model::{DrawJson, draw_phase_conflict};
+use api_model::{AdjustmentJson, DrawJson, draw_phase_conflict};
 use catalog::{ImportAction, PlannedProduct};
 use engine::access::DrawPhase;
 use futures_util::{StreamExt, stream};
@@ -177,44 +176,12 @@ async fn import_product(api: &ApiClient, planned: &PlannedProduct) -> Result<u64
                 write_conditionally(api, request, &path, patch).await?;
             }
             if let Some(adjustment) = adjustment {
-                return adjust_stock(api, planned, adjustment).await;
+                let request = ApiRequest::post(product_path(&planned.id, "/stock-adjustments"), adjustment);
+                return Ok(api.call_with_backoff(request).await?.json::<AdjustmentJson>()?.stock.shortfall);
             }
         }
     }
     Ok(0)
-}
-
-/// Holds can outgrow an on-hand count after the plan is made. Only `--only-stock` allows for that in advance,
-/// because older servers refuse `allow_shortfall`.
-async fn adjust_stock(
-    api: &ApiClient,
-    planned: &PlannedProduct,
-    body: &StockAdjustmentBody,
-) -> Result<u64, Error> {
-    let shortfall_of = |adjustment: &Value| adjustment["stock"]["shortfall"].as_u64().unwrap_or(0);
-    let path = product_path(&planned.id, "/stock-adjustments");
-    let result = api.call_with_backoff(ApiRequest::post(&path, body)).await;
-    let result = result.map(|response| shortfall_of(&response.body));
-    let is_committed = matches!(&result, Err(Error::Refused { code, .. }) if code == "stock_committed");
-    if !is_committed || body.on_hand.is_none() {
-        return result;
-    }
-
-    let body = StockAdjustmentBody { allow_shortfall: Some(true), ..body.clone() };
-    let response = match api.call_with_backoff(ApiRequest::post(&path, body)).await {
-        // The server or the product cannot have a shortfall, so the first refusal names the cause.
-        Err(Error::Refused { status: 400 | 409 | 422, .. }) => return result,
-        response => response?,
-    };
-
-    let shortfall = shortfall_of(&response.body);
-    if shortfall > 0 {
-        output::print_note(format_args!(
-            "warning: row {}: buyers reserved units during the import, so {} has a shortfall of {shortfall}",
-            planned.row, planned.id
-        ));
-    }
-    Ok(shortfall)
 }
 
 /// Sends a conditional write. If a write succeeds but its response is lost, the retry gets a 412. A 412

@@ -23,9 +23,12 @@ pub struct Args {
     /// A CSV, XLSX or JSON Lines file of up to 128 MiB and 250,000 rows, or - for stdin.
     file: PathBuf,
     /// Treat the file as a count: change only the stock of existing products, and skip unknown SKUs. A `stock` token is
-    /// enough. `--stock-is` defaults to `on-hand`.
+    /// enough.
     #[arg(long)]
     only_stock: bool,
+    /// Treat the file as a catalog whose stock is only for new products, even if that of existing ones differs.
+    #[arg(long, conflicts_with_all = ["only_stock", "stock_is"])]
+    keep_stock: bool,
     /// Put all products into this group, to sell them on one page. Each keeps its article. With `--only-stock`, count
     /// only this group.
     #[arg(long, value_name = "NAME")]
@@ -49,12 +52,11 @@ pub struct Args {
     /// The time zone of times without a UTC offset, such as Europe/Berlin.
     #[arg(long, value_name = "ZONE", value_parser = catalog::time::parse_zone)]
     timezone: Option<TimeZone>,
-    /// Also set the stock of existing products. The value says what the file's quantity means: `total`
-    /// (available + held + sold) or `on-hand` (available + held).
+    /// Set the stock of existing products. The value says whether the file's quantity includes the sold units: `total`
+    /// includes all, and `on-hand` none.
     #[arg(long, value_name = "MEANING", value_parser = parse_stock_meaning)]
     stock_is: Option<StockMeaning>,
-    /// With `--stock-is on-hand` or `--only-stock`, deduct the units sold since the count. The column `expected_sold` says how many
-    /// sold units the count already leaves out.
+    /// Deduct the units sold beyond the column `expected_sold` from a count. This is the default.
     #[arg(long)]
     deduct_sales: bool,
     /// Import the valid rows even if others are invalid.
@@ -99,7 +101,7 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         timezone: args.timezone,
         stock_meaning: args.stock_is,
         only_stock: args.only_stock,
-        deducts_sales: args.deduct_sales,
+        keeps_stock: args.keep_stock,
         decimal_separator: args.decimal_separator,
         encoding: args.encoding,
         sheet: args.sheet,
@@ -108,7 +110,6 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
         locations: args.location,
         group: args.group,
         sku_ids: args.sku_ids,
-        skips_invalid: args.skip_invalid,
         limits: SizeLimits::default(),
     };
 
@@ -201,12 +202,13 @@ async fn plan_catalog(
         u16::try_from(status.shards.len()).ok().and_then(NonZeroU16::new).unwrap_or(NonZeroU16::MIN);
     let products = list_products(&api).await?;
 
-    let mut plan = catalog.plan(ClusterState {
+    let cluster = ClusterState {
         shard_count,
         products: &products,
         charge_limits: provider_limits,
         has_carts: has_carts(&api, group.as_deref()).await?,
-    });
+    };
+    let mut plan = catalog.plan(cluster).map_err(|error| import_error(file, &error))?;
     sale_limit::warn_if_missing(&api, &mut plan, &products).await;
     Ok((api, plan))
 }

@@ -33,6 +33,7 @@ impl ImportSummary {
             let failures = failed.iter().map(|failure| (failure.row, format!(": {}", failure.message)));
             print_rows_by_message("failed", failures);
         }
+        print_products("a shortfall remains", &self.outcome.shortfalls);
 
         if self.dry_run {
             for line in self.plan.products.iter().filter_map(describe_planned_product) {
@@ -46,14 +47,13 @@ impl ImportSummary {
         }
     }
 
-    /// Starts with the products whose old stock stays on sale.
+    /// Starts with the products that may have the wrong stock.
     fn print_count_report(&self, coverage: &CountCoverage) {
         let failures = self.outcome.failed.iter().map(|it| (it.row, format!(": {}: {}", it.id, it.message)));
         print_rows_by_message("failed", failures);
         print_invalid_rows(&self.plan.report);
 
         print_products("not in the file, so the stock is unchanged", &coverage.missing_products);
-        print_products("a shortfall remains", &self.outcome.shortfalls);
         print_layout_and_warnings(&self.plan.report);
     }
 }
