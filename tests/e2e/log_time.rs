@@ -121,7 +121,7 @@ async fn restore_sets_back_the_time_of_a_cluster_that_started_with_fast_clocks()
         let command = format!("{restore} --reset-log-time --taken-at {time}");
         cluster.run_cli(&[4], &command).await.assert_one_line_error(2, &[cause]);
     }
-    cluster.run_cli(&[4], &format!("{restore} --reset-log-time")).await.assert_success();
+    cluster.run_cli(&[4], &format!("{restore} --reset-log-time --no-paused")).await.assert_success();
 
     cluster.api.client.replace_member(1, 4);
     cluster.start_node_with_config(4, &new_config);

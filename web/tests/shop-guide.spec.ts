@@ -392,6 +392,7 @@ test("mail skips history and rejected addresses, and uses the shop's texts", asy
     writeFileSync(shop.path("cluster.toml"), restored);
     await shop.run("flashsale restore --from backup --config cluster.toml --node 1");
     await restart(restored);
+    await shop.run("flashsale cluster resume");
     await buy(ann, "after@example.org");
     await shop.mail("after@example.org", "confirmed");
     await shop.drain();

@@ -164,7 +164,7 @@ class ClusterTest(unittest.TestCase):
         self.pods.start("flashsale-1")
         self.assertFalse({"startupProbe", "livenessProbe"} & self.pods.specs["flashsale-1"]["containers"][0].keys())
         config = self.pods.roots["flashsale-1"] / "etc/flashsale/cluster/cluster.toml"
-        run(BINARY, "restore", "--from", backup, "--config", config, "--node=1", env={})
+        run(BINARY, "restore", "--from", backup, "--config", config, "--node=1", "--no-paused", env={})
         self.change("maintenance=false")
         self.pods.recreate("flashsale-1")
         self.sell("flashsale-1", "https")

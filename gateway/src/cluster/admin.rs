@@ -76,7 +76,7 @@ pub(crate) fn declare_routes(table: &mut RouteTable) {
     post("/v1/cluster/resume", "resume_cluster", "Resume a restored cluster")
         .requires_auth(AuthRequirement::Role(Role::Admin))
         .description(
-            "Ends the pause that `flashsale restore --paused` began. After an error, some shards may have \
+            "Ends the pause that `flashsale restore` began. After an error, some shards may have \
              resumed; repeat the request.",
         )
         .json_response::<ClusterStatus>(200, "Every shard has resumed. Returns the cluster status.")

@@ -36,7 +36,7 @@ pub enum Command {
         #[command(flatten)]
         connection: ConnectionArgs,
     },
-    /// Resumes sales and payments after `restore --paused`. Run `reconcile` and correct the stock first.
+    /// Resumes sales and payments after a restore. Run `reconcile` and correct the stock first.
     Resume {
         #[command(flatten)]
         connection: ConnectionArgs,

@@ -146,8 +146,8 @@ pub(super) async fn run(args: Args) -> Result<(), Error> {
     }
     if !is_paused && !result.without_order_by_product.is_empty() {
         crate::output::print_note(
-            "the commands that correct stock and quotas are printed only after `restore --paused`, until the cluster \
-             resumes; if you have not run them, pause these products' groups, and subtract the units from each \
+            "the commands that correct stock and quotas are printed only while a restored cluster is \
+             paused; if you have not run them, pause these products' groups, and subtract the units from each \
              product and from each of its quotas",
         );
     }

@@ -25,7 +25,8 @@ const TAKEN_AT_AGE_MAX: DurationMillis = DurationMillis::from_secs(7 * 86_400);
 ///
 /// The new cluster needs a different name and the same number of shards. Restore the same backup on each
 /// machine with `--node`, then start the nodes as usual. Each node's directory gets only the shards assigned
-/// to that node. Writes acknowledged after the backup are lost, and overdue holds expire when sales resume.
+/// to that node. Writes acknowledged after the backup are lost, so the cluster starts paused: correct its
+/// stock, then run `flashsale cluster resume`. Overdue holds expire then.
 /// In-flight payments resume with the same idempotency keys at the payment provider, so the old cluster must
 /// never run alongside the new one. If the command is interrupted, run it again.
 #[derive(Debug, clap::Args)]
@@ -37,11 +38,10 @@ pub struct Args {
     /// newest backup].
     #[arg(long, value_name = "ID")]
     backup: Option<String>,
-    /// Hold sales and writes to the payment provider until they are resumed. This is the default for scheduled
-    /// backups and those from `backup --from-data`.
+    /// Hold sales and writes to the payment provider until `flashsale cluster resume`. This is the default.
     #[arg(long, conflicts_with = "no_paused")]
     paused: bool,
-    /// Sell as soon as the nodes start.
+    /// Sell as soon as the nodes start, including any units that were sold after the backup.
     #[arg(long)]
     no_paused: bool,
     /// Set log time back to when the backup was taken, if wrong clocks have put it ahead. Buyers must then sign in again.
@@ -136,12 +136,11 @@ impl Plan {
         let log_time_max = args.reset_log_time.then(|| true_backup_time(args, manifest)).transpose()?;
         restore::check_config(&node_config::build_node_config(config, nodes[0]))?;
 
-        let is_paused = args.paused || (manifest.origin.is_some() && !args.no_paused);
         let origin = origin(manifest, log_time_max);
         Ok(Plan {
             backup,
             origin,
-            options: RestoreOptions { is_paused, log_time_max },
+            options: RestoreOptions { is_paused: !args.no_paused, log_time_max },
             log_time,
             targets: Vec::new(),
         })

@@ -12,6 +12,8 @@ use cluster::{
 use reqwest::Method;
 use serde_json::{Value, json};
 
+use crate::e2e::archive::backdated_sale::BackdatedSale;
+
 const STOCK: u64 = 80;
 
 async fn restore(cluster: &Cluster, config_file_name: &str) -> CliOutput {
@@ -101,6 +103,7 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
         cluster.start_node_with_config(new, &restored_config_path);
     }
     cluster.wait_until_ready().await;
+    cluster.run_cli(&[4], "cluster resume").await.assert_success();
     check_all_invariants(&cluster, &reservation_attempts).await;
     let queue_entries = request_queue_entries(&cluster, 4, Method::GET).await;
     assert_eq!(queue_entries, json!([["admitted", null], ["waiting", 1], ["waiting", 2]]));
@@ -117,6 +120,31 @@ async fn backup_under_load_restores_all_acknowledged_writes() {
     check_cluster_state(&cluster, &request_records_after_restore).await;
 
     check_corrupt_backup(&cluster, &backup_dir).await;
+}
+
+#[tokio::test]
+async fn units_sold_after_a_manual_backup_are_not_sold_again() {
+    let settings = ClusterSettings { storage_node_count: 1, ..ClusterSettings::light_load() };
+    let mut sale = BackdatedSale { cluster: Cluster::start(settings).await };
+    sale.put_product("shoe", json!({ "stock": 5 })).await;
+    sale.cluster.run_cli(&[1], "backup --out backup").await.assert_success();
+    for buyer in ["ann", "bob", "cy", "dee", "eve"] {
+        sale.buy("shoe", buyer, buyer).await;
+    }
+    sale.cluster.kill(&[1]);
+
+    let config = sale.cluster.write_other_cluster_config("restored", &[1], false);
+    let output = restore(&sale.cluster, "restored.toml").await;
+    sale.cluster.start_node_with_config(1, &config);
+    sale.cluster.wait_until_ready().await;
+    let refused = sale.reserve("shoe", "fay", "paused").await;
+    assert_eq!(refused.body["code"], "sale_paused", "{refused:?}");
+    assert!(output.stdout.contains("flashsale cluster resume"), "{output:?}");
+
+    for command in ["product adjust shoe --delta -5 --reason sold", "cluster resume"] {
+        sale.cluster.run_cli(&[1], command).await.assert_success();
+    }
+    assert_eq!(sale.reserve("shoe", "fay", "resumed").await.body["code"], "sold_out");
 }
 
 /// Checks that restoring a corrupt or incomplete backup fails and creates nothing.

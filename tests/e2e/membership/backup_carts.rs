@@ -68,7 +68,7 @@ async fn restore_paused(cluster: &mut Cluster) {
     cluster.kill(&NODE_IDS);
     let config = cluster.write_other_cluster_config("restored", &NEW_NODE_IDS, true);
     for (old, new) in NODE_IDS.into_iter().zip(NEW_NODE_IDS) {
-        let restore = format!("restore --from backup --config restored.toml --node {new} --paused");
+        let restore = format!("restore --from backup --config restored.toml --node {new}");
         cluster.run_cli(&NEW_NODE_IDS, &restore).await.assert_success();
         cluster.api.client.replace_member(old, new);
         cluster.start_node_with_config(new, &config);
@@ -103,7 +103,7 @@ async fn reconcile_prints_the_commands_that_keep_a_quota_after_a_restore() {
     cluster.run_cli(&NEW_NODE_IDS, "cluster resume").await.assert_success();
     let review = cluster.run_cli(&NEW_NODE_IDS, "reconcile --config restored.toml").await;
     assert!(review.stdout.contains("gig.child") && !review.stdout.contains("quota set"), "{review:?}");
-    assert!(review.stderr.contains("restore --paused") && review.stderr.contains("quotas"), "{review:?}");
+    assert!(review.stderr.contains("cluster is paused") && review.stderr.contains("quotas"), "{review:?}");
 
     // One of the six seats is left, whichever products and code ask for it.
     assert_eq!(reserve(&cluster, "ben", &[("gig.senior", 1), ("gig.vip", 1)]).await.body["code"], "sold_out");

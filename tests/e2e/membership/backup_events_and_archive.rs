@@ -74,7 +74,7 @@ async fn restore_and_start(cluster: &mut Cluster) {
     let nodes = cluster.running_nodes();
     cluster.kill(&nodes);
     let config = cluster.write_other_cluster_config("restored", &nodes, false);
-    cluster.run_cli(&[], "restore --from backup --config restored.toml").await.assert_success();
+    cluster.run_cli(&[], "restore --from backup --config restored.toml --no-paused").await.assert_success();
     nodes.into_iter().for_each(|node| cluster.start_node_with_config(node, &config));
     cluster.wait_until_ready().await;
 }

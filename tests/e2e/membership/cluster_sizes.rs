@@ -93,7 +93,7 @@ async fn backup_restores_into_any_cluster_size() {
         cluster.kill(&cluster.running_nodes());
         let config = cluster.write_other_cluster_config(name, &Vec::from_iter(1..=size), false);
         cluster
-            .run_cli(&[], &format!("restore --from backup-{name} --config {name}.toml"))
+            .run_cli(&[], &format!("restore --from backup-{name} --config {name}.toml --no-paused"))
             .await
             .assert_success();
         cluster.api.client.set_members(1..=size);

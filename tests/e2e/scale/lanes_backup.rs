@@ -95,7 +95,7 @@ async fn backup_during_transfers_restores_every_unit_once() {
     mix_backups(&cluster);
     let refused = cluster.run_cli(&[1], "restore --from mixed --config restored.toml").await;
     refused.assert_one_line_error(1, &["the snapshots of product shoe are inconsistent"]);
-    cluster.run_cli(&[1], "restore --from late --config restored.toml").await.assert_success();
+    cluster.run_cli(&[1], "restore --from late --config restored.toml --no-paused").await.assert_success();
     api.client.set_members(RESTORED_NODES);
     RESTORED_NODES.into_iter().for_each(|node| cluster.start_node_with_config(node, &config));
     cluster.wait_until_ready().await;

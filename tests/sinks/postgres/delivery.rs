@@ -135,7 +135,10 @@ async fn each_restore_under_one_name_delivers_all_its_orders() {
         count(*) FILTER (WHERE orders.cluster <> writer.cluster) FROM flashsale.orders, flashsale.writer";
     for (buyers, expected) in [(10..12, "3|0"), (20..25, "6|2")] {
         cluster.wipe(&[1]);
-        cluster.run_cli(&[1], "restore --from backup --config cluster.toml").await.assert_success();
+        cluster
+            .run_cli(&[1], "restore --from backup --config cluster.toml --no-paused")
+            .await
+            .assert_success();
         cluster.start_and_wait(&[1]).await;
         sell(&cluster, &products, buyers).await;
         wait_until_empty(&format!("the order counts are {expected}"), WAIT_TIMEOUT, async || {

@@ -85,7 +85,7 @@ export const cluster = (transport: Transport) => ({
     compact: (options?: RequestOptions): Promise<api.Compaction> =>
         transport.send({ method: "POST", path: v1`/cluster/compactions`, timeout: 310_000 }, options),
 
-    /** Resumes sales and payments after `flashsale restore --paused`. */
+    /** Resumes sales and payments after `flashsale restore`. */
     resume: (options?: RequestOptions): Promise<api.ClusterStatus> =>
         transport.send({ method: "POST", path: v1`/cluster/resume` }, options),
 
