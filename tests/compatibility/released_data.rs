@@ -215,6 +215,8 @@ async fn verify_backup(release: Release) {
     cli_runner::run_cli(&cluster, "restore --from backup --config restored.toml").await;
     std::fs::rename(cluster.file_path("restored"), cluster.file_path("nodes")).expect("restored data");
     start_at_recorded_time(release, &mut cluster, Duration::ZERO).await;
+    assert_eq!(record_get(&cluster.api, 1, "/v1/cluster").await.response["paused"], true);
+    cli_runner::run_cli(&cluster, "cluster resume").await;
     verify_recorded_responses(release, &cluster, "backup-responses.jsonl").await;
     if release.rules >= 6 {
         let recorded = index_by_id(&release.read_jsonl::<Value>("backup-events.jsonl"));
