@@ -4,16 +4,41 @@ use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::process::Command;
 
-use cluster::CliOutput;
+use cluster::{CliOutput, SmallDisk};
 
 use crate::cli::cli_runner::{assert_usage_error, path_str, run_flashsale};
 
 fn init(dir: &Path, domain: &str, smtp_url: &str) -> CliOutput {
     let data = dir.join("data");
+    let backups = dir.join("backups");
     let shop =
         ["--domain", domain, "--name", "Lee \"&\" Co.", "--from", "shop@example.org", "--smtp-url", smtp_url];
-    run_flashsale(&[&["init", "--dir", path_str(dir), "--data", path_str(&data)], &shop[..]].concat(), &[])
+    let places = ["--dir", path_str(dir), "--data", path_str(&data), "--backup", path_str(&backups)];
+    run_flashsale(&[&["init"], &places[..], &shop[..]].concat(), &[])
+}
+
+#[test]
+fn default_backups_are_outside_the_data_and_open_to_the_systemd_unit() {
+    if SmallDisk::should_skip_test() {
+        return;
+    }
+    let var = SmallDisk::mount(Path::new("/var"), "1m");
+    let wrapper = var.wrapper_command();
+    let mut command = Command::new(&wrapper[0]);
+    command.args(&wrapper[1..]).arg(cluster::flashsale_binary()).env_clear();
+    let args = "init --dir /var/shop --domain shop.example --name Shop --from shop@example.org --smtp-url smtp://localhost";
+    let output = CliOutput::from(command.args(args.split(' ')).output().expect("init runs"));
+    output.assert_success();
+
+    let config = fs::read_to_string(var.path("shop/cluster.toml")).expect("a file");
+    assert!(config.contains("\nurl = \"/var/backups/flashsale\"\n"), "{config}");
+    let mode = |path| fs::metadata(var.path(path)).expect("a directory").permissions().mode() & 0o777;
+    assert_eq!([mode("backups/flashsale"), mode("backups")], [0o700, mode("shop")]);
+    assert!(output.stderr.contains("on the same disk") && !output.stderr.contains("systemd"), "{output:?}");
+    let unit = include_str!("../../deploy/systemd/flashsale@.service");
+    assert!(unit.contains("\nReadWritePaths=-/var/backups/flashsale\n"));
 }
 
 #[test]

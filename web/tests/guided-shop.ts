@@ -48,7 +48,7 @@ export class GuidedShop {
             --privacy-url https://example.org/privacy --withdrawal-url https://example.org/withdrawal \
             --smtp-url 'smtp://shop@example.org:p/a$s@${at.smtp}?tls=required' --from shop@example.org \
             --stripe-secret-key sk_test_flashsale_0001 --stripe-publishable-key pk_test_flashsale_0001 \
-            --stripe-webhook-secret whsec_0123456789abcdef0123456789abcdef --data data \
+            --stripe-webhook-secret whsec_0123456789abcdef0123456789abcdef --data data --backup backups \
             --http-port ${portOf(at.http1!)} --admin-port ${portOf(at.admin1!)}`);
         const listen = (kind: string, node: number) => `${kind} = { listen = "${at[kind + node]}" }\n`;
         const others = nodes

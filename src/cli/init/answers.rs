@@ -10,6 +10,9 @@ use sinks::mail::Server;
 use super::Error;
 use crate::output;
 
+/// It is outside the data's volume, so that a node that has lost that volume finds its backups. The systemd unit may write to it.
+pub(super) const DEFAULT_BACKUP_DIR: &str = "/var/backups/flashsale";
+
 /// Sets up a shop on one server: a sale page, sign-in by email, mail, payments, backups and HTTPS.
 ///
 /// Writes cluster.toml, tokens.env with the secrets, and a Caddyfile. It overwrites nothing. On a terminal, it
@@ -62,7 +65,7 @@ pub struct Args {
     /// The directory for the shop's data.
     #[arg(long, value_name = "DIR", default_value = "/var/lib/flashsale")]
     data: PathBuf,
-    /// A directory or s3://BUCKET/PREFIX for backups [default: backups in --data].
+    /// A directory or s3://BUCKET/PREFIX for backups [default: /var/backups/flashsale].
     #[arg(long, value_name = "URL")]
     backup: Option<String>,
     /// The number of shards, which can never change. 3 are enough for three nodes, and 12 for six.
@@ -175,12 +178,11 @@ impl Answers {
 
         let data =
             std::path::absolute(&args.data).map_err(|error| Error::Usage(format!("--data: {error}")))?;
-        let default_backup = data.join("backups");
         let backup = ask(
             "backup",
             args.backup,
             "A directory or s3://BUCKET/PREFIX for backups",
-            default_backup.to_str(),
+            Some(DEFAULT_BACKUP_DIR),
             parse_backup,
         )?;
 

@@ -4,11 +4,11 @@ mod answers;
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use answers::Answers;
 pub use answers::Args;
+use answers::{Answers, DEFAULT_BACKUP_DIR};
 use config::Config;
 use toml::Value;
 
@@ -28,6 +28,8 @@ pub enum Error {
     Prompt(io::Error),
     #[error("cannot write {path}: {source}; choose another place, or run the command as a user who may", path = .path.display())]
     Write { path: PathBuf, source: io::Error },
+    #[error("cannot create {path}: {source}; choose another place with --{flag}, or run the command as a user who may", path = .path.display())]
+    Create { flag: &'static str, path: PathBuf, source: io::Error },
 }
 
 pub fn run(args: Args) -> Result<(), Error> {
@@ -45,9 +47,9 @@ pub fn run(args: Args) -> Result<(), Error> {
     let secrets = secrets(&answers);
     check(&answers, &secrets)?;
 
-    let backup_dir = (!answers.backup.starts_with("s3://")).then(|| Path::new(&answers.backup));
-    for path in backup_dir.into_iter().chain([&*answers.data]) {
-        private_files::create_dir(path).map_err(write_error(path))?;
+    create_private_dir("data", &answers.data)?;
+    if !answers.backup.starts_with("s3://") {
+        create_private_dir("backup", Path::new(&answers.backup))?;
     }
     std::fs::create_dir_all(&dir).map_err(write_error(&dir))?;
     write_new(&dir.join(SECRETS_FILE), 0o600, &render_secrets(&answers, &secrets))?;
@@ -56,6 +58,13 @@ pub fn run(args: Args) -> Result<(), Error> {
 
     print_next_steps(&dir, &answers);
     Ok(())
+}
+
+/// Leaves new parents open, because the node may run as another user, and not every system has /var/backups.
+fn create_private_dir(flag: &'static str, path: &Path) -> Result<(), Error> {
+    let parents = path.parent().map_or(Ok(()), std::fs::create_dir_all);
+    let created = parents.and_then(|()| private_files::create_dir(path));
+    created.map_err(|source| Error::Create { flag, path: path.to_owned(), source })
 }
 
 /// Returns the environment variables that the configuration refers to.
@@ -181,14 +190,16 @@ fn print_next_steps(dir: &Path, answers: &Answers) {
         answers.admin_port
     ));
 
-    if Path::new(&answers.backup).starts_with(&answers.data) {
+    let paths = [&*answers.data, Path::new(&answers.backup)];
+    let [data_device, backup_device] = paths.map(|path| path.metadata().ok().map(|metadata| metadata.dev()));
+    if data_device == backup_device {
         output::print_note(
             "warning: backups are on the same disk as the data; set `backup.url` to another disk or to S3",
         );
     }
-    let paths = [&*answers.data, Path::new(&answers.backup)];
-    for path in paths.into_iter().filter(|path| path.is_absolute() && !path.starts_with("/var/lib/flashsale"))
-    {
+    let is_in_unit =
+        |path: &Path| ["/var/lib/flashsale", DEFAULT_BACKUP_DIR].iter().any(|dir| path.starts_with(dir));
+    for path in paths.into_iter().filter(|path| path.is_absolute() && !is_in_unit(path)) {
         output::print_note(format_args!(
             "note: under systemd, give {0} to the user flashsale, and add `ReadWritePaths={0}` with `systemctl edit flashsale@1`",
             path.display()

@@ -131,7 +131,7 @@ async fn open_shop(mail_server: SocketAddr) -> Servers {
         FIRST_GUIDE.lines().find(|line| line.starts_with("flashsale init")).expect("the guide runs init");
     let line = format!(
         "{init} --domain shop.example --name Shop --from shop@example.org --smtp-url smtp://{mail_server} --data data \
-         --http-port {} --admin-port {}",
+         --backup backups --http-port {} --admin-port {}",
         servers.buyer_address(1).port(),
         servers.cluster.ports.http_address(1).port()
     );
