@@ -55,7 +55,9 @@ impl CliError {
             CliError::Retired { exit_code, .. } => return ExitCode::from(*exit_code),
             CliError::Signals(_) | CliError::Runtime(_) | CliError::ManAndCompletions(_) => false,
             CliError::UnknownPlatform(_) | CliError::Config(_) => true,
-            CliError::Serve(error) => matches!(error, serve::Error::Config(_)),
+            CliError::Serve(error) => {
+                matches!(error, serve::Error::Config(_) | serve::Error::LostCluster { .. })
+            }
             CliError::ConfigCheck(error) => matches!(error, cli::config_check::Error::Config(_)),
             CliError::Init(error) => matches!(error, cli::init::Error::Usage(_)),
             CliError::Client(error) => error.is_usage_error(),

@@ -17,7 +17,7 @@ pub use backup::BackupSnapshotError;
 pub use backup::consistent_cut::CutSnapshotId;
 pub use backup::download::SnapshotDownload;
 pub use base::config::{
-    Config, IndexStorage, JournalRetention, NodeAttributes, NodeEnvironment, RaftTiming, Role,
+    Config, FoundingCheck, IndexStorage, JournalRetention, NodeAttributes, NodeEnvironment, RaftTiming, Role,
 };
 pub use base::error::Error;
 pub use cluster::audit::replica_report::{AuditResult, ReplicaReport};

@@ -77,6 +77,23 @@ impl<'a> Series<'a> {
         Ok(all)
     }
 
+    /// Returns whether `store` has a backup of the cluster with exactly this name. It reads no other cluster's series,
+    /// which may belong to another user.
+    pub fn any_of_cluster(store: &dyn Store, cluster: &str) -> Result<bool, Error> {
+        for name in store.list("")?.into_keys() {
+            let series = Series { store, name };
+            if series.cluster() == Some(cluster) && !series.ids()?.is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the cluster's name, which may itself contain hyphens.
+    pub fn cluster(&self) -> Option<&str> {
+        self.name.rsplit_once('-').map(|(cluster, _identity)| cluster)
+    }
+
     /// Returns the backups' ids, oldest first.
     pub fn ids(&self) -> Result<Vec<BackupId>, Error> {
         let names = self.store.list(&format!("{}/manifests/", self.name))?.into_keys();

@@ -15,6 +15,9 @@ pub enum Error {
     Listen { listener: &'static str, node: u64, address: SocketAddr, cause: io::Error },
     #[error("node {node} cannot start: {cause}")]
     NodeStart { node: u64, cause: node::Error },
+    /// A supervisor must not restart the node: the remedy begins with a new name, under which it would found an empty cluster.
+    #[error("node {node} cannot start: {reason}")]
+    LostCluster { node: u64, reason: String },
     #[error("node {node} cannot run in this cluster: {reason}")]
     RejectedByPeer { node: u64, reason: String, loss: Option<node::DataLoss>, is_retired: bool },
     #[error("cannot create the trace exporter: {0}")]

@@ -9,6 +9,7 @@ mod cluster_status;
 mod console_urls;
 mod error;
 mod events;
+mod founding;
 mod gateway_config;
 mod gateway_sync;
 pub mod import_process;
@@ -130,6 +131,11 @@ async fn serve_and_rejoin(config: &Config, id: u64, http_runtimes: Vec<Handle>) 
             }
         }
 
+        tokio::select! {
+            checked = founding::check_single_node(config, settings) => checked?,
+            () = &mut shutdown_signal => return Ok(()),
+        }
+
         let mut pinned = None;
         match serve(config, id, &mut pinned, http_runtimes.clone(), shutdown_signal.as_mut()).await {
             Ok(Stop::Signal) => return Ok(()),
@@ -187,6 +193,7 @@ async fn serve(
         disk: Arc::clone(pinned.insert(disk)),
         tls: certificates.as_ref().and_then(NodeCertificates::peer_tls),
         randomness_beacon: randomness_beacon_relay::build_beacon(config),
+        founding_check: founding::check(config, node_settings),
         ..NodeEnvironment::real()
     };
     let node = Node::start_with_env(
@@ -311,11 +318,9 @@ async fn serve(
     if let Some(trace_exporter) = trace_exporter {
         trace_exporter.shutdown().await;
     }
-    stop.map_err(|Eviction { reason, loss, is_retired }| Error::RejectedByPeer {
-        node: id,
-        reason,
-        loss,
-        is_retired,
+    stop.map_err(|Eviction { reason, loss, is_retired, is_cluster_lost }| match is_cluster_lost {
+        true => Error::LostCluster { node: id, reason },
+        false => Error::RejectedByPeer { node: id, reason, loss, is_retired },
     })
 }
 

@@ -19,7 +19,7 @@ config:
     name: flashsale
     shards: 3
     replicas: 3
-    # Set it to false once the cluster runs, so that pods with empty volumes cannot create a second cluster.
+    # Without `config.backup`, set it to false once the cluster runs, so that pods with empty volumes cannot create a second cluster.
     bootstrap: true
   auth:
     buyers: service

@@ -62,6 +62,8 @@ pub struct Eviction {
     pub loss: Option<DataLoss>,
     /// Whether the node was removed or replaced, which no restart changes.
     pub is_retired: bool,
+    /// Whether the node was about to found a cluster, and its [`FoundingCheck`](crate::FoundingCheck) objected.
+    pub is_cluster_lost: bool,
 }
 
 /// The handles of a running node's subsystems.
@@ -125,7 +127,12 @@ impl Node {
 
         let loss = if self.has_never_had_data() { DataLoss::Empty } else { DataLoss::Rejected };
         let loss = (cause == peer::EvictionCause::RejectedDirectory).then_some(loss);
-        Eviction { reason, loss, is_retired: cause == peer::EvictionCause::RetiredId }
+        Eviction {
+            reason,
+            loss,
+            is_retired: cause == peer::EvictionCause::RetiredId,
+            is_cluster_lost: cause == peer::EvictionCause::LostCluster,
+        }
     }
 
     /// Returns whether no shard has ever counted on this node's data directory.

@@ -21,7 +21,7 @@ use crate::assembly::Node;
 use crate::assembly::peer_request_handler::NodePeerRequestHandler;
 use crate::backup::Backups;
 use crate::backup::restore_origin::RestoreOrigin;
-use crate::base::config::{Config, NodeEnvironment};
+use crate::base::config::{Config, FoundingCheck, NodeEnvironment};
 use crate::base::error::Error;
 use crate::cluster::audit::{consistency_check, log_loss_check};
 use crate::cluster::failover::silence::SilentLeaders;
@@ -117,6 +117,7 @@ impl Node {
             archive_index_storage,
             randomness_beacon,
             draw_entries_per_command,
+            founding_check,
         } = env;
 
         new_directory::install_if_admitted(&disk, &config)?;
@@ -353,7 +354,14 @@ impl Node {
         if let Some(origin) = restore_origin {
             node.spawn(origin.compare(BTreeSet::from_iter(node.config.peer_ids()), node.peers.clone()));
         }
-        node.spawn_tasks(disk, silent_leaders, read_monitor, lane_requests, draw_entries_per_command);
+        node.spawn_tasks(
+            disk,
+            silent_leaders,
+            read_monitor,
+            lane_requests,
+            draw_entries_per_command,
+            founding_check,
+        );
         Ok(node)
     }
 
@@ -364,6 +372,7 @@ impl Node {
         read_monitor: ReadMonitor,
         lane_requests: mpsc::Receiver<PendingUnitsRequest>,
         draw_entries_per_command: usize,
+        founding_check: Option<FoundingCheck>,
     ) {
         let replicas = || self.replicas.clone();
         let peers = || self.peers.clone();
@@ -432,7 +441,7 @@ impl Node {
             Arc::clone(&self.product_cache),
             config.shard_count,
         ));
-        self.spawn(bootstrap::run(config.clone(), replicas(), cluster_view(), peers()));
+        self.spawn(bootstrap::run(config.clone(), replicas(), cluster_view(), peers(), founding_check));
 
         let lane_dispatcher = LaneDispatcher::new(
             config.shard_count,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bincode::{Decode, Encode};
 use engine::ShardId;
 use engine::limits::DRAW_ALLOCATION_ENTRIES_MAX;
+use futures_util::future::BoxFuture;
 use raft::data_dir::DataDirOwner;
 use raft::disk::{Disk, RealDisk};
 use raft::log::{FatalErrorHook, WriteMode};
@@ -236,6 +237,10 @@ pub enum IndexStorage {
     Memory,
 }
 
+/// Looks outside the nodes for an earlier cluster of this name, and returns why none may be founded, if so. It may wait
+/// for any time.
+pub type FoundingCheck = Arc<dyn Fn() -> BoxFuture<'static, Option<String>> + Send + Sync>;
+
 /// I/O dependencies of a node.
 #[derive(Clone)]
 pub struct NodeEnvironment {
@@ -254,6 +259,8 @@ pub struct NodeEnvironment {
     /// [`DRAW_ALLOCATION_ENTRIES_MAX`]. Tests lower it so that even a small draw needs several commands
     /// and can be interrupted.
     pub draw_entries_per_command: usize,
+    /// Runs only if no storage node has data.
+    pub founding_check: Option<FoundingCheck>,
 }
 
 impl NodeEnvironment {
@@ -269,6 +276,7 @@ impl NodeEnvironment {
             archive_index_storage: IndexStorage::Disk,
             randomness_beacon: RandomnessBeacon::default(),
             draw_entries_per_command: DRAW_ALLOCATION_ENTRIES_MAX,
+            founding_check: None,
         }
     }
 }

@@ -74,6 +74,8 @@ pub enum EvictionCause {
     RejectedDirectory,
     /// The node cannot find the cluster that it belongs to, perhaps only because a volume is not mounted yet.
     MissingCluster,
+    /// No node has data, but the cluster has existed before, so it must not be founded again.
+    LostCluster,
 }
 
 impl Eviction {

@@ -197,7 +197,7 @@ fn choose<'a>(
     choice: Option<&str>,
 ) -> Result<(Series<'a>, BackupId), Error> {
     let candidates = find_series(store, only_series)?.into_iter().filter_map(|(series, ids)| {
-        let cluster = series.name.rsplit_once('-').unwrap_or_default().0;
+        let cluster = series.cluster().unwrap_or_default();
         let is_chosen =
             |id: &BackupId| choice.is_none_or(|choice| [cluster, &series.name, &id.text].contains(&choice));
         ids.into_iter().rfind(is_chosen).map(|id| (series, id))

@@ -10,6 +10,7 @@ mod cluster_loss;
 mod cluster_sizes;
 mod concurrent_replacements;
 mod disaster_recovery;
+mod founding;
 mod gateway_upgrades;
 mod healing_room;
 mod interrupted_replacements;

@@ -148,6 +148,13 @@ async fn an_empty_cluster_neither_prunes_nor_hides_the_lost_one() {
     let lost_backups = list(&sale.cluster).await;
     let lost = lost_backups.last().expect("a backup");
     std::fs::remove_dir_all(sale.cluster.data_dir(1)).expect("directory is removed");
+    // Only a node that knows of no backups founds a cluster of the same name.
+    let without_backups = sale.cluster.write_other_cluster_config("test", &[1], false);
+    sale.cluster.set_env("FLASHSALE__STORAGE__DATA", "nodes");
+    sale.cluster.start_node_with_config(1, &without_backups);
+    sale.cluster.wait_until_ready().await;
+    sale.cluster.kill(&[1]);
+    sale.cluster.node(1).remove_env("FLASHSALE__STORAGE__DATA");
     sale.cluster.start_all().await;
     wait_for_metric(&sale.cluster, "flashsale_backups_total", 1).await;
     sale.put_product("hat", json!({})).await;

@@ -18,7 +18,7 @@ use crate::e2e::archive::backdated_sale::{TIMEOUT, id_of};
 const SECRET: &str = "secret/of+a-test";
 const URL: &str = "s3://shop/größe+1";
 
-fn settings(port: u16, secret: &str) -> String {
+pub(super) fn settings(port: u16, secret: &str) -> String {
     format!(
         "url = '{URL}'\nkeep = '1s'\nendpoint = 'http://127.0.0.1:{port}'\naccess_key_id = 'test'\n\
          secret_access_key = '{secret}'"
@@ -111,7 +111,8 @@ async fn backups_restore_from_seaweedfs() {
     configure(&sale.cluster, "cluster.toml", &settings(server.port, SECRET));
     sale.cluster.start_all().await;
     wait_for_backup(&sale.cluster).await;
-    sale.cluster.kill(&[1]);
+    sale.cluster.wipe(&[1]);
+    sale.cluster.start_expecting_exit(1).await.assert_last_stderr_line(2, &[URL, "has backups of cluster"]);
 
     let config = sale.cluster.write_other_cluster_config("restored", &[1], false);
     let mut restore = sale.cluster.command(cluster::flashsale_binary(), &[]);
@@ -150,7 +151,10 @@ async fn backups_restore_from_seaweedfs() {
 async fn a_hanging_bucket_delays_neither_sales_nor_shutdown() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let port = listener.local_addr().expect("an address").port();
-    let mut sale = start_single_node(&settings(port, SECRET)).await;
+    let mut sale = start_single_node("url = 'backups'").await;
+    sale.cluster.kill(&[1]);
+    configure(&sale.cluster, "cluster.toml", &settings(port, SECRET));
+    sale.cluster.start_all().await;
     let _unanswered = tokio::time::timeout(TIMEOUT, listener.accept()).await.expect("the node connects");
     sale.buy("shoe", "ann", "ann").await;
     wait_for_metric(&sale.cluster, "flashsale_backup_age_seconds", 1).await;

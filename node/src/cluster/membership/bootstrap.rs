@@ -5,18 +5,20 @@
 //! it. An empty disk does not imply a new cluster: the node may be about to join a running one, or its disk
 //! may not be mounted. Reports from a quorum are not enough either: two empty nodes would form a quorum while
 //! the third node, which has all the data, restarts.
+//!
+//! All disks may be missing at once, so the first group also waits for the [`FoundingCheck`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::BasicNode;
-use raft::peer::PeerPool;
+use raft::peer::{Eviction, EvictionCause, PeerPool};
 use raft::types::NodeId;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
-use crate::base::config::{Config, Role};
+use crate::base::config::{Config, FoundingCheck, Role};
 use crate::base::placement::ShardPlacement;
 use crate::cluster::membership::status::{self, PeerStatus};
 use crate::cluster::view::ClusterView;
@@ -28,6 +30,9 @@ const FALLBACK_DELAY: Duration = Duration::from_secs(3);
 /// Retry interval while any group is new or its state is unknown.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+/// A node that must not found the cluster answers its peers for this long, so that they make their own checks and stop
+/// too, instead of waiting for it.
+const OBJECTION_DELAY: Duration = Duration::from_secs(1);
 
 pub(crate) const FORBIDDEN: &str = "this node has no data and has found no running cluster, and `cluster.bootstrap` \
     is false; mount its volume, list the cluster's current nodes in its configuration, or empty its \
@@ -45,11 +50,17 @@ enum GroupState {
 
 /// Bootstraps the new groups of which this node is an initial voter. Then, if this node is not a cluster
 /// member, logs what it is waiting for.
-pub(crate) async fn run(config: Config, replicas: Replicas, cluster_view: ClusterView, peers: PeerPool) {
+pub(crate) async fn run(
+    config: Config,
+    replicas: Replicas,
+    cluster_view: ClusterView,
+    peers: PeerPool,
+    founding_check: Option<FoundingCheck>,
+) {
     let fallback_at = Instant::now() + FALLBACK_DELAY;
     let has_found_cluster = config.is_bootstrap_allowed
         && config.can_bootstrap()
-        && bootstrap_groups(&config, &replicas, &cluster_view, &peers, fallback_at).await;
+        && bootstrap_groups(&config, &replicas, &cluster_view, &peers, founding_check, fallback_at).await;
     // Log only after a delay: in a new cluster, this node soon joins groups bootstrapped by peers.
     sleep_until(fallback_at).await;
     // A node that its peers have rejected knows that there is a cluster, and its eviction names the remedy.
@@ -60,18 +71,22 @@ pub(crate) async fn run(config: Config, replicas: Replicas, cluster_view: Cluste
 }
 
 /// Runs until every group that has this node as an initial voter exists. Returns `true` if the last round
-/// found all remaining groups on peers, which shows that the cluster already exists.
+/// found all remaining groups on peers, which shows that the cluster already exists. Evicts this node if
+/// `founding_check` objects.
 async fn bootstrap_groups(
     config: &Config,
     replicas: &Replicas,
     cluster_view: &ClusterView,
     peers: &PeerPool,
+    founding_check: Option<FoundingCheck>,
     fallback_at: Instant,
 ) -> bool {
     let initial_placement = config.initial_placement();
     let mut storage_peers = BTreeSet::from_iter(config.peer_ids());
     storage_peers.retain(|&node| config.attributes_of(node).role == Role::Storage);
     let mut has_logged_wait = false;
+    let mut pending_check = founding_check.map(|check| check());
+    let mut objection = None;
 
     loop {
         let mut uninitialized_groups: Vec<(Arc<Replica>, &ShardPlacement)> = Vec::new();
@@ -90,10 +105,36 @@ async fn bootstrap_groups(
         }
 
         let statuses = status::fetch_statuses(peers, config.peer_ids(), STATUS_TIMEOUT).await;
+        let state_of =
+            |replica: &Replica| group_state(&statuses, usize::from(replica.shard.0), &storage_peers);
+        if (pending_check.is_some() || objection.is_some())
+            && !has_any_group(replicas, cluster_view, &statuses).await
+        {
+            // These statuses are newer than the check, so it did not find a cluster that the peers founded meanwhile.
+            if let Some(reason) = objection {
+                cluster_view.peer_registry.evict_with(Eviction { reason, cause: EvictionCause::LostCluster });
+                return false;
+            }
+
+            if let Some(check) = &mut pending_check
+                && uninitialized_groups.iter().any(|(replica, _)| state_of(replica) == GroupState::New)
+            {
+                // The check may wait for long, and the peers may found the cluster without it.
+                if let Ok(result) = timeout(RETRY_INTERVAL, check).await {
+                    pending_check = None;
+                    objection = result;
+                }
+                if objection.is_some() {
+                    sleep(OBJECTION_DELAY).await;
+                }
+                continue;
+            }
+        }
+
         let is_fallback_due = Instant::now() >= fallback_at;
         let mut all_exist = true;
         for (replica, placement) in uninitialized_groups {
-            let state = group_state(&statuses, usize::from(replica.shard.0), &storage_peers);
+            let state = state_of(&replica);
             all_exist &= state == GroupState::Exists;
             // Initializing starts an election, which a log in doubt must not do.
             let may_initialize = state == GroupState::New && replica.log.doubt().is_none();
@@ -117,6 +158,26 @@ async fn bootstrap_groups(
         }
         sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Returns whether this node or a peer in `statuses` has any group or knows of one, so that the cluster is founded.
+async fn has_any_group(replicas: &Replicas, cluster_view: &ClusterView, statuses: &[PeerStatus]) -> bool {
+    statuses.iter().flat_map(|status| &status.shards).any(|report| report.members.is_some())
+        || replicas
+            .slots()
+            .iter()
+            .any(|slot| slot.has_tombstone() || cluster_view.is_raft_group_known(slot.shard))
+        || has_log(replicas).await
+}
+
+/// Asks Raft, because the published memberships lag at startup.
+pub(super) async fn has_log(replicas: &Replicas) -> bool {
+    for replica in replicas.open_replicas() {
+        if replica.raft.is_initialized().await.unwrap_or(true) {
+            return true;
+        }
+    }
+    false
 }
 
 fn log_wait_reason(config: &Config, cluster_exists: bool) {

@@ -13,6 +13,7 @@ use raft::types::NodeId;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
+use super::bootstrap::has_log;
 use super::coordinator::MembershipCoordinator;
 use super::{bootstrap, status};
 use crate::base::config::Role;
@@ -38,7 +39,7 @@ pub(crate) async fn run(node: MembershipCoordinator) {
     if !config.is_bootstrap_allowed
         && config.peer_ids().is_empty()
         && !cluster_view.is_raft_group_known(engine::ShardId(0))
-        && !has_log(&node).await
+        && !has_log(replicas).await
     {
         let reason = bootstrap::FORBIDDEN.to_owned();
         return peer_registry.evict_with(Eviction { reason, cause: EvictionCause::MissingCluster });
@@ -70,7 +71,8 @@ pub(crate) async fn run(node: MembershipCoordinator) {
 /// Handles [`DirectoryRejectedCall`]. A node that belongs to another cluster of the same name ignores it.
 pub(crate) async fn on_directory_rejected(node: &MembershipCoordinator, latest: u128) {
     let own = node.peer_registry.own_instance_id();
-    let is_empty = !node.cluster_view.is_raft_group_known(engine::ShardId(0)) && !has_log(node).await;
+    let is_empty =
+        !node.cluster_view.is_raft_group_known(engine::ShardId(0)) && !has_log(&node.replicas).await;
 
     // The call may have been delayed until after a rejoin, whose new directory is empty too.
     let is_unregistered = own != latest && instance_id::generation(own) == 0;
@@ -143,7 +145,7 @@ async fn examine(node: &MembershipCoordinator, disputes: &BTreeMap<NodeId, Dispu
     // Only voters demand an exit, and this node's memberships may be too old to list them.
     voters.extend(rejections.keys());
 
-    let has_log = has_log(node).await;
+    let has_log = has_log(replicas).await;
     let may_be_wiped_voter = !has_log && config.role() == Role::Storage;
     if let Some(eviction) = rejections.values().next()
         && (may_be_wiped_voter || rejections.len() * 2 > voters.len())
@@ -178,14 +180,4 @@ async fn examine(node: &MembershipCoordinator, disputes: &BTreeMap<NodeId, Dispu
         );
         Finding::Suspected(Eviction { reason, cause: EvictionCause::MissingCluster })
     })
-}
-
-/// Asks Raft, because the published memberships lag at startup.
-async fn has_log(node: &MembershipCoordinator) -> bool {
-    for replica in node.replicas.open_replicas() {
-        if replica.raft.is_initialized().await.unwrap_or(true) {
-            return true;
-        }
-    }
-    false
 }

@@ -117,6 +117,7 @@ impl SimMachine {
             tls: None,
             randomness_beacon,
             draw_entries_per_command: DRAW_ENTRIES_PER_COMMAND,
+            founding_check: None,
         };
         self.env.checker.borrow_mut().on_process_start(self.node_id);
         self.process = Some(SimProcess::start(
