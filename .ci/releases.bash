@@ -1,7 +1,7 @@
 # The releases' commits, oldest first. Sourced by .ci/extended and deploy/hosts/check, from the repository's root.
 
 # shellcheck disable=SC2034 # Those scripts read it.
-releases=(6b473bf abec8ad1 06e13bc5 0e699cee a1abcd26 5937b501)
+releases=(6b473bf abec8ad1 06e13bc5 0e699cee a1abcd26 5937b501 12d7e4cb)
 
 # Sets `source` to a directory with the files of FLASHSALE_RELEASE.
 extract_release() {

@@ -5,7 +5,7 @@
 
 mod carts;
 pub(crate) mod fair_access;
-mod faults;
+pub(crate) mod faults;
 mod growth;
 mod kills;
 mod mix;

@@ -10,13 +10,13 @@ use super::openapi::{KeyedRoute, keyed_routes};
 use super::recorded_call::RecordedCall;
 use super::release::{RELEASES, Release};
 use super::released_data::start_at;
-use super::sample_sale::{keyed_requests, rules_3};
+use super::sample_sale::{incidents, keyed_requests, rules_3};
 
 /// The keys of older releases are recorded only for the requests of the sample sale.
 const OLDEST_RECORDED_RULES: u64 = 5;
 const CALLS_FILE: &str = "keyed-responses.jsonl";
 const TIME_FILE: &str = "keyed-at.txt";
-const DATA_DIRECTORY: &str = "keyed";
+pub(crate) const DATA_DIRECTORY: &str = "keyed";
 /// A key starts the same sign-in only within one half of a period of this length.
 const SIGN_IN_PERIOD_SECS: u64 = 900;
 
@@ -55,6 +55,10 @@ async fn stored_keys_replay_and_refuse_other_requests() {
             differences.extend(call.replay_and_compare(&cluster.api, 1).await);
         }
         assert!(differences.is_empty(), "keys of {}: {differences:#?}", release.commit);
+
+        if release.rules >= 7 {
+            incidents::verify(release, &cluster).await;
+        }
     }
 }
 
@@ -111,6 +115,9 @@ async fn record() {
     let into_period = now.duration_since(UNIX_EPOCH).expect("after 1970").as_secs() % SIGN_IN_PERIOD_SECS;
     let clock_lag = Duration::from_secs(into_period);
     start_at(&mut cluster, &[1], now - clock_lag).await;
+    if release.rules >= 7 {
+        Box::pin(incidents::record(release, &mut cluster)).await;
+    }
 
     let mut calls = keyed_requests::run(release, &cluster.api, 1, "keys").await;
     calls.extend(keyed_requests::run_configured(&cluster, "configured").await);

@@ -1,7 +1,8 @@
 //! Tests that the smallest requests of each release still create objects with that release's settings.
 //!
 //! The other tests accept any added field, and an option that a release turns on for new objects looks like one. Here
-//! every setting that is on must be listed, so never change the list of a release. A new option must start off.
+//! every setting that is on must be listed, so that no default changes by accident. To change one on purpose, change it
+//! here too, and give its upgrade step in the changelog.
 
 use cluster::{ApiRequest, Cluster, ClusterSettings, PaymentProviderSimulator};
 use reqwest::Method;

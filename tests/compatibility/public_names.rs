@@ -13,7 +13,9 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::recorded_call::{json_array, json_str, record_get};
 use super::release::{RELEASES, Release};
-use super::sample_sale::{self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3, rules_4};
+use super::sample_sale::{
+    self, WebhookReceiver, incidents, index_by_id, poll_events, rules_2, rules_3, rules_4,
+};
 use super::{cli_runner, declared_names, openapi};
 
 #[tokio::test]
@@ -86,6 +88,9 @@ async fn collect_public_names(release: Release, source: &Path) -> (PublicNames, 
     }
     if release.rules >= 6 {
         names.add_rules_6_output(&cluster).await;
+    }
+    if release.rules >= 7 {
+        names.add_rules_7_output(&cluster).await;
     }
     names.add_exit_codes(&cluster).await;
     for node in NODE_IDS {
@@ -371,6 +376,21 @@ impl PublicNames {
             ("cluster rejoin", "2 --dry-run"),
             ("cluster accept-loss", "--yes"),
             ("cluster advance-time", "--yes"),
+        ] {
+            self.add_command_output(cluster, command, args).await;
+        }
+    }
+
+    /// Adds the output of the commands that 0.7.0 introduced.
+    async fn add_rules_7_output(&mut self, cluster: &Cluster) {
+        let (order, refund) = incidents::make_unknown_refund(cluster, "names").await;
+
+        for (command, args) in [
+            ("sale create", "caps --title Caps --sizes S=1,M=2 --price 900 --currency eur"),
+            ("group show", "sale-whole"),
+            ("product schedule --draw-closes-at", "2092-01-01T00:00Z --group sale-postponed"),
+            ("order show", &order),
+            ("order abandon-refund", &format!("{order} {refund}")),
         ] {
             self.add_command_output(cluster, command, args).await;
         }

@@ -24,8 +24,9 @@ pub(crate) const V0_3: Release = Release { commit: "06e13bc5", rules: 3 };
 pub(crate) const V0_4: Release = Release { commit: "0e699cee", rules: 4 };
 pub(crate) const V0_5: Release = Release { commit: "a1abcd26", rules: 5 };
 pub(crate) const V0_6: Release = Release { commit: "5937b501", rules: 6 };
+pub(crate) const V0_7: Release = Release { commit: "12d7e4cb", rules: 7 };
 /// Oldest first.
-pub(crate) const RELEASES: [Release; 6] = [V0_1, V0_2, V0_3, V0_4, V0_5, V0_6];
+pub(crate) const RELEASES: [Release; 7] = [V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7];
 
 /// The recorded draws name this beacon's chain, so its arguments must not change.
 pub(crate) fn beacon() -> LocalRandomnessBeacon {

@@ -14,10 +14,10 @@ use serde_json::Value;
 use super::recorded_call::{
     RecordedCall, breaking_differences, json_array, json_str, record_get, send_as_admin,
 };
-use super::release::{Release, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6};
+use super::release::{Release, V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7};
 use super::sample_sale::rules_4::{self, Credentials};
 use super::sample_sale::{
-    self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3, rules_5, rules_6,
+    self, WebhookReceiver, index_by_id, poll_events, rules_2, rules_3, rules_5, rules_6, rules_7,
 };
 use super::upgrade::{take_snapshots, wait_for_state_machine_upgrade};
 use super::{TIMEOUT, cli_runner};
@@ -66,6 +66,11 @@ async fn data_directories_of_0_6_open_without_loss() {
 }
 
 #[tokio::test]
+async fn data_directories_of_0_7_open_without_loss() {
+    verify_data_directories(V0_7).await;
+}
+
+#[tokio::test]
 async fn backup_of_0_1_restores_without_loss() {
     verify_backup(V0_1).await;
 }
@@ -96,6 +101,11 @@ async fn backup_of_0_6_restores_without_loss() {
 }
 
 #[tokio::test]
+async fn backup_of_0_7_restores_without_loss() {
+    verify_backup(V0_7).await;
+}
+
+#[tokio::test]
 async fn scheduled_backup_of_0_3_restores_without_loss() {
     verify_scheduled_backup(V0_3).await;
 }
@@ -115,6 +125,11 @@ async fn scheduled_backup_of_0_6_restores_without_loss() {
     verify_scheduled_backup(V0_6).await;
 }
 
+#[tokio::test]
+async fn scheduled_backup_of_0_7_restores_without_loss() {
+    verify_scheduled_backup(V0_7).await;
+}
+
 async fn verify_scheduled_backup(release: Release) {
     let receiver = WebhookReceiver::start().await;
     let mut cluster = prepare_cluster(release, "restored", &receiver);
@@ -127,7 +142,7 @@ async fn verify_scheduled_backup(release: Release) {
 #[tokio::test]
 #[ignore = "run by .ci/slow-tests"]
 async fn backup_from_data_of_each_release_restores_without_loss() {
-    for (release, node) in [(V0_1, 2), (V0_2, 3), (V0_3, 3), (V0_4, 3), (V0_5, 3), (V0_6, 3)] {
+    for (release, node) in [(V0_1, 2), (V0_2, 3), (V0_3, 3), (V0_4, 3), (V0_5, 3), (V0_6, 3), (V0_7, 3)] {
         let receiver = WebhookReceiver::start().await;
         let mut cluster = prepare_cluster(release, "restored", &receiver);
         release.unpack_directory(&cluster.file_path(""), "nodes");
@@ -259,6 +274,9 @@ async fn verify_recorded_responses(release: Release, cluster: &Cluster, response
 
 async fn verify_sale_continues(release: Release, cluster: &Cluster) {
     verify_buyer_limits(cluster).await;
+    if release.rules >= 7 {
+        rules_7::verify_sale_continues(&cluster.api, "snapshot").await;
+    }
     if release.rules >= 6 {
         rules_6::verify_sale_continues(&cluster.api, "snapshot").await;
     }
@@ -420,6 +438,10 @@ async fn record_all_reads(release: Release, api: &Api, sale_names: &[&str]) -> V
     }
     if release.rules >= 6 {
         reads.extend(rules_6::record_reads(api, sale_names).await);
+    }
+    if release.rules >= 7 {
+        reads.extend(rules_7::record_reads(api, sale_names).await);
+        reads.iter_mut().for_each(rules_7::remove_sale_summary);
     }
     reads
 }

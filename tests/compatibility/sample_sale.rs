@@ -1,12 +1,14 @@
 //! Runs a small sale that stores each kind of data that a release has. This module also has a webhook
 //! receiver that collects the sale's events.
 
+pub(crate) mod incidents;
 pub(crate) mod keyed_requests;
 pub(crate) mod rules_2;
 pub(crate) mod rules_3;
 pub(crate) mod rules_4;
 pub(crate) mod rules_5;
 pub(crate) mod rules_6;
+pub(crate) mod rules_7;
 
 use std::future::{IntoFuture, ready};
 use std::sync::{Arc, Mutex};
@@ -49,6 +51,9 @@ pub(crate) async fn run(release: Release, api: &Api, node: u64, sale_name: &str)
     }
     if release.rules >= 6 {
         Box::pin(sale.run_rules_6()).await;
+    }
+    if release.rules >= 7 {
+        Box::pin(sale.run_rules_7()).await;
     }
     sale.run_external_payments(&external_group).await;
     sale.run_provider_payments(&provider_group).await;

@@ -19,7 +19,9 @@ use super::TIMEOUT;
 use super::recorded_call::{RecordedCall, breaking_differences, json_str, record_get, send_as_admin};
 use super::release::Release;
 use super::sample_sale::rules_4::{self, Credentials};
-use super::sample_sale::{self, WebhookReceiver, index_by_id, keyed_requests, poll_events, rules_5, rules_6};
+use super::sample_sale::{
+    self, WebhookReceiver, index_by_id, keyed_requests, poll_events, rules_5, rules_6, rules_7,
+};
 use crate::chaos::fair_access::gate::start_moving_line;
 use crate::e2e::sign_in::wait_for_status;
 
@@ -105,6 +107,9 @@ async fn rolling_upgrade_loses_no_reservations_or_events() {
     }
     if release.rules >= 6 {
         rules_6::verify_sale_continues(&api, "released").await;
+    }
+    if release.rules >= 7 {
+        rules_7::verify_sale_continues(&api, "released").await;
     }
 
     cluster.stop(3).await;

@@ -21,7 +21,7 @@ CHART = DEPLOY / "helm/flashsale"
 RELEASE_BEFORE_CHART = "06e13bc5"
 FIRST_CHART_RELEASE = "0e699cee"
 RELEASE_BEFORE_TRAFFIC_POLICY = "a1abcd26"
-LATEST_RELEASE = "5937b501"
+LATEST_RELEASE = "12d7e4cb"
 STORAGE = ["flashsale-1", "flashsale-2", "flashsale-3"]
 GATEWAY = "flashsale-gateway-1"
 

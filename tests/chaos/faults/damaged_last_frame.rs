@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const PAGE_BYTES: usize = 4_096;
 
 #[derive(Clone, Copy)]
-pub(super) enum Damage {
+pub(crate) enum Damage {
     FlippedBit,
     Zeros,
 }
@@ -59,7 +59,7 @@ pub(super) async fn assert_sold_out(cluster: &Cluster, node: u64) {
 }
 
 /// Damages the log of a killed node from the frame that contains `text` on, or only its last frame.
-pub(super) fn damage_log(cluster: &Cluster, node: u64, text: Option<&str>, damage: Damage) {
+pub(crate) fn damage_log(cluster: &Cluster, node: u64, text: Option<&str>, damage: Damage) {
     cluster.timeline.record(format!("damage the log of {node}"));
     let path = cluster.data_dir(node).join("log/00000000000000000001.log");
     let bytes = std::fs::read(&path).expect("the first segment exists");

@@ -2,7 +2,7 @@
 
 mod cluster_status;
 mod crashes;
-mod damaged_last_frame;
+pub(crate) mod damaged_last_frame;
 mod delayed_duplicate;
 mod disk_full;
 mod doubt_during_a_move;

@@ -29,6 +29,10 @@ pub(crate) async fn run(release: Release, api: &Api, node: u64, sale_name: &str)
     sale.send_order_changes(release).await;
     sale.send_card_payments().await;
     sale.send_gate_changes(release).await;
+    if release.rules >= 7 {
+        sale.send_adjustments_with_each_option().await;
+        sale.send_whole_sales().await;
+    }
     sale.calls
 }
 
@@ -58,7 +62,7 @@ pub(crate) async fn run_configured(cluster: &Cluster, sale_name: &str) -> Vec<Re
 
 impl SaleRecorder<'_> {
     /// In the line and in the body, `~` stands for the sale's name.
-    async fn keyed(&mut self, line: &str, body: Value) -> Value {
+    pub(super) async fn keyed(&mut self, line: &str, body: Value) -> Value {
         self.send_with_key(request_from_line(line, body, self.sale_name)).await
     }
 
@@ -102,6 +106,48 @@ impl SaleRecorder<'_> {
             self.keyed(&format!("POST products/~-plain.item/{action}"), EMPTY).await;
             self.keyed_if_match(action, EMPTY).await;
         }
+    }
+
+    /// An omitted option and a false one lead to the same command in 0.7.0, which they need not in a later release. That
+    /// release refuses `on_hand` without `expected_sold`, and `deduct_sales` without `on_hand`, and stores no key then.
+    async fn send_adjustments_with_each_option(&mut self) {
+        let (_, product) = self.put_group("counts", json!({})).await;
+        let hold = self.reserve(&product, "ann").await;
+        self.confirm(&hold).await;
+        self.reserve(&product, "bo").await;
+
+        for (field, has_expected_sold) in
+            [("on_hand", true), ("total", true), ("total", false), ("delta", false)]
+        {
+            // The quantities differ, so that no request is a retry of its neighbour.
+            for (units, mut adjustment) in (5..).zip(option_combinations(&[false, true])) {
+                adjustment[field] = json!(units);
+                if has_expected_sold {
+                    adjustment["expected_sold"] = json!(2);
+                }
+                if field == "on_hand" || adjustment["deduct_sales"] != true {
+                    self.keyed("POST products/~-counts.item/stock-adjustments", adjustment).await;
+                }
+            }
+        }
+    }
+
+    async fn send_whole_sales(&mut self) {
+        let draw = json!({
+            "group": "~-raffle", "products": [sale_product("~-raffle.item")], "settings": {"max_per_buyer": 2},
+            "access": {"mode": "draw", "closes_at": "2090-01-01T00:00:00Z"},
+            "opens_at": "2089-01-01T00:00:00Z", "closes_at": LAST,
+        });
+        self.keyed("POST groups", draw).await;
+        self.keyed("POST groups/~-raffle/schedule", json!({"draw_closes_at": "2091-01-01T00:00:00Z"})).await;
+
+        let ids = ["~-cart.a", "~-cart.b"];
+        self.keyed("POST groups", json!({"group": "~-cart", "products": ids.map(sale_product)})).await;
+        self.patch_group(&format!("{}-cart", self.sale_name), json!({"carts": true})).await;
+        let lines = ids.map(|id| json!({"product_id": id, "quantity": 1}));
+        let held = self.keyed("POST groups/~-cart/reservations ann", json!({"lines": lines})).await;
+        self.keyed(&format!("PATCH reservations/{}", json_str(&held["id"])), json!({"lines": [lines[1]]}))
+            .await;
     }
 
     async fn send_group_changes(&mut self) {
@@ -327,6 +373,28 @@ impl SaleRecorder<'_> {
         }
         self.keyed("DELETE gates/~", EMPTY).await;
     }
+}
+
+/// Returns the start of a stock adjustment for each way to omit its options, or to give them one of `values`.
+pub(super) fn option_combinations(values: &[bool]) -> Vec<Value> {
+    let mut bodies = vec![json!({"reason": "count"})];
+    for option in ["deduct_sales", "allow_shortfall", "protect_payments"] {
+        for mut body in bodies.clone() {
+            for &value in values {
+                body[option] = json!(value);
+                bodies.push(body.clone());
+            }
+        }
+    }
+    bodies
+}
+
+/// Returns a product for `POST /v1/groups`.
+pub(super) fn sale_product(id: &str) -> Value {
+    json!({
+        "id": id, "name": "Cap", "price": {"amount": 1999, "currency": "eur"}, "stock": 20, "hold_seconds": 86_400,
+        "payment": "external",
+    })
 }
 
 fn in_an_hour() -> String {

@@ -160,8 +160,8 @@ async fn finish_draw(api: &Api, node: u64, group: &str) {
     await_field(api, node, &draw, "/status", "done").await;
 }
 
-/// Starts a new cluster, and leaves two refunded orders in its archive. The buyer of one is erased. Rules 3
-/// and 4 add orders with their own fields.
+/// Starts a new cluster, and leaves two refunded orders in its archive. The buyer of one is erased. Rules 3,
+/// 4 and 7 add orders with their own fields.
 pub(crate) async fn start_with_archive(release: Release, cluster: &mut Cluster) {
     cluster.set_env("FLASHSALE__HISTORY__ARCHIVE_AFTER", "0s");
     // An order stays in memory for at least a day.
@@ -181,6 +181,11 @@ pub(crate) async fn start_with_archive(release: Release, cluster: &mut Cluster) 
             sale.post(format!("{product}/archive"), None, None).await;
         }
     }
+    if release.rules >= 7 {
+        let (_, product) = sale.put_group("marked", json!({"payment": "provider"})).await;
+        sale.buy_with_fraud_warning(&product).await;
+        sale.post(format!("{product}/archive"), None, None).await;
+    }
     if release.rules >= 3 {
         sale.run_past_cart().await;
         sale.send(ApiRequest::post("/v1/buyers/forgotten/erase?force=true")).await;
@@ -197,7 +202,8 @@ async fn await_archive(release: Release, api: &Api) {
     let order_count = match release.rules {
         2 => 2,
         3 => 3,
-        _ => 3 + rules_4::ARCHIVED_ORDER_COUNT,
+        4..=6 => 3 + rules_4::ARCHIVED_ORDER_COUNT,
+        _ => 4 + rules_4::ARCHIVED_ORDER_COUNT,
     };
     for node in NODE_IDS {
         wait_until("the past orders are in the archive", TIMEOUT, || async {
